@@ -78,6 +78,7 @@ mod produce;
 mod push_telemetry;
 mod quorum;
 mod recovery;
+mod remote_logs;
 mod repair;
 mod report_disk_usage;
 mod request_context;

@@ -15,6 +15,7 @@ mod listeners;
 mod metadata_publisher;
 pub mod recover;
 mod remote_log_purger;
+mod store_heartbeat;
 mod usage_reporter;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

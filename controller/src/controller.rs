@@ -14,6 +14,7 @@ mod log_reports;
 mod mirrors;
 mod operations;
 mod reassignments;
+mod remote_logs;
 mod startup;
 mod voters;
 

@@ -15,13 +15,15 @@ use bytes::Bytes;
 use madsim::runtime::{Handle, NodeHandle};
 use protocol::{BrokerId, sometimes, sync::Mutex};
 use tiering::{
-    DELETE_KEYS_MAX, Kind, Listing, ObjectKey, ObjectStore, StoreError, StoreErrorKind, StoreFuture,
+    DELETE_KEYS_MAX, Kind, Listing, ObjectKey, ObjectStore, Progress, StoreError, StoreErrorKind,
+    StoreFuture, StoreIdentity,
 };
 use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     cluster_spec::SHORT_ORPHAN_GRACE,
     entity::{Rng, Stream},
+    format::CLUSTER_ID,
     observer::Observer,
     trace::now,
 };
@@ -34,6 +36,17 @@ const SLOWNESS_MAX: Duration = Duration::from_secs(6);
 
 /// The number of keys in a full page of a listing.
 const PAGE_KEYS: usize = 1_000;
+
+/// A narrow link carries a packet of this size in this time.
+const PACKET_BYTES: usize = 100;
+const PACKET_TIME: Duration = Duration::from_millis(200);
+
+/// An operator corrects a foreign store only after a broker has missed the store's id this often.
+const FOREIGN_CHECKS_MIN: u32 = 3;
+
+/// The objects of others in the bucket, which sort before, directly after and far after the cluster's.
+const NEIGHBOURS: [&str; 3] =
+    ["!exports//report.csv", "CLUSTER0/topic/0/manifest/1", "~other/store/1"];
 
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -74,13 +87,23 @@ pub(crate) enum Effect {
     Missing,
     /// A page of a listing has few keys.
     ShortPages,
+    /// The URL leads to an empty store, or to another cluster's, and writes are lost there.
+    Foreign,
+    /// 403 for each change.
+    ReadOnly,
+    /// The bucket is over its quota.
+    Full,
+    /// All bodies share one slow link.
+    Narrow,
 }
 
 impl Effect {
     pub(crate) fn applies_to(self, verb: Verb) -> bool {
         match self {
-            Self::Unavailable | Self::Denied | Self::Slow | Self::Stalled => true,
-            Self::FailsAfterLanding | Self::LandsLate | Self::LandsTwice => {
+            Self::Unavailable | Self::Denied | Self::Slow | Self::Stalled | Self::Foreign => true,
+            Self::Full => verb == Verb::Put,
+            Self::Narrow => matches!(verb, Verb::Put | Verb::Get),
+            Self::FailsAfterLanding | Self::LandsLate | Self::LandsTwice | Self::ReadOnly => {
                 matches!(verb, Verb::Put | Verb::Delete)
             }
             Self::ShortBody | Self::FlippedBit | Self::Missing => verb == Verb::Get,
@@ -141,6 +164,12 @@ struct State {
     latency: Duration,
     last_request: (Duration, String),
     requests: u64,
+    /// The number of writes and the bytes read, for each object.
+    traffic: BTreeMap<String, (u64, u64)>,
+    /// The time at which the narrow link has carried its queue.
+    link_free_at: Duration,
+    /// The brokers that have a foreign store, each with the checks that remain.
+    misdirected: BTreeMap<BrokerId, u32>,
     /// Gets a message when a change lands.
     watcher: Option<mpsc::Sender<()>>,
 }
@@ -156,16 +185,19 @@ impl SimBucket {
     pub(crate) fn new(observer: &Observer) -> Self {
         let mut stream = Stream::named("bucket");
         let latency = Duration::from_micros(stream.gen_range(500..8_000));
+        let objects = NEIGHBOURS
+            .map(|key| (key.replace("CLUSTER", CLUSTER_ID), Bytes::from("foreign")))
+            .into();
         Self {
             node: Handle::current().create_node().name("object store").build(),
             observer: observer.clone(),
-            state: Arc::new(Mutex::new(State { stream, latency, ..State::default() })),
+            state: Arc::new(Mutex::new(State { objects, stream, latency, ..State::default() })),
         }
     }
 
     /// The handle for one node.
     pub(crate) fn client(&self, broker: BrokerId) -> Arc<dyn ObjectStore> {
-        Arc::new(Client { bucket: self.clone(), broker })
+        Arc::new(Client { bucket: self.clone(), broker, progress: Progress::default() })
     }
 
     pub(crate) fn inject(&self, fault: Fault) -> InjectedFault {
@@ -191,13 +223,22 @@ impl SimBucket {
         self.state.lock().objects.extend(objects.clone());
     }
 
-    /// The time and a description of the latest request.
+    /// The time and a description of the latest request, other than for the store's id or heartbeat.
     pub(crate) fn last_request(&self) -> (Duration, String) {
         self.state.lock().last_request.clone()
     }
 
     pub(crate) fn requests(&self) -> u64 {
         self.state.lock().requests
+    }
+
+    /// The writes below a prefix so far, and the bytes of batches that were read there.
+    pub(crate) fn traffic(&self, prefix: &str) -> (u64, u64) {
+        let state = self.state.lock();
+        let objects = state.traffic.iter().filter(|(key, _)| key.starts_with(prefix));
+        objects.fold((0, 0), |sum, (key, (writes, bytes))| {
+            (sum.0 + writes, sum.1 + bytes * u64::from(key.rsplit('.').next() == Some("log")))
+        })
     }
 
     /// Returns when `count` more changes have landed, before the last one's response arrives.
@@ -249,16 +290,59 @@ impl SimBucket {
 struct Client {
     bucket: SimBucket,
     broker: BrokerId,
+    progress: Progress,
 }
 
 impl Client {
+    /// Whether a request goes to a foreign store.
+    fn is_misdirected(&self, key: &str) -> bool {
+        let State { faults, misdirected, .. } = &mut *self.bucket.state.lock();
+        let is_hit = faults
+            .values()
+            .any(|it| it.effect == Effect::Foreign && it.broker.is_none_or(|it| it == self.broker));
+        let checks = misdirected.entry(self.broker).or_default();
+        if is_hit {
+            *checks = FOREIGN_CHECKS_MIN;
+        }
+        let is_check = StoreIdentity::parse(key).is_some_and(|it| it.key() == key);
+        std::mem::replace(checks, checks.saturating_sub(is_check.into())) > 0
+    }
+
+    /// Carries a body over the narrow link, as long as that fault lasts.
+    async fn transfer(&self, effect: Option<Effect>, bytes: usize) {
+        for _ in (0..bytes).step_by(PACKET_BYTES).filter(|_| effect == Some(Effect::Narrow)) {
+            let arrival = {
+                let mut state = self.bucket.state.lock();
+                state.link_free_at = state.link_free_at.max(now()) + PACKET_TIME;
+                state.link_free_at
+            };
+            while now() < arrival {
+                if self.bucket.state.lock().faults.values().all(|it| it.effect != Effect::Narrow) {
+                    return;
+                }
+                sleep(STALL_POLL_INTERVAL).await;
+            }
+            self.progress.report();
+        }
+    }
+
     /// Applies the faults that are the same for all requests, and returns any other that hits this one.
     async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
-        let Self { bucket, broker } = self;
+        let Self { bucket, broker, .. } = self;
+        assert!(
+            key.strip_prefix(CLUSTER_ID).is_some_and(|it| it.starts_with('/')),
+            "{verb:?} of a neighbour's {key}"
+        );
         bucket.state.lock().requests += 1;
+        if self.is_misdirected(key) {
+            sleep(bucket.delay()).await;
+            return Ok(Some(Effect::Foreign));
+        }
         let hit = {
             let State { faults, stream, last_request, .. } = &mut *bucket.state.lock();
-            *last_request = (now(), format!("{verb:?} of {key} by node {broker}"));
+            if StoreIdentity::parse(key).is_none() {
+                *last_request = (now(), format!("{verb:?} of {key} by node {broker}"));
+            }
             let mut selected = faults.iter().filter(|(_, it)| it.selects(*broker, verb, key));
             selected
                 .find(|(_, it)| stream.gen_bool(it.probability))
@@ -266,8 +350,12 @@ impl Client {
         };
         let Some((id, effect)) = hit else { return Ok(None) };
         match effect {
+            Effect::Unavailable if bucket.draw(|it| it.gen_bool(0.2)) => {
+                return self.fail(StoreErrorKind::Throttled).await;
+            }
             Effect::Unavailable => return self.fail(StoreErrorKind::Unavailable).await,
-            Effect::Denied => return self.fail(StoreErrorKind::Denied).await,
+            Effect::Full => return self.fail(StoreErrorKind::Full).await,
+            Effect::Denied | Effect::ReadOnly => return self.fail(StoreErrorKind::Denied).await,
             Effect::Missing => return self.fail(StoreErrorKind::NotFound).await,
             Effect::Slow => {
                 sleep(bucket.draw(|it| it.gen_range(Duration::ZERO..SLOWNESS_MAX))).await
@@ -288,6 +376,9 @@ impl Client {
     }
 
     async fn change(&self, effect: Option<Effect>, mut change: Change) -> Result<(), StoreError> {
+        if effect == Some(Effect::Foreign) {
+            return Ok(());
+        }
         let (bucket, delay) = (&self.bucket, self.bucket.delay());
         if let (Some(Effect::FailsAfterLanding), Change::Delete(keys)) = (effect, &mut change) {
             keys.retain(|_| bucket.draw(|it| it.gen_bool(0.5)));
@@ -314,9 +405,19 @@ impl Client {
 }
 
 impl ObjectStore for Client {
+    fn reporting_to(&self, progress: &Progress) -> Option<Box<dyn ObjectStore>> {
+        Some(Box::new(Self {
+            bucket: self.bucket.clone(),
+            broker: self.broker,
+            progress: progress.clone(),
+        }))
+    }
+
     fn put<'a>(&'a self, key: &'a str, pieces: Vec<Bytes>) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let effect = self.admit(Verb::Put, key).await?;
+            self.transfer(effect, pieces.iter().map(Bytes::len).sum()).await;
+            self.bucket.state.lock().traffic.entry(key.to_owned()).or_default().0 += 1;
             self.bucket.observer.object_sent(key);
             self.change(effect, Change::Put(key.to_owned(), pieces.concat().into())).await
         })
@@ -326,7 +427,13 @@ impl ObjectStore for Client {
         Box::pin(async move {
             let (bucket, effect) = (&self.bucket, self.admit(Verb::Get, key).await?);
             sleep(bucket.delay()).await;
-            let object = bucket.state.lock().objects.get(key).cloned();
+            let object = bucket
+                .state
+                .lock()
+                .objects
+                .get(key)
+                .filter(|_| effect != Some(Effect::Foreign))
+                .cloned();
             let Some(object) = object else { return self.fail(StoreErrorKind::NotFound).await };
             let at = |position| usize::try_from(position).unwrap_or(usize::MAX).min(object.len());
             let mut body =
@@ -338,6 +445,8 @@ impl ObjectStore for Client {
                 _ => {}
             }
             sleep(bucket.delay()).await;
+            self.transfer(effect, body.len()).await;
+            bucket.state.lock().traffic.entry(key.to_owned()).or_default().1 += body.len() as u64;
             Ok(body.into())
         })
     }
@@ -347,6 +456,7 @@ impl ObjectStore for Client {
             let (bucket, effect) = (&self.bucket, self.admit(Verb::List, prefix).await?);
             sleep(bucket.delay()).await;
             let count = match effect {
+                Some(Effect::Foreign) => return Ok(Listing::default()),
                 Some(Effect::ShortPages) => bucket.draw(|it| it.gen_range(1..8)),
                 _ => PAGE_KEYS,
             };

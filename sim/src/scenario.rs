@@ -49,6 +49,7 @@ mod silence;
 mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
+mod store_costs;
 mod strangers;
 mod swarm;
 mod throttles;
@@ -375,6 +376,9 @@ scenarios! {
         tiered_storage::duplicated_writes_leave_no_orphans,
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
         tiered_storage::leader_loses_power_after_each_step_of_an_upload,
+        tiered_storage::leaders_outlast_a_foreign_full_or_narrow_store,
+        tiered_storage::only_replica_waits_for_the_store_only_after_a_loss,
+        tiered_storage::backfill_and_slow_replay_have_bounded_costs,
     }
     FAST_TIERING on (|| tiered_storage::three_brokers_with_bucket().with("remote.log.manager.task.interval.ms=200")) {
         tiered_storage::new_replica_overtakes_the_leaders_local_retention,

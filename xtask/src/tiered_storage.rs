@@ -4,6 +4,7 @@
 mod clients;
 pub(crate) mod long_retention;
 mod site;
+pub(crate) mod stores;
 
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};

@@ -68,6 +68,10 @@ fn upgrade(
     let topic = load.topics().into_iter().next().context("the workloads have no topic")?;
     transactions::create_topic(&cli)?;
     load.await_progress(RECORDS_PER_PHASE).context("before the upgrade")?;
+    if has_every_feature {
+        level_5_features::use_tiered_storage(&mut nodes, &cli, &topic, &mut load)
+            .context("with the release's bucket")?;
+    }
 
     // The active controller is second: it first leads an upgraded follower, and then a released
     // and an upgraded voter have to elect its successor together.
@@ -106,6 +110,7 @@ fn upgrade(
         cli.run("cluster upgrade")?;
         (1..=NODES).try_for_each(|id| restart_with(&mut nodes, id, &ottla, &mut load))?;
         metadata_version::check_no_damage(&nodes, &cli, &topic).context("at the latest level")?;
+        level_5_features::check_bucket(&nodes, &cli)?;
         return check_history(load).map(Outcome::Passed);
     }
     if is_first_release {

@@ -3,6 +3,9 @@
 
 mod bucket;
 mod cache;
+mod cursors;
+mod downloads;
+mod identity;
 mod limits;
 mod reader;
 mod stores;
@@ -10,8 +13,17 @@ mod timestamp_search;
 
 use std::{sync::Arc, time::Duration};
 
+pub use bucket::Bucket;
 use bytes::Bytes;
+use cache::Cache;
 use client::env::Clock;
+pub use downloads::LoadedBatches;
+pub use limits::{Pace, Slots, Turn};
+use protocol::{limit, sync::Mutex, variation::Limit};
+pub use reader::RemoteLogReader;
+#[cfg(feature = "cli")]
+pub use stores::failure;
+pub use stores::open;
 use tiering::{ObjectStore, Page, SegmentIndex};
 use tokio::time::sleep;
 
@@ -22,27 +34,16 @@ use crate::{
     },
     metrics::Metrics,
 };
-pub use bucket::Bucket;
-use cache::Cache;
-pub use limits::{Pace, Slots, Turn};
-use protocol::{limit, variation::Limit};
-pub use reader::{LoadedChunk, RemoteLogReader};
-#[cfg(feature = "cli")]
-pub use stores::failure;
-pub use stores::open;
 
 /// The interface to an object store, for `Node::start_with_object_store`.
 pub mod object_store {
     pub use tiering::{
-        DELETE_KEYS_MAX, Listing, ObjectStore, StoreError, StoreErrorKind, StoreFuture,
+        DELETE_KEYS_MAX, Listing, ObjectStore, Progress, StoreError, StoreErrorKind, StoreFuture,
     };
 }
 
 /// The size of the cache of pages, and of that of segment indexes.
 const METADATA_CACHE_BYTES: Limit = limit!(16 << 20, 16_384..=131_072);
-
-/// How long a chunk stays in the cache for a consumer that has not read all of it, even if others wait for room.
-const CHUNK_HOLD: Duration = Duration::from_secs(3);
 
 /// How often the caches release the entries that are no longer read.
 const CACHE_EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -58,6 +59,9 @@ pub struct RemoteStorage {
     chunks: Arc<Cache<Bytes>>,
     indexes: Arc<Cache<Arc<SegmentIndex>>>,
     pages: Arc<Cache<Arc<Page>>>,
+    cursors: cursors::Cursors,
+    /// The checks of the store's identity so far.
+    checks: Mutex<identity::Checks>,
     readers: Slots,
     fetch_pace: Pace,
 }
@@ -73,9 +77,11 @@ impl RemoteStorage {
         let loads_max = config.reads_pending_max;
         Self {
             bucket: Bucket::new(store, Arc::clone(&metrics)),
-            chunks: Cache::new(config.cache_bytes, loads_max, CHUNK_HOLD, &metrics),
-            indexes: Cache::new(METADATA_CACHE_BYTES.get(), loads_max, Duration::ZERO, &metrics),
-            pages: Cache::new(METADATA_CACHE_BYTES.get(), loads_max, Duration::ZERO, &metrics),
+            chunks: Cache::new(config.cache_bytes, loads_max, &metrics),
+            indexes: Cache::new(METADATA_CACHE_BYTES.get(), loads_max, &metrics),
+            pages: Cache::new(METADATA_CACHE_BYTES.get(), loads_max, &metrics),
+            cursors: cursors::Cursors::new(),
+            checks: Mutex::default(),
             readers: Slots::default(),
             fetch_pace: Pace::default(),
             config,
@@ -95,6 +101,7 @@ impl RemoteStorage {
         loop {
             sleep(CACHE_EXPIRY_INTERVAL).await;
             self.chunks.expire();
+            self.cursors.expire();
             self.indexes.expire();
             self.pages.expire();
         }

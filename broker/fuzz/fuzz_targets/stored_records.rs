@@ -26,7 +26,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
     if let Some(index) = object::<SegmentIndex>(&bytes) {
         index.chunks_from(offset).for_each(|(_, chunk)| _ = chunk.verify(&bytes));
-        let _ = index.aborted_in(&(Offset(0)..offset));
+        let _ = index.aborted.iter().filter_map(|it| it.within(&(Offset(0)..offset))).count();
     }
     let _ = (object::<Page>(&bytes), object::<OffsetsUpload>(&bytes));
     let _ = metadata::RecordBatch::from_bytes(bytes.clone()).map(|batch| batch.unpack());

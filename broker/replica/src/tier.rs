@@ -43,6 +43,7 @@ struct Leadership {
     /// The highest offset of a DeleteRecords request.
     requested_start: Offset,
     has_lost_markers: bool,
+    is_log_intact: bool,
     bytes: u64,
     segments: u64,
     problem: Option<String>,
@@ -63,6 +64,8 @@ pub enum TierUpdate {
     Loaded(Arc<Manifest>),
     /// A manifest of this term, which every later leader will find.
     Confirmed(Arc<Manifest>),
+    /// The elected replica has lost nothing since it last led, so it need not wait for the bucket.
+    LogIsIntact,
     /// Whether the bucket has the outcome of transactions whose markers the local log lacks.
     LostMarkers(bool),
     Size {
@@ -138,6 +141,7 @@ impl Tier {
                 );
                 state.manifest = Some((manifest, true));
             }
+            TierUpdate::LogIsIntact => state.is_log_intact = true,
             TierUpdate::LostMarkers(has_any) => state.has_lost_markers = has_any,
             TierUpdate::Size { bytes, segments } => {
                 (state.bytes, state.segments) = (bytes, segments)
@@ -155,6 +159,13 @@ impl Tier {
     pub(crate) fn confirmed(&self) -> Option<&Manifest> {
         let (manifest, is_confirmed) = self.leadership.as_ref()?.manifest.as_ref()?;
         is_confirmed.then_some(&**manifest)
+    }
+
+    /// Whether the log of the replica that is elected in `epoch` is known to continue the remote log.
+    pub(crate) fn may_lead_in(&self, epoch: LeaderEpoch) -> bool {
+        self.leadership.as_ref().is_some_and(|it| {
+            it.leader_epoch == epoch && (it.is_log_intact || self.confirmed().is_some())
+        })
     }
 
     pub(crate) fn has_lost_markers(&self) -> bool {

@@ -113,11 +113,14 @@ impl ReplicaManager {
             clock: Arc::clone(&env.clock),
             metrics: Arc::clone(&log_dirs.metrics),
         };
+        let alter_partition = Arc::<AlterPartitionManager>::default();
         let manage = |storage| {
             RemoteLogManager::new(
                 Arc::clone(&config),
                 storage,
                 Arc::clone(&cluster),
+                Arc::clone(&alter_partition),
+                Arc::clone(&env.entropy),
                 supervisor.clone(),
             )
         };
@@ -127,7 +130,7 @@ impl ReplicaManager {
             partitions,
             repairer: Arc::new(repairer),
             log_dirs: Arc::new(log_dirs),
-            alter_partition: Arc::default(),
+            alter_partition: Arc::clone(&alter_partition),
             cut_off: Arc::default(),
             batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
             throttles,

@@ -6,6 +6,7 @@
 mod description;
 mod leader;
 mod loading;
+mod registration;
 mod sweeper;
 mod upload;
 
@@ -25,13 +26,16 @@ use base::{
     runtime::{Supervisor, log::error},
 };
 use bytes::Bytes;
+use client::env::Entropy;
 use futures_util::FutureExt as _;
-use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, limit, variation::Limit};
-use replica::Term;
-use tiering::{ObjectId, StoreError};
+use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, limit, variation::Limit};
+use registration::Registrar;
+use replica::{Term, TierUpdate};
+use tiering::{ObjectId, StoreError, StoreErrorKind};
 use tokio::time::{Instant, sleep};
 
 use super::partition::{Partition, TierSignals};
+use crate::alter_partition::AlterPartitionManager;
 
 /// How many partitions load or write a manifest at once. After a broker's failure thousands need to.
 const MANIFEST_REQUESTS_MAX: Limit = limit!(64, 1..=4);
@@ -47,6 +51,10 @@ enum Failure {
 
 impl Failure {
     const TRANSIENT: Self = Self::Wait(Duration::from_millis(50));
+
+    fn no_controller() -> Self {
+        Self::Problem("failed to confirm the manifest: no active controller responds".to_owned())
+    }
 }
 
 impl From<StoreError> for Failure {
@@ -72,6 +80,8 @@ pub(crate) struct RemoteLogManager {
     config: Arc<BrokerConfig>,
     storage: Arc<RemoteStorage>,
     cluster: Arc<ClusterView>,
+    alter_partition: Arc<AlterPartitionManager>,
+    registrar: Registrar,
     supervisor: Supervisor,
     manifest_requests: Slots,
     copiers: Slots,
@@ -84,6 +94,8 @@ impl RemoteLogManager {
         config: Arc<BrokerConfig>,
         storage: Arc<RemoteStorage>,
         cluster: Arc<ClusterView>,
+        alter_partition: Arc<AlterPartitionManager>,
+        entropy: Arc<dyn Entropy>,
         supervisor: Supervisor,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -91,11 +103,20 @@ impl RemoteLogManager {
             storage,
             cluster,
             supervisor,
+            alter_partition,
+            registrar: Registrar::new(entropy),
             manifest_requests: Slots::default(),
             copiers: Slots::default(),
             sweepers: Slots::default(),
             copy_pace: Pace::default(),
         })
+    }
+
+    async fn catch_up_with_controller(&self) -> Result<(), Failure> {
+        ReadBarrier::new(Arc::clone(&self.cluster))
+            .wait(Instant::now())
+            .await
+            .map_err(|_| Failure::no_controller())
     }
 
     /// Starts the task of a partition that has become tiered.
@@ -118,6 +139,8 @@ impl RemoteLogManager {
                     term,
                     signals: Arc::clone(&signals),
                     has_failed_write: AtomicBool::new(false),
+                    is_store_full: AtomicBool::new(false),
+                    is_behind_bucket: AtomicBool::new(false),
                 };
                 tokio::spawn(leader::run(context))
             });
@@ -150,6 +173,10 @@ struct Context {
     signals: Arc<TierSignals>,
     /// Whether an attempt to write has failed. It may still land, even after its retry and its deletion.
     has_failed_write: AtomicBool,
+    /// Whether the store has refused the last write for a lack of space.
+    is_store_full: AtomicBool,
+    /// Whether the bucket has shown that the local log lacks tiered records.
+    is_behind_bucket: AtomicBool,
 }
 
 impl Context {
@@ -181,17 +208,40 @@ impl Context {
 
     async fn put(&self, key: &str, pieces: Vec<Bytes>) -> Result<(), StoreError> {
         let on_failure = || self.has_failed_write.store(true, Ordering::Relaxed);
-        self.storage().bucket.put_observed(key, pieces, on_failure).await
+        let written = self.storage().bucket.put_observed(key, pieces, on_failure).await;
+        self.is_store_full.store(
+            written.as_ref().is_err_and(|it| it.kind == StoreErrorKind::Full),
+            Ordering::Relaxed,
+        );
+        written
+    }
+
+    /// See [`RemoteStorage::in_store`]. Writes whose check fails may have left orphans.
+    async fn in_store<T, E: From<StoreError>>(
+        &self,
+        requests: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let result = self
+            .storage()
+            .in_store(self.manager.cluster.store_identity(), Box::pin(requests))
+            .await;
+        self.has_failed_write.fetch_or(result.is_err(), Ordering::Relaxed);
+        result
+    }
+
+    /// Passes on an update that lets an elected replica lead, which then ends its recovery at once.
+    fn take_role(&self, update: TierUpdate) {
+        let was_leader = self.partition.is_leader();
+        self.partition.update_tier(&self.term, update);
+        if !was_leader {
+            self.manager.alter_partition.schedule_isr_check(&self.partition);
+        }
     }
 
     /// Confirms a stored manifest: no later leader was elected before the write, so each will find it.
     async fn confirm(&self, manifest: ObjectId) -> Result<(), Failure> {
-        let barrier = ReadBarrier::new(Arc::clone(&self.manager.cluster));
-        barrier.wait(Instant::now()).await.map_err(|_| {
-            Failure::Problem(
-                "failed to confirm the manifest: no active controller responds".to_owned(),
-            )
-        })?;
+        self.register(Offset(0)).await?;
+        self.manager.catch_up_with_controller().await?;
         (self.writer()? == manifest.writer()).then_some(()).ok_or(Failure::TRANSIENT)
     }
 }

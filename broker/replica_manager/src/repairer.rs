@@ -437,7 +437,7 @@ impl Repairer {
             return None;
         }
         let Peer::Replica(broker) = peer else {
-            let read = partition.read_bucket_for_repair(&self.cluster.cluster_id, offsets);
+            let read = partition.read_bucket_for_repair(&self.cluster, offsets);
             return timeout(READ_TIMEOUT, Box::pin(read)).await.ok()?;
         };
         let (topic_id, partition_index) = partition.key();

@@ -111,7 +111,7 @@ impl Pager<'_> {
             name: Some(topic.name.clone()),
             topic_id: topic.id,
             is_internal: is_internal(&topic.name),
-            partitions: partitions.map(|(index, of)| self.partition(index, of)).collect(),
+            partitions: partitions.map(|(index, of)| self.partition(topic, index, of)).collect(),
             topic_authorized_operations: (self.operations)(&topic.name),
         }
     }
@@ -119,6 +119,7 @@ impl Pager<'_> {
     /// As in Kafka, a partition without a leader has the leader id -1 and no error.
     fn partition(
         &self,
+        topic: &Topic,
         index: PartitionIndex,
         partition: &Partition,
     ) -> DescribeTopicPartitionsResponsePartition {
@@ -133,7 +134,11 @@ impl Pager<'_> {
         DescribeTopicPartitionsResponsePartition {
             error_code: ErrorCode::None,
             partition_index: index,
-            leader_id: partition.leader.filter(|id| reachable(id).is_some()).unwrap_or_default(),
+            leader_id: self
+                .image
+                .serving_leader(topic.id, partition)
+                .filter(|id| reachable(id).is_some())
+                .unwrap_or_default(),
             leader_epoch: partition.leader_epoch,
             replica_nodes: partition.replicas.clone(),
             isr_nodes: partition.isr.clone(),

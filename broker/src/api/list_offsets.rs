@@ -9,7 +9,7 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
     api::list_offsets::{
         ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
-        ListOffsetsResponse, ListOffsetsTopicResponse,
+        ListOffsetsResponse, ListOffsetsTopic, ListOffsetsTopicResponse,
     },
     bug,
 };
@@ -26,9 +26,9 @@ use crate::api::{
 /// The first version whose client understands OFFSET_NOT_AVAILABLE (KIP-207).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
-/// How many partitions of a topic are searched at once on a broker with tiered storage. Each search may wait for
+/// How many partitions are searched at once on a broker with tiered storage. Each search may wait for
 /// three requests to the store.
-const TIERED_LOOKUPS_MAX: usize = 8;
+const TIERED_LOOKUPS_MAX: usize = 32;
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -48,44 +48,49 @@ pub(super) async fn handle(
         u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let duplicates = duplicate_partitions(&request);
     let mut budget = YieldBudget::start();
-    let mut topics = Vec::with_capacity(request.topics.len());
-    for topic in request.topics {
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        let authorized =
-            topic_access::authorize(&broker, &context, Operation::Describe, &topic.name);
-        let (broker, context, name, duplicates) = (&*broker, &context, &topic.name, &duplicates);
-        let look_up = |requested: ListOffsetsPartition| async move {
-            let mut waits = Waits::default();
-            let found = if let Err(error) = authorized {
-                Err(error)
-            } else if duplicates.contains(&(name.clone(), requested.partition_index)) {
-                Err(ErrorCode::InvalidRequest)
-            } else {
-                find(
-                    broker,
-                    context,
-                    name,
-                    &requested,
-                    isolation,
-                    served_by,
-                    started_at,
-                    remote_timeout,
-                    &mut waits,
-                )
-                .await
-            };
-            (partition_response(&requested, found), waits.remote)
-        };
-        let concurrency = if broker.replicas.remote.is_some() { TIERED_LOOKUPS_MAX } else { 1 };
-        let mut lookups = stream::iter(topic.partitions).map(look_up).buffered(concurrency);
-        while let Some((response, waited)) = lookups.next().await {
-            budget.maybe_yield().await;
-            partitions.push(response);
-            waits.remote += waited;
-        }
-        drop(lookups);
-        topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
+    let (broker, context, duplicates) = (&*broker, &context, &duplicates);
+    let (mut topics, mut lookups) = (Vec::with_capacity(request.topics.len()), Vec::new());
+    for (position, ListOffsetsTopic { name, partitions }) in request.topics.into_iter().enumerate()
+    {
+        let authorized = topic_access::authorize(broker, context, Operation::Describe, &name);
+        lookups.extend(partitions.into_iter().map(|it| (position, name.clone(), authorized, it)));
+        topics.push(ListOffsetsTopicResponse { name, partitions: Vec::new() });
     }
+    let look_up = |(position, name, authorized, requested): (
+        usize,
+        TopicName,
+        Result<(), ErrorCode>,
+        ListOffsetsPartition,
+    )| async move {
+        let mut waits = Waits::default();
+        let found = if let Err(error) = authorized {
+            Err(error)
+        } else if duplicates.contains(&(name.clone(), requested.partition_index)) {
+            Err(ErrorCode::InvalidRequest)
+        } else {
+            find(
+                broker,
+                context,
+                &name,
+                &requested,
+                isolation,
+                served_by,
+                started_at,
+                remote_timeout,
+                &mut waits,
+            )
+            .await
+        };
+        (position, partition_response(&requested, found), waits.remote)
+    };
+    let concurrency = if broker.replicas.remote.is_some() { TIERED_LOOKUPS_MAX } else { 1 };
+    let mut lookups = stream::iter(lookups).map(look_up).buffered(concurrency);
+    while let Some((position, response, waited)) = lookups.next().await {
+        budget.maybe_yield().await;
+        topics[position].partitions.push(response);
+        waits.remote += waited;
+    }
+
     (Reply::Now(ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }), waits)
 }
 

@@ -238,14 +238,22 @@ impl ResponseBuilder<'_> {
             name: Some(topic.name.clone()),
             topic_id: topic.id,
             is_internal: is_internal(&topic.name),
-            partitions: topic.partitions().map(|(index, p)| self.partition(index, p)).collect(),
+            partitions: topic
+                .partitions()
+                .map(|(index, p)| self.partition(topic, index, p))
+                .collect(),
             topic_authorized_operations: operations,
         }
     }
 
-    fn partition(&self, index: PartitionIndex, partition: &Partition) -> MetadataResponsePartition {
+    fn partition(
+        &self,
+        topic: &Topic,
+        index: PartitionIndex,
+        partition: &Partition,
+    ) -> MetadataResponsePartition {
         let brokers = self.image.brokers();
-        let leader = self.leader(partition);
+        let leader = self.leader(topic, partition);
         let is_offline = |replica: &BrokerId| {
             let directory = partition.directory(*replica).unwrap_or_default();
             brokers.get(*replica).is_none_or(|b| b.fenced || !b.has_online(directory))
@@ -262,8 +270,11 @@ impl ResponseBuilder<'_> {
     }
 
     /// The leader, if it is unfenced and has an endpoint on the client's listener.
-    fn leader(&self, partition: &Partition) -> Result<BrokerId, ErrorCode> {
-        let leader = partition.leader.and_then(|leader| self.image.brokers().get(leader));
+    fn leader(&self, topic: &Topic, partition: &Partition) -> Result<BrokerId, ErrorCode> {
+        let leader = self
+            .image
+            .serving_leader(topic.id, partition)
+            .and_then(|leader| self.image.brokers().get(leader));
         match leader.filter(|leader| !leader.fenced) {
             None => Err(ErrorCode::LeaderNotAvailable),
             Some(leader) if leader.endpoint(&self.context.connection.listener).is_some() => {

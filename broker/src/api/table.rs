@@ -171,6 +171,8 @@ static APIS: &[Api] = &[
     api!(update_mirror::handle, Controllers),
     api!(copy_mirror_offsets::handle, Brokers),
     api!(describe_history::handle, Brokers).listing(),
+    api!(remote_logs::report_manifests, Controllers),
+    api!(remote_logs::manage, Both).forwardable(),
 ];
 
 impl Api {

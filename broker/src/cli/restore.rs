@@ -3,7 +3,9 @@
 //! This file reads the bucket, and never writes to it. The plan is in `tiering::restore`, and the requests to the
 //! cluster are in the `tools` crate.
 
-use std::{future, mem, sync::Arc};
+mod liveness;
+
+use std::{collections::BTreeSet, future, mem, ops::Range};
 
 use base::{
     config::{Loaded, Logins},
@@ -11,11 +13,13 @@ use base::{
 };
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
+use protocol::Offset;
 use tiering::{
-    Manifest, StoreError, StoreErrorKind,
-    restore::{Inventory, Survey},
+    Heartbeat, Kind, Manifest, Page, SegmentIndex, SnapshotLocation, StoreError, StoreErrorKind,
+    restore::{Audit, Inventory, Survey},
 };
-use tools::{RestoreFlags, RestoreTarget};
+use tokio::time::sleep;
+use tools::{RestoreFlags, RestoreTarget, TargetLogs};
 use tracing::warn;
 
 use super::{Error, Process, configuration::Configuration};
@@ -31,7 +35,7 @@ Examples:
   ottla restore --config server.properties --own-objects
 
 --config names a broker's file, with the bucket's URL and credentials. The command only reads the
-bucket, and may be run again. --timeout limits the wait for each topic and each group.";
+bucket, and may be run again. --timeout limits each wait without progress.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -64,16 +68,66 @@ impl Restore {
                  and ottla.remote.storage.url",
             )
         })?;
-        let bucket = Bucket::new(remote_storage::open(remote)?, Arc::default());
+        let bucket = Bucket::for_command(remote_storage::open(remote)?);
         let url = remote.url.to_string();
         let target = Box::pin(self.flags.connect(&url)).await?;
-        let clusters = survey(&bucket, Survey::of_bucket()).await?;
-        let clusters: Vec<_> = clusters.clusters().collect();
-        let old_id = self.flags.old_cluster(&url, &clusters, target.as_ref())?;
-        let (inventory, unread_uploads) = Box::pin(read(&bucket, &old_id, target.as_ref())).await?;
+        let target = target.as_ref();
+        let (old_id, old) = Box::pin(self.find_source(&bucket, &url, target)).await?;
+        let source = liveness::Source { bucket: &bucket, cluster_id: &old_id, target };
+        let before = match self.flags.owns_objects() {
+            true => Some(source.writes(&old).await?),
+            false => None,
+        };
+        let (inventory, unread_uploads) =
+            Box::pin(read(&bucket, &old_id, &old, &self.flags, target)).await?;
+        let check_is_gone = async || match &before {
+            Some(before) => Box::pin(source.check_unchanged(before)).await,
+            None => Ok(()),
+        };
         let context = process.into_tool_context();
-        let running = self.flags.run(&old_id, &inventory, unread_uploads, target.as_ref(), context);
+        let latest = inventory.written_at().map(|at| Heartbeat::new(at, remote.task_interval));
+        if let Some(wait) =
+            before.as_ref().map(|it| it.time_until_expiry(latest)).filter(|it| !it.is_zero())
+        {
+            warn!(
+                "cluster {old_id} has written recently; waiting {} s to see whether it still runs",
+                wait.as_secs() + 1
+            );
+            sleep(wait).await;
+        }
+        check_is_gone().await?;
+        let final_check = async { check_is_gone().await.map_err(|error| error.to_string()) };
+        let running =
+            self.flags.run(&old_id, &inventory, unread_uploads, target, final_check, context);
         Ok(Box::pin(running).await?)
+    }
+
+    /// The old cluster's id and objects. With `--from`, no key outside its prefix is read.
+    async fn find_source(
+        &self,
+        bucket: &Bucket,
+        url: &str,
+        target: Option<&RestoreTarget>,
+    ) -> Result<(String, Survey), Error> {
+        if let Some(id) = self.flags.named_cluster() {
+            let found = survey(bucket, Survey::of_cluster(id)).await?;
+            if found.clusters().any(|it| it == id) {
+                return Ok((id.to_owned(), found));
+            }
+        }
+        let all = survey(bucket, Survey::of_bucket()).await?;
+        let mut clusters: Vec<_> = all.clusters().collect();
+        // The new cluster's id is a candidate only if an earlier cluster had it too.
+        if let Some(target) = target {
+            let own = survey(bucket, Survey::of_cluster(target.cluster_id())).await?;
+            let logs = target.remote_logs().await?;
+            let is_reused = own.manifests().any(|(it, _)| !logs.writes(it.prefix))
+                || logs.sources().any(|it| it.starts_with(target.cluster_id()));
+            clusters.retain(|id| is_reused || *id != target.cluster_id());
+        }
+        let id = self.flags.old_cluster(url, &clusters)?;
+        let found = survey(bucket, Survey::of_cluster(&id)).await?;
+        Ok((id, found))
     }
 }
 
@@ -81,19 +135,32 @@ impl Restore {
 async fn read(
     bucket: &Bucket,
     old_id: &str,
+    old: &Survey,
+    flags: &RestoreFlags,
     target: Option<&RestoreTarget>,
 ) -> Result<(Inventory, Vec<String>), Error> {
     let exists =
         |it: &Manifest| target.is_some_and(|new| new.has_topic(&it.topic.name, it.topic.id));
     let (mut inventory, mut unread_uploads) = (Inventory::default(), Vec::new());
-    let old = survey(bucket, Survey::of_cluster(old_id)).await?;
-    let is_id_reused = target.is_some_and(|target| target.cluster_id() == old_id);
-    read_manifests(bucket, &old, |prefix, manifest| match manifest {
-        Ok(manifest) if is_id_reused && exists(&manifest) => {}
-        Ok(manifest) => inventory.add_manifest(&manifest),
+    let logs = match target {
+        Some(target) => target.remote_logs().await?,
+        None => TargetLogs::default(),
+    };
+    let is_audited = |it: &Manifest| {
+        flags.is_wanted(&it.topic.name) && !logs.writes(&it.prefix) && !logs.owns(&it.prefix)
+    };
+    read_manifests(bucket, old, is_audited, |prefix, read| match read {
+        _ if logs.writes(prefix) => {}
+        Ok((manifest, missing)) => inventory.add_audited(manifest, &missing),
         Err(error) => inventory.add_damaged(prefix, error),
     })
     .await?;
+    for directory in
+        old.without_manifest().filter(|it| !logs.writes(it.prefix) && !logs.owns(it.prefix))
+    {
+        inventory.add_without_manifest(directory);
+    }
+    logs.sources().for_each(|source| inventory.set_restored(source));
     for key in old.uploads() {
         match unless_store_fails(bucket.get(&key, None, |bytes| tiering::unseal(&bytes)).await)? {
             Ok(upload) => inventory.add_offsets(upload),
@@ -103,11 +170,16 @@ async fn read(
     // These come last: a restored partition writes its own manifest before it deletes its source's.
     if let Some(target) = target {
         let new = survey(bucket, Survey::of_cluster(target.cluster_id())).await?;
-        read_manifests(bucket, &new, |_, manifest| match manifest {
-            Ok(manifest) if exists(&manifest) => inventory.add_existing(&manifest, old_id),
-            Ok(_) => {}
-            Err(error) => warn!(%error, "a manifest of the new cluster is unreadable"),
-        })
+        read_manifests(
+            bucket,
+            &new,
+            |_| false,
+            |_, read| match read {
+                Ok((manifest, _)) if exists(&manifest) => inventory.add_existing(&manifest, old_id),
+                Ok(_) => {}
+                Err(error) => warn!(%error, "a manifest of the new cluster is unreadable"),
+            },
+        )
         .await?;
     }
     Ok((inventory, unread_uploads))
@@ -121,15 +193,22 @@ async fn survey(bucket: &Bucket, mut survey: Survey) -> Result<Survey, Error> {
     Ok(survey)
 }
 
-/// Passes the prefix and the highest manifest of each partition to `add`.
+/// Passes the prefix and the highest manifest of each partition to `add`, with the result of its [`audit`].
 async fn read_manifests(
     bucket: &Bucket,
     survey: &Survey,
-    mut add: impl FnMut(&str, Result<Manifest, String>),
+    is_audited: impl Fn(&Manifest) -> bool + Copy,
+    mut add: impl FnMut(&str, Result<(Manifest, Vec<Range<Offset>>), String>),
 ) -> Result<(), Error> {
     // A running leader may have replaced the manifest since the survey, so each directory is listed again.
     let reads = survey.manifests().map(|(directory, _)| async move {
-        (directory.prefix, bucket.latest_manifest(directory).await)
+        let read = async {
+            let Some(manifest) = bucket.latest_manifest(directory).await? else { return Ok(None) };
+            let missing =
+                if is_audited(&manifest) { audit(bucket, &manifest).await? } else { Vec::new() };
+            Ok(Some((manifest, missing)))
+        };
+        (directory.prefix, read.await)
     });
     let mut reads = stream::iter(reads).buffered(READS_MAX);
     while let Some((prefix, read)) = reads.next().await {
@@ -140,16 +219,51 @@ async fn read_manifests(
     Ok(())
 }
 
+/// The offsets whose objects are missing. It fails if no leader could start from the manifest.
+async fn audit(bucket: &Bucket, manifest: &Manifest) -> Result<Vec<Range<Offset>>, StoreError> {
+    let (mut audit, mut segments) = (Audit::default(), Vec::new());
+    for entry in &manifest.pages {
+        let key = manifest.directory_of(entry).page(entry.start_offset, entry.id);
+        match bucket.get(&key, None, |bytes| tiering::unseal::<Page>(&bytes)).await {
+            // No segment has the page's id, so its whole range counts as missing.
+            Err(error) if error.kind == StoreErrorKind::NotFound => segments.push(*entry),
+            page => segments.extend(page?.segments_from(manifest.start_offset)),
+        }
+    }
+    segments.extend(&manifest.segments);
+    for prefix in
+        BTreeSet::from_iter(segments.iter().map(|it| manifest.directory_of(it).of_kind(Kind::Data)))
+    {
+        bucket.visit_keys(&prefix, |key| audit.add(key)).await?;
+    }
+    let missing = audit.missing(&segments);
+    let is_empty = missing
+        .first()
+        .is_some_and(|it| it.start <= manifest.start_offset && it.end >= manifest.end_offset);
+    if let Some(SnapshotLocation { key, position, .. }) =
+        manifest.tiered_start().snapshot.filter(|_| !is_empty)
+    {
+        bucket
+            .get(&key, Some(0..position), |bytes| tiering::unseal::<SegmentIndex>(&bytes))
+            .await?;
+    }
+    Ok(missing)
+}
+
 /// A failure of the store ends the command. The inner error is about one object, and names its key.
 fn unless_store_fails<T>(read: Result<T, StoreError>) -> Result<Result<T, String>, Error> {
-    use StoreErrorKind::{Damaged, NotFound};
     match read {
-        Err(error) if !matches!(error.kind, Damaged | NotFound) => Err(store_failure(error)),
+        Err(error) if !error.is_about_object() => Err(store_failure(error)),
         read => Ok(read.map_err(|error| error.message)),
     }
 }
 
 fn store_failure(error: StoreError) -> Error {
-    Error::Ended(error.message)
-        .with_tip("check the URL and the credentials; a restore needs to list and to read objects")
+    Error::Ended(error.message).with_tip(match error.kind {
+        StoreErrorKind::Denied => {
+            "check the credentials; a restore needs to list and to read objects"
+        }
+        StoreErrorKind::Throttled => "run the command again when the store has less load",
+        _ => "check the URL and the store; `ottla doctor` with the same configuration tests both",
+    })
 }

@@ -74,6 +74,10 @@ pub(super) fn start(
     );
     tasks.extend(super::group_offsets_uploader::start(broker, supervisor));
     if let Some(remote) = broker.replicas.remote.clone() {
+        let (beating, store) = (Arc::clone(broker), Arc::clone(&remote));
+        let heartbeat =
+            move || super::store_heartbeat::run(Arc::clone(&beating), Arc::clone(&store));
+        tasks.push(supervisor.spawn("object store heartbeat", heartbeat));
         let purging = Arc::clone(broker);
         let purger =
             move || super::remote_log_purger::run(Arc::clone(&purging), Arc::clone(&remote));

@@ -130,7 +130,13 @@ impl Uploaded {
             // A shard without offsets has no object, so a deleted topic leaves none behind.
             if !upload.groups.is_empty() {
                 upload.uploaded_at = broker.env.clock.now();
-                remote.bucket.put(&directory.key(id), vec![seal(&upload)]).await?;
+                let key = directory.key(id);
+                remote
+                    .in_store(
+                        broker.cluster.store_identity(),
+                        remote.bucket.put(&key, vec![seal(&upload)]),
+                    )
+                    .await?;
             }
             (self.digest, self.current, self.is_sweep_due) = (Some(digest), Some(id), true);
             if !was_known {

@@ -80,7 +80,9 @@ impl Purger {
     }
 
     async fn purge(&mut self, purge: &Purge) {
-        match self.pass(purge).await {
+        // In another store, the pass would find nothing, and the objects would stay for good.
+        let (remote, cluster) = (Arc::clone(&self.remote), Arc::clone(&self.broker.cluster));
+        match remote.in_store(cluster.store_identity(), Box::pin(self.pass(purge))).await {
             Ok(has_found_objects) => {
                 self.warnings.end();
                 if self.schedule.passed(purge, has_found_objects, Instant::now()) {

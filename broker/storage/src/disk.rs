@@ -116,6 +116,12 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
     /// `NotFound`, or another I/O error.
     fn file_len(&self, path: &Path) -> io::Result<u64>;
 
+    /// Identifies a file during one boot of the machine, and so as long as the page cache lasts. A copy of the file has
+    /// another id. `None` if that is unknown.
+    fn boot_scoped_id(&self, _path: &Path) -> Option<String> {
+        None
+    }
+
     /// A file's modification time; `None` if the disk does not track it. A disk that wraps another
     /// must forward this and [`Disk::set_modified`].
     ///

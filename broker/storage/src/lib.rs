@@ -39,10 +39,10 @@ pub use file_range::FileRange;
 pub use journal::{Journal, JournalSync};
 pub use leader_epoch_cache::{EpochEntry, LeaderEpochCache};
 pub use log::{
-    AgeLookup, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource, DeletionJob,
-    Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob, SegmentCheck,
-    SegmentSummary, Slice, SnapshotRead, StartJob, StartReason, SwapJob, SwitchFailure, SyncJob,
-    TimestampOffset, TimestampSearch, ZeroCopy, decode_producer_snapshot,
+    AgeLookup, BootCheckpoint, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource,
+    DeletionJob, Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob,
+    SegmentCheck, SegmentSummary, Slice, SnapshotRead, StartJob, StartReason, SwapJob,
+    SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy, decode_producer_snapshot,
 };
 pub use log_dir::{
     FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, SetAside, StoppedLog,

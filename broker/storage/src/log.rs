@@ -65,7 +65,7 @@ pub use start::{StartJob, StartReason};
 pub(crate) use swap::remove_cleaned;
 pub use swap_job::SwapJob;
 pub use sync::SyncJob;
-pub use tiering::{SegmentSummary, SnapshotRead, decode_producer_snapshot};
+pub use tiering::{BootCheckpoint, SegmentSummary, SnapshotRead, decode_producer_snapshot};
 pub use timestamp::{TimestampOffset, TimestampSearch};
 pub(crate) use truncation::TruncationWatch;
 pub use zero_copy::ZeroCopy;

@@ -88,6 +88,7 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
             && column(&plan["groups"], "/offsets/0/uploaded_offset") == json!([4, 1])
     };
     wait_until("the uploads", || cli.json(&dry_run).is_ok_and(is_complete));
+    assert_fails(&cli, &format!("{dry_run} --own-objects"), 1, &["still runs"]);
     drop(old);
 
     let old_objects = files(bucket.path());
@@ -106,8 +107,10 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
     assert_eq!(column(&report["topics"], "/outcome"), json!(["restored"]), "{report}");
     assert_eq!(column(&report["groups"], "/outcome"), json!(["restored", "restored"]), "{report}");
 
+    // The bucket cannot show that the transaction had no further record, so it is aborted.
+    cli.run_with_input(produce, "new").unwrap();
     let consume = "consume orders -p 0 --from-beginning --read-committed -n 3 --timeout-ms 60000";
-    let expected: String = (0..).zip(&values).map(|(at, value)| format!("{at}:{value},")).collect();
+    let expected = format!("0:{},1:{},4:new,", values[0], values[1]);
     assert_eq!(cli.run(&format!("{consume} -f %o:%s,")).unwrap(), expected);
     assert!(cli.run("config describe topic orders").unwrap().contains("123456789"));
     let offsets = || column(&cli.json("group describe").unwrap(), "/partitions/0/offset");
@@ -121,10 +124,16 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
     assert_eq!(offsets(), json!([3, 2]));
 
     cli.run("topic delete orders").unwrap();
-    let is_old = |path: &PathBuf| old_objects.contains_key(path);
+    let is_old = |path: &PathBuf| {
+        old_objects.contains_key(path) || path.parent().is_some_and(|it| it.ends_with("store"))
+    };
     wait_until("the purge of the new objects", || files(bucket.path()).keys().all(is_old));
     drop(new);
-    assert!(files(bucket.path()) == old_objects, "the old cluster's objects have changed");
+    let left = files(bucket.path());
+    assert!(
+        old_objects.iter().all(|(path, bytes)| left.get(path) == Some(bytes)),
+        "the old cluster's objects have changed"
+    );
 
     let keys = old_objects.keys().filter_map(|it| it.strip_prefix(bucket.path()).ok()?.to_str());
     let is_manifest =
@@ -132,4 +141,21 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
     let key = keys.filter(is_manifest).max().unwrap();
     fs::write(bucket.path().join(key), "damaged").unwrap();
     assert_fails(&cli, &dry_run, 1, &["topic orders cannot be restored", key]);
+
+    // Without that manifest the rest returns, but the topic may not delete the segments that do not.
+    let first =
+        bucket.path().join(ObjectKey::parse(key).unwrap().directory.prefix).join("0/manifest");
+    fs::write(bucket.path().join(key), &old_objects[&bucket.path().join(key)]).unwrap();
+    let (new, hidden) = (start(), bucket.path().join(".hidden"));
+    let (cli, own) = (Cli::new(binary(), new.address()), format!("{restore} --own-objects"));
+    fs::rename(&first, &hidden).unwrap();
+    assert_fails(&cli, &own, 1, &["does not own the old objects", "partition 0 has segments"]);
+    cli.run_with_input(produce, "accepted").unwrap();
+    cli.run("topic delete orders").unwrap();
+    fs::rename(&hidden, &first).unwrap();
+    cli.run(&restore).unwrap();
+    cli.run(&own).unwrap();
+    assert_eq!(cli.json(&own).unwrap()["topics"][0]["owns_objects"], true);
+    cli.run("topic delete orders").unwrap();
+    wait_until("the purge of the old objects", || files(first.parent().unwrap()).is_empty());
 }

@@ -198,3 +198,13 @@ async fn leader_whose_directory_is_gone_hands_over() {
     .await;
     replicas.expect_all_records().await;
 }
+
+#[tokio::test]
+async fn last_replica_of_a_reassignment_is_repaired_before_the_others_go() {
+    let replicas = Replicas::start(hosts(3, &[]), &[SMALL_SEGMENTS]).await;
+    let last = &replicas.brokers[1];
+    flip(&last.partition_dir("t", 0), b"value-07", 1);
+    crate::reassignment::reassign(last, "t", Some(&[12])).await.unwrap();
+    wait_for_isr(last, &replicas.topic, 0, &[12]).await;
+    replicas.expect_all_records().await;
+}

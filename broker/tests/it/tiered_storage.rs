@@ -3,6 +3,7 @@
 //! Most tests write with [`fill`]: each record's value is its offset, and ten records fill a segment.
 
 mod configs;
+mod identity;
 mod objects;
 mod outages;
 mod reads;

@@ -58,6 +58,7 @@ use protocol::{
         list_offsets::ListOffsetsRequest,
         list_partition_reassignments::ListPartitionReassignmentsRequest,
         manage_mirror::ManageMirrorRequest,
+        manage_remote_logs::ManageRemoteLogsRequest,
         metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest,
         offset_delete::OffsetDeleteRequest,
@@ -211,7 +212,8 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_060, 0, 0),
                     (10_061, 0, 0),
                     (10_063, 0, 0),
-                    (10_064, 0, 0)
+                    (10_064, 0, 0),
+                    (10_066, 0, 0)
                 ]
             ]
             .concat()
@@ -331,6 +333,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeDelegationTokenRequest::default()).await;
     call_at_every_version(&mut c, DescribeBalancerRequest::default()).await;
     call_at_every_version(&mut c, ManageMirrorRequest::default()).await;
+    call_at_every_version(&mut c, ManageRemoteLogsRequest::default()).await;
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
     call_at_every_version(&mut c, DescribeHistoryRequest::default()).await;

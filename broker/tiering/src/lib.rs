@@ -1,7 +1,9 @@
 #![doc = include_str!("../README.md")]
 
 mod batches;
+mod download;
 mod group_offsets;
+mod identity;
 mod key;
 mod lineage;
 mod manifest;
@@ -15,7 +17,9 @@ mod sweep;
 mod test_data;
 
 pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
+pub use download::{ReadRate, batches_in_prefix};
 pub use group_offsets::{CommittedOffset, GroupOffsets, OffsetsDirectory, OffsetsUpload};
+pub use identity::{Heartbeat, StoreIdentity};
 pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};
 pub use lineage::{
     FollowerLog, FollowerStart, Lineage, LocalLog, SnapshotLocation, TieredStart, follower_start,
@@ -26,5 +30,7 @@ pub use manifest::{
 pub use retention::{CopyLag, Retention, copy_backlog, is_roll_due, local_start, next_to_copy};
 pub use sealed::{Damaged, seal, unseal};
 pub use segment_index::{AbortedRange, CHUNKS_PER_PART, Chunk, SegmentIndex};
-pub use store::{DELETE_KEYS_MAX, Listing, ObjectStore, StoreError, StoreErrorKind, StoreFuture};
+pub use store::{
+    DELETE_KEYS_MAX, Listing, ObjectStore, Progress, StoreError, StoreErrorKind, StoreFuture,
+};
 pub use sweep::{Sweep, SweepScope, Verdict};

@@ -4,10 +4,11 @@
 //! the cost of a leader change, grows only with the number of pages.
 
 use protocol::{
-    LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName, bug,
+    LeaderEpoch, Offset, PartitionIndex, ProducerId, ProducerStateEntry, Timestamp, TopicId,
+    TopicName, bug,
 };
 
-use crate::{Directory, ObjectId};
+use crate::{AbortedRange, Directory, ObjectId};
 
 protocol::stored! {
     /// The state of a partition's remote log.
@@ -38,6 +39,8 @@ protocol::stored! {
         pages: Vec<Entry> { 0.. },
         /// The latest segments, ascending. The last segment is never in a page.
         segments: Vec<Entry> { 0.. },
+        /// The transactions that a restore has aborted, because their ends were not tiered. No index lists them.
+        cut_transactions: Vec<AbortedRange> { 0.., tag 0 },
     }
 
     /// Segments that have left the manifest. The first ones may have expired since.
@@ -169,9 +172,43 @@ impl Manifest {
             last_epoch: self.id.leader_epoch,
             is_owned: false,
         });
-        self.origins.iter_mut().for_each(|origin| origin.is_owned = owned.contains(&origin.prefix));
+        self.set_owned(owned);
         self.untiered_end = Offset(0);
         self
+    }
+
+    /// Sets the origins whose objects this log may delete. Returns whether that is a change.
+    pub fn set_owned(&mut self, owned: &[String]) -> bool {
+        let before = self.origins.clone();
+        self.origins.iter_mut().for_each(|origin| origin.is_owned = owned.contains(&origin.prefix));
+        self.origins != before
+    }
+
+    /// The directories in which this log may delete objects, oldest first.
+    pub fn owned_directories(&self) -> impl Iterator<Item = Directory<'_>> {
+        let owned =
+            self.origins.iter().filter(|origin| origin.is_owned).map(|origin| &origin.prefix);
+        owned.chain([&self.prefix]).map(|prefix| Directory { prefix, partition: self.partition })
+    }
+
+    /// Aborts the transactions that are open at the tiered offset. Even a committed one may have had further records.
+    pub fn cut_open_transactions(&mut self, producers: &[ProducerStateEntry]) {
+        for &ProducerStateEntry { producer_id, current_txn_first_offset, .. } in producers {
+            let first_offset = current_txn_first_offset.filter(|_| !self.is_cut(producer_id));
+            self.cut_transactions.extend(first_offset.map(|first_offset| AbortedRange {
+                producer_id,
+                first_offset,
+                last_offset: self.end_offset,
+            }));
+        }
+    }
+
+    /// Whether a restore has aborted the transaction that a producer has open at the tiered offset.
+    #[must_use]
+    pub fn is_cut(&self, producer_id: ProducerId) -> bool {
+        self.cut_transactions
+            .iter()
+            .any(|it| (it.producer_id, it.last_offset) == (producer_id, self.end_offset))
     }
 
     /// The directory that this log writes to.
@@ -241,6 +278,7 @@ impl Manifest {
                 epoch_before.map(|epoch| EpochStart { epoch, start_offset: offset.plus(-1) });
             self.epochs = last.into_iter().collect();
         }
+        self.cut_transactions.retain(|it| it.last_offset >= offset);
         self.pages.retain(|entry| entry.end_offset > offset);
         self.segments.retain(|entry| entry.end_offset > offset);
         let started = self.epochs.partition_point(|it| it.start_offset <= offset);

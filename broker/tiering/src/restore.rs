@@ -2,17 +2,22 @@
 //!
 //! The caller runs a [`Survey`], reads the objects that it finds into an [`Inventory`], and gets a [`Plan`].
 
+mod audit;
 mod survey;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use protocol::{
     GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName,
     TopicPartition,
+    api::create_topics::{RestoreSource, SourcePartition},
 };
 
-pub use self::survey::Survey;
-use crate::{Manifest, OffsetsUpload, TopicDescription};
+pub use self::{audit::Audit, survey::Survey};
+use crate::{Directory, Manifest, OffsetsUpload, TopicDescription};
 
 /// The distance between the highest tiered producer id and the new cluster's first. Producers whose records were
 /// never tiered have higher ids, and may still be running.
@@ -25,6 +30,10 @@ const PARTITIONS_MAX: i32 = 1_000_000;
 const DROPPED_CONFIGS: [&str; 2] =
     ["follower.replication.throttled.replicas", "leader.replication.throttled.replicas"];
 
+/// The retention of a topic whose manifests name none. The new cluster's defaults could expire its records at once.
+const BUILT_IN_RETENTION: [(&str, &str); 3] =
+    [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "604800000")];
+
 /// The topics and group offsets that a restore creates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
@@ -32,6 +41,8 @@ pub struct Plan {
     pub topics: Vec<TopicPlan>,
     /// The topics that cannot be restored.
     pub damaged: Vec<DamagedTopic>,
+    /// The prefixes that have segments, but no manifest, like that of a topic that was being deleted.
+    pub without_manifests: Vec<String>,
     /// The groups that have offsets in `topics`.
     pub groups: BTreeMap<GroupId, BTreeMap<TopicPartition, OffsetPlan>>,
 }
@@ -45,7 +56,7 @@ pub struct TopicPlan {
     pub old_id: TopicId,
     /// Its replication factor in the old cluster.
     pub replication_factor: i16,
-    /// Its own overrides.
+    /// Its own overrides, and the retention that it had.
     pub configs: BTreeMap<String, String>,
     /// The prefix of the remote log that it continues.
     pub source: String,
@@ -61,6 +72,41 @@ pub struct TopicPlan {
     pub partitions: Vec<Option<PartitionPlan>>,
     /// Whether an earlier run has created the topic.
     pub is_restored: bool,
+    /// One message for each range of records that was tiered, and does not return.
+    pub losses: Vec<String>,
+}
+
+impl TopicPlan {
+    /// The source for CreateTopics. It owns no object yet, so the topic of a failed restore can be deleted.
+    #[must_use]
+    pub fn restore_source(&self) -> RestoreSource {
+        let partitions =
+            (0..).map(PartitionIndex).zip(&self.partitions).filter_map(|(source_index, plan)| {
+                plan.map(|PartitionPlan { start_offset, end_offset, .. }| SourcePartition {
+                    source_index,
+                    start_offset,
+                    end_offset,
+                })
+            });
+        RestoreSource {
+            source: self.source.clone(),
+            owned: Vec::new(),
+            leader_epoch: self.leader_epoch,
+            next_producer_id: self.next_producer_id,
+            source_partitions: Some(partitions.collect()),
+        }
+    }
+
+    /// Whether the topic has records, and `retention.ms` would remove all of them at once.
+    #[must_use]
+    pub fn is_expired(&self, now: Timestamp) -> bool {
+        let deletes = self.configs.get("cleanup.policy").is_some_and(|it| it.contains("delete"));
+        let ms = self.configs.get("retention.ms").and_then(|it| it.trim().parse::<i64>().ok());
+        let newest = self.partitions.iter().flatten().filter_map(|it| it.last_timestamp).max();
+        newest.zip(ms).is_some_and(|(newest, ms)| {
+            deletes && (0..now.0.saturating_sub(newest.0)).contains(&ms)
+        })
+    }
 }
 
 /// The records with which a partition comes back.
@@ -124,6 +170,8 @@ struct Log {
     partitions: BTreeMap<PartitionIndex, PartitionPlan>,
     errors: Vec<String>,
     is_restored: bool,
+    losses: Vec<String>,
+    without_manifest: Vec<PartitionIndex>,
 }
 
 /// The cluster id in the output of [`log_prefix`](crate::log_prefix).
@@ -151,6 +199,39 @@ impl Inventory {
     /// Records that the highest manifest of a partition under `prefix` cannot be read.
     pub fn add_damaged(&mut self, prefix: &str, error: String) {
         self.logs.entry(prefix.to_owned()).or_default().errors.push(error);
+    }
+
+    /// Adds the highest manifest of a partition, with the ranges whose objects are missing. The partition starts after
+    /// missing first segments, which retention on a full bucket deletes before it can replace the manifest.
+    pub fn add_audited(&mut self, mut manifest: Manifest, missing: &[Range<Offset>]) {
+        for &Range { start, end } in missing {
+            let (partition, is_first) = (manifest.partition, start <= manifest.start_offset);
+            let effect = if is_first { "starts after them" } else { "fails their reads" };
+            let loss = format!(
+                "partition {partition} lacks the objects of offsets {start} to {end}, and {effect}"
+            );
+            self.logs.entry(manifest.prefix.clone()).or_default().losses.push(loss);
+            if is_first {
+                manifest.advance_start(end, None);
+            }
+        }
+        self.add_manifest(&manifest);
+    }
+
+    /// Records that a partition has segments, but no manifest.
+    pub fn add_without_manifest(&mut self, Directory { prefix, partition }: Directory<'_>) {
+        self.logs.entry(prefix.to_owned()).or_default().without_manifest.push(partition);
+    }
+
+    /// Records that a topic of the new cluster continues the log under `prefix`, even if it has written no manifest yet.
+    pub fn set_restored(&mut self, prefix: &str) {
+        self.logs.entry(prefix.to_owned()).and_modify(|log| log.is_restored = true);
+    }
+
+    /// The time of the latest manifest of a topic that is not restored yet.
+    #[must_use]
+    pub fn written_at(&self) -> Option<Timestamp> {
+        self.logs.values().filter(|log| !log.is_restored).map(|log| log.written_at).max()
     }
 
     /// Adds the latest upload of a partition of `__consumer_offsets`.
@@ -183,6 +264,7 @@ impl Inventory {
                 Some((topic, _)) => {
                     by_name.entry(&topic.name).or_default().push((source, log, topic))
                 }
+                None if log.errors.is_empty() => plan.without_manifests.push(source.clone()),
                 None => plan.damaged.push(log.damaged(source)),
             }
         }
@@ -197,6 +279,10 @@ impl Inventory {
             }
             let owned = log.owned_origins.iter().chain([source]).filter(|_| owns_objects);
             let partition = |index| log.partitions.get(&PartitionIndex(index)).copied();
+            let emptied = log.without_manifest.iter().filter(|it| !log.partitions.contains_key(it));
+            let emptied = emptied.map(|it| {
+                format!("partition {it} has segments in the bucket, but has lost its manifest")
+            });
             plan.topics.push(TopicPlan {
                 name: name.clone(),
                 old_id: topic.id,
@@ -209,6 +295,7 @@ impl Inventory {
                 next_producer_id,
                 partitions: (0..topic.partition_count).map(partition).collect(),
                 is_restored: log.is_restored,
+                losses: log.losses.iter().cloned().chain(emptied).collect(),
             });
         }
         self.plan_groups(&mut plan);
@@ -289,7 +376,9 @@ impl Log {
 
 fn configs(topic: &TopicDescription) -> BTreeMap<String, String> {
     let kept = topic.configs.iter().filter(|it| !DROPPED_CONFIGS.contains(&it.name.as_str()));
-    let mut configs: BTreeMap<_, _> = kept.map(|it| (it.name.clone(), it.value.clone())).collect();
+    let mut configs =
+        BTreeMap::from(BUILT_IN_RETENTION.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    configs.extend(kept.map(|it| (it.name.clone(), it.value.clone())));
     configs.insert("remote.storage.enable".to_owned(), "true".to_owned());
     configs
 }

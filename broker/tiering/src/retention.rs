@@ -5,6 +5,9 @@ use storage::SegmentSummary;
 
 use crate::{Manifest, Page};
 
+/// The age below which a short `local.retention.ms` closes no segment.
+const ROLL_AGE_MS_MIN: i64 = 1_000;
+
 /// A pair of retention limits. `None` is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
@@ -73,15 +76,15 @@ impl Retention {
         limit: Offset,
         now: Timestamp,
     ) -> Offset {
-        let size = spans.clone().fold(0, |sum: u64, span| sum.saturating_add(span.size));
-        let mut excess = self.bytes.map_or(0, |bytes| size.saturating_sub(bytes));
+        let mut left = spans.clone().fold(0, |sum: u64, span| sum.saturating_add(span.size));
         let mut end = Offset(0);
         for span in spans.take_while(|span| span.end_offset <= limit) {
-            let is_excess = span.size > 0 && span.size <= excess;
+            left = left.saturating_sub(span.size);
+            let is_excess = self.bytes.is_some_and(|bytes| left >= bytes);
             if !is_excess && !self.is_expired(span.timestamp, now) {
                 break;
             }
-            (excess, end) = (excess.saturating_sub(span.size), span.end_offset);
+            end = span.end_offset;
         }
         end
     }
@@ -120,17 +123,25 @@ pub fn local_start(
 
 /// Whether the active segment has to be closed, so that it can be copied. An append does that too, but an idle
 /// partition's last records would stay out of the bucket.
+///
+/// The records of a backfill are past the local retention on arrival. As in Kafka, they close one segment for each
+/// `log.retention.check.interval.ms`.
 #[must_use]
 pub fn is_roll_due(
     local: &[SegmentSummary],
     local_retention: Retention,
     segment_ms: i64,
+    check_interval_ms: i64,
     now: Timestamp,
 ) -> bool {
     local.last().filter(|it| it.is_active && it.size > 0).is_some_and(|active| {
-        now.0.saturating_sub(active.created.0) > segment_ms
-            || local_retention.is_expired(local_timestamp(active, now), now)
-            || local_retention.bytes == Some(0)
+        let age_ms = now.0.saturating_sub(active.created.0);
+        let is_expired = local_retention.is_expired(local_timestamp(active, now), now)
+            || local_retention.bytes == Some(0);
+        let age_ms_min = local_retention
+            .ms
+            .map_or(check_interval_ms, |ms| ms.max(ROLL_AGE_MS_MIN).min(check_interval_ms));
+        age_ms > segment_ms || (is_expired && age_ms >= age_ms_min)
     })
 }
 
@@ -236,10 +247,27 @@ mod tests {
     #[test]
     fn idle_active_segment_rolls_by_either_age() {
         let is_due = |retention, segment_ms| {
-            is_roll_due(&local(0..2), retention, segment_ms, Timestamp(5000))
+            is_roll_due(&local(0..2), retention, segment_ms, 300_000, Timestamp(5000))
         };
         assert!(!is_due(by_age(3000), 4000));
         assert!(is_due(by_age(2999), 4000) && is_due(by_age(3000), 3999));
+    }
+
+    #[test]
+    fn backfill_closes_one_segment_for_each_retention_check() {
+        let active = [SegmentSummary { created: Timestamp(90_000), ..local(0..1).remove(0) }];
+        let is_due = |now| is_roll_due(&active, by_age(50_000), i64::MAX, 3_000, Timestamp(now));
+        assert_eq!([92_999, 93_000].map(is_due), [false, true]);
+    }
+
+    #[test]
+    fn size_retention_passes_a_segment_that_the_log_starts_in() {
+        let (mut manifest, retention) = (manifest(0), Retention { ms: None, bytes: Some(200) });
+        manifest.advance_start(Offset(5), None);
+        assert_eq!(
+            retention.log_start(&manifest, None, &local(0..5), Offset(50), Timestamp(0)),
+            Offset(30)
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ use protocol::{
     LeaderEpoch, Offset, ProducerId, Timestamp,
     api::fetch::AbortedTransaction,
     bug,
-    records::{Batches, crc32c},
+    records::{Batches, crc32c, validate},
 };
 use storage::AbortedTxn;
 
@@ -54,6 +54,16 @@ protocol::wire_struct! {
         first_offset: Offset { 0.. },
         /// The marker's offset.
         last_offset: Offset { 0.. },
+    }
+}
+
+impl AbortedRange {
+    /// The entry for a Fetch response, if the transaction overlaps `offsets`.
+    #[must_use]
+    pub fn within(&self, offsets: &Range<Offset>) -> Option<AbortedTransaction> {
+        let Self { producer_id, first_offset, last_offset } = *self;
+        (first_offset < offsets.end && last_offset >= offsets.start)
+            .then_some(AbortedTransaction { producer_id, first_offset })
     }
 }
 
@@ -123,17 +133,23 @@ impl SegmentIndex {
         numbered.map(|(number, chunk)| (number / CHUNKS_PER_PART, *chunk))
     }
 
-    /// The aborted transactions that overlap `offsets`.
+    /// Verifies batches from `offset` on that are only a part of their chunk, so that its CRC does not apply. The index
+    /// gives the fields that a batch's own CRC leaves out. False also at a gap that compaction has left.
     #[must_use]
-    pub fn aborted_in(&self, offsets: &Range<Offset>) -> Vec<AbortedTransaction> {
-        let begun = self.aborted.iter().take_while(|it| it.first_offset < offsets.end);
-        let overlapping = begun.filter(|it| it.last_offset >= offsets.start);
-        overlapping
-            .map(|it| AbortedTransaction {
-                producer_id: it.producer_id,
-                first_offset: it.first_offset,
+    pub fn has_batches(&self, mut offset: Offset, bytes: &[u8]) -> bool {
+        let mut headers = Batches::new(bytes).map(|batch| validate(batch.ok()?.1).ok());
+        let mut size = 0;
+        let is_intact = headers.all(|header| {
+            header.is_some_and(|header| {
+                let epoch =
+                    self.epochs.iter().rfind(|it| it.start_offset <= offset).map(|it| it.epoch);
+                let is_expected =
+                    header.base_offset == offset && epoch == Some(header.partition_leader_epoch);
+                (offset, size) = (header.next_offset(), size + header.size_in_bytes());
+                is_expected
             })
-            .collect()
+        });
+        is_intact && size > 0 && size == bytes.len()
     }
 
     /// Whether a transaction that is open at the segment's end was committed. It had ended when the segment
@@ -182,7 +198,7 @@ mod tests {
         let index = SegmentIndex::new(id(1, 1), &[aborted(1, 0, 3), aborted(2, 5, 12)]);
         assert!(index.is_committed(ProducerId(1), Offset(10)), "only its earlier one was aborted");
         assert!(!index.is_committed(ProducerId(2), Offset(10)));
-        let producers = |offsets| index.aborted_in(&offsets).len();
+        let producers = |offsets| index.aborted.iter().filter_map(|it| it.within(&offsets)).count();
         assert_eq!([Offset(3)..Offset(6), Offset(4)..Offset(5)].map(producers), [2, 0]);
     }
 }

@@ -1,6 +1,10 @@
 //! The interface to an object store. Timeouts and retries are the caller's, so that the simulator runs
 //! them too.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 use std::{fmt::Debug, ops::Range, pin::Pin};
 
 use bytes::Bytes;
@@ -27,6 +31,28 @@ pub trait ObjectStore: Debug + Send + Sync {
     /// Deletes at most [`DELETE_KEYS_MAX`] objects, in any order. A missing one is no error. After an
     /// error, any of them may be deleted.
     fn delete<'a>(&'a self, keys: &'a [String]) -> StoreFuture<'a, ()>;
+
+    /// A handle to the same store for one request, which does not time out as long as it reports progress.
+    fn reporting_to(&self, _progress: &Progress) -> Option<Box<dyn ObjectStore>> {
+        None
+    }
+}
+
+/// Whether a request has advanced, by bytes of a body or a page of a listing. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Progress(Arc<AtomicBool>);
+
+impl Progress {
+    /// Notes an advance.
+    pub fn report(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether there was one since the last call.
+    #[must_use]
+    pub fn take(&self) -> bool {
+        self.0.swap(false, Ordering::Relaxed)
+    }
 }
 
 /// One page of a listing.
@@ -65,10 +91,13 @@ impl StoreError {
         Self { kind, message: message.into() }
     }
 
-    /// Whether the store has responded, but the object is missing or damaged.
+    /// Whether the store has responded, but the object is missing, damaged or archived.
     #[must_use]
     pub fn is_about_object(&self) -> bool {
-        matches!(self.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged)
+        matches!(
+            self.kind,
+            StoreErrorKind::NotFound | StoreErrorKind::Damaged | StoreErrorKind::Archived
+        )
     }
 }
 
@@ -82,6 +111,12 @@ pub enum StoreErrorKind {
     Denied,
     /// The bytes fail their checksum, or are in an unknown format.
     Damaged,
-    /// Any other failure, such as a timeout or throttling.
+    /// Any other failure, such as a timeout.
     Unavailable,
+    /// The store wants fewer requests.
+    Throttled,
+    /// The store takes no write until objects are deleted.
+    Full,
+    /// The object is in a storage class from which it cannot be read.
+    Archived,
 }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use protocol::bug;
 
-use crate::{Directory, Entry, Kind, Location, Manifest, ObjectKey, Page};
+use crate::{Entry, Kind, Location, Manifest, ObjectKey, Page};
 
 /// The objects that a sweep looks at. Each scope includes the previous ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,17 +47,14 @@ impl Sweep {
     /// A sweep of the partition's own objects, and of the inherited ones that it owns.
     #[must_use]
     pub fn new(manifest: &Manifest, scope: SweepScope) -> Self {
-        let owned = manifest.origins.iter().filter(|origin| origin.is_owned);
-        let prefixes = owned.map(|origin| &origin.prefix).chain([&manifest.prefix]);
         // Manifests go first: an origin's must not outlive the objects that it names.
         let kinds = match scope {
             SweepScope::Manifests => &[Kind::Manifest][..],
             SweepScope::Expired | SweepScope::Orphans => &[Kind::Manifest, Kind::Page, Kind::Data],
         };
-        let partition = manifest.partition;
-        let prefixes = prefixes.flat_map(|prefix| {
-            kinds.iter().map(move |kind| Directory { prefix, partition }.of_kind(*kind))
-        });
+        let prefixes = manifest
+            .owned_directories()
+            .flat_map(|directory| kinds.iter().map(move |kind| directory.of_kind(*kind)));
         Self { scope, prefixes: prefixes.collect(), after: None }
     }
 

@@ -6,6 +6,7 @@ mod can_stop;
 mod current;
 mod decommission;
 mod events;
+mod forget_store;
 mod liveness;
 mod log_dirs;
 mod metadata;
@@ -31,6 +32,7 @@ pub use self::backup::read_backup;
 pub(crate) use self::{
     balancing::Rate,
     events::fetch_events,
+    forget_store::manage_remote_logs,
     source::{MetadataSource, describe_metadata},
     status::counted,
 };
@@ -87,6 +89,8 @@ enum Action {
     Decommission(decommission::Decommission),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
+    /// Give up an object store that is gone for good, and tier into the one that the brokers have now.
+    ForgetStore(forget_store::ForgetStore),
     /// Enable the features of a new release, once every node runs it.
     Upgrade(upgrade::Upgrade),
 }
@@ -139,6 +143,9 @@ impl Cluster {
             }
             Some(Action::Upgrade(upgrade)) => {
                 upgrade.connect.clone().within(upgrade.run(context)).await
+            }
+            Some(Action::ForgetStore(command)) => {
+                command.connect.clone().within(Box::pin(command.run(context))).await
             }
             Some(Action::LogDirs(log_dirs)) => Box::pin(log_dirs.run(context)).await,
             Some(Action::Metadata(metadata)) => Box::pin(metadata.run(context)).await,

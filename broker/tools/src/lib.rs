@@ -49,5 +49,5 @@ pub use command::Command;
 pub use context::Context;
 pub use error::Error;
 pub use printable::printable;
-pub use restore::{RestoreFlags, RestoreTarget};
+pub use restore::{RestoreFlags, RestoreTarget, TargetLogs};
 pub use units::expand_units;

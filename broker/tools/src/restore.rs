@@ -4,21 +4,24 @@
 mod report;
 mod target;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, pin::pin};
 
 use clap::Args;
+use client::env::{Clock as _, SystemClock};
 use futures_util::{StreamExt as _, stream};
 use protocol::{TopicName, TopicPartition};
-use tiering::restore::{DamagedTopic, Inventory, Plan};
+use tiering::restore::{DamagedTopic, Inventory, Plan, TopicPlan};
 
 use self::report::{GroupView, Report, TopicView};
-pub use self::target::RestoreTarget;
+pub use self::target::{RestoreTarget, TargetLogs};
 use crate::{
     Context, Error,
     access::explain,
     connect::Connect,
+    offset_lookup::Offsets,
     output::{Output, ignore_broken_pipe},
     printable,
+    setting::{Setting, setting},
 };
 
 /// The most topics or groups that are being restored at once.
@@ -39,6 +42,9 @@ pub struct RestoreFlags {
     /// Let retention and topic deletion remove the old cluster's objects. It must be gone for good.
     #[arg(long)]
     own_objects: bool,
+    /// Replace a config of the restored topics, such as retention.ms=-1 for an old backup. May be repeated.
+    #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = setting)]
+    topic_configs: Vec<Setting>,
     /// Replicas per partition [default: as in the old cluster, at most the number of brokers].
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
@@ -61,34 +67,46 @@ impl RestoreFlags {
         self.connect.within(connecting).await.map(Some).map_err(explain)
     }
 
+    /// The value of `--from`.
+    #[must_use]
+    pub fn named_cluster(&self) -> Option<&str> {
+        self.from.as_deref()
+    }
+
+    /// The value of `--own-objects`.
+    #[must_use]
+    pub fn owns_objects(&self) -> bool {
+        self.own_objects
+    }
+
+    /// Whether `--topic` selects a topic.
+    #[must_use]
+    pub fn is_wanted(&self, name: &TopicName) -> bool {
+        self.topics.is_empty() || self.topics.iter().any(|wanted| wanted == name.as_str())
+    }
+
     /// Chooses the old cluster among those that have objects at `url`.
     ///
     /// # Errors
     /// `--from` names none of them, or is needed.
-    pub fn old_cluster(
-        &self,
-        url: &str,
-        clusters: &[&str],
-        target: Option<&RestoreTarget>,
-    ) -> Result<String, Error> {
-        let own = target.map(RestoreTarget::cluster_id);
-        let others: Vec<_> = clusters.iter().filter(|id| Some(**id) != own).collect();
-        let error = match (self.from.as_deref(), &others[..]) {
+    pub fn old_cluster(&self, url: &str, clusters: &[&str]) -> Result<String, Error> {
+        let error = match (self.from.as_deref(), clusters) {
             _ if clusters.is_empty() => {
-                let error = Error::NotFound(format!("no cluster has objects in {url}"));
+                let error = Error::NotFound(format!("no earlier cluster has objects in {url}"));
                 return Err(error.with_tip("the URL must be the old cluster's, with its prefix"));
             }
             (Some(id), _) if clusters.contains(&id) => return Ok(id.to_owned()),
             (Some(id), _) => Error::NotFound(format!("cluster {id} has no objects in {url}")),
-            (None, [only]) => return Ok((**only).to_owned()),
-            (None, []) => Error::Usage(format!("only the new cluster's id has objects in {url}")),
+            (None, [only]) => return Ok((*only).to_owned()),
+
             (None, _) => Error::Usage(format!("several clusters have objects in {url}")),
         };
         Err(error.with_tip(format!("--from takes one of: {}", printable(&clusters.join(", ")))))
     }
 
     /// Restores the topics and then the group offsets, or without a `target` only shows them. `unread_uploads` has an
-    /// error for each upload of group offsets that is missing from the inventory.
+    /// error for each upload of group offsets that is missing from the inventory. `check_source_is_gone` precedes the
+    /// effect of `--own-objects`.
     ///
     /// # Errors
     /// The first failure. The others are printed as warnings, and none stops the rest of the restore.
@@ -98,12 +116,15 @@ impl RestoreFlags {
         inventory: &Inventory,
         unread_uploads: Vec<String>,
         target: Option<&RestoreTarget>,
+        check_source_is_gone: impl Future<Output = Result<(), String>>,
         mut context: Context,
     ) -> Result<(), Error> {
-        let is_wanted = |name: &TopicName| {
-            self.topics.is_empty() || self.topics.iter().any(|wanted| wanted == name.as_str())
-        };
-        let plan = inventory.plan(self.own_objects, is_wanted);
+        let mut plan = inventory.plan(self.own_objects, |name| self.is_wanted(name));
+        for topic in plan.topics.iter_mut().filter(|it| !it.is_restored) {
+            topic
+                .configs
+                .extend(self.topic_configs.iter().map(|it| (it.key.clone(), it.value.clone())));
+        }
         let mut report = Report::new(old_cluster_id, self.dry_run, self.own_objects);
         let mut failures = Vec::new();
         let restored = self.restore_topics(&plan, target, &mut report, &mut failures).await;
@@ -122,10 +143,70 @@ impl RestoreFlags {
         self.restore_groups(&plan, &restored, target, &mut report, &mut failures).await;
         let unread = |error| Error::Cluster(format!("some groups are not restored: {error}"));
         failures.extend(unread_uploads.into_iter().map(unread));
+        if self.own_objects {
+            let source = check_source_is_gone.await;
+            for topic in plan.topics.iter().filter(|it| restored.contains(&it.name)) {
+                let result = self.own_objects(topic, target, &source).await;
+                report.set_owned(topic, result.is_ok() && target.is_some());
+                failures.extend(result.err());
+            }
+        }
         let printed = self.output.print_text(&mut *context.output, &report, ToString::to_string);
         ignore_broken_pipe(printed)?;
         report.warnings().for_each(|warning| context.warn(warning));
+        for prefix in plan.without_manifests.iter().filter(|_| self.topics.is_empty()) {
+            context.warn(printable(&format!(
+                "{prefix} has segments but no manifest, and is not restored"
+            )));
+        }
         context.report_failures(failures).map_err(explain)
+    }
+
+    /// Lets a restored topic delete the old objects, unless a second restore could get more out of them.
+    async fn own_objects(
+        &self,
+        topic: &TopicPlan,
+        target: Option<&RestoreTarget>,
+        source: &Result<(), String>,
+    ) -> Result<(), Error> {
+        let expiry = is_expired(topic).then_some("its retention would delete all of them");
+        if let Some(reason) =
+            source.as_ref().err().or_else(|| topic.losses.first()).map(String::as_str).or(expiry)
+        {
+            let message = format!("topic {} does not own the old objects: {reason}", topic.name);
+            return Err(Error::Cluster(printable(&message))
+                .with_tip("the topic can be used as it is, and deletes none of them"));
+        }
+        let Some(target) = target else { return Ok(()) };
+        self.connect.within(target.own_objects(topic)).await
+    }
+
+    /// Restores a topic. `--timeout` starts again whenever further partitions have loaded their manifests.
+    async fn restore_topic(
+        &self,
+        target: &RestoreTarget,
+        topic: &TopicPlan,
+        factor: i16,
+    ) -> Result<Offsets, Error> {
+        let (mut restoring, mut serving) =
+            (pin!(target.restore_topic(topic, factor)), target.serving_at_start());
+        loop {
+            let timeout = match self.connect.within(async { Ok((&mut restoring).await) }).await {
+                Ok(result) => return result,
+                Err(timeout) => timeout,
+            };
+            match target.remote_logs().await.map(|logs| logs.serving) {
+                Ok(now) if now > serving => serving = now,
+                Ok(_) => {
+                    let error = Error::Cluster(format!(
+                        "timed out waiting for the leaders of topic {}",
+                        topic.name
+                    ));
+                    return Err(error.with_tip(format!("`ottla topic explain {}` shows the cause; remove it, and run the command again", topic.name)));
+                }
+                Err(_) => return Err(timeout),
+            }
+        }
     }
 
     /// Returns the topics that can take group offsets.
@@ -142,7 +223,7 @@ impl RestoreFlags {
             let factor = self.replication_factor.unwrap_or(default);
             let mut view = TopicView::planned(topic, factor);
             let Some(target) = target else { return (topic, view, None) };
-            let result = self.connect.within(target.restore_topic(topic, factor)).await;
+            let result = Box::pin(self.restore_topic(target, topic, factor)).await;
             view.finish(topic, &result);
             (topic, view, result.err())
         });
@@ -196,6 +277,10 @@ impl RestoreFlags {
         };
         self.topics.iter().filter(|name| !names.contains(name.as_str())).map(missing).collect()
     }
+}
+
+fn is_expired(topic: &TopicPlan) -> bool {
+    topic.is_expired(SystemClock.now())
 }
 
 fn damage(DamagedTopic { name, source, errors }: &DamagedTopic) -> Error {

@@ -178,6 +178,10 @@ api_keys! {
     CopyMirrorOffsets = 10_063,
     /// Ottla's extension, broker listeners only: a broker's samples of traffic and lag.
     DescribeHistory = 10_064,
+    /// Ottla's extension, from a broker to the controller: the partitions that have a manifest.
+    ReportManifests = 10_065,
+    /// Ottla's extension: gives a restored topic its source's objects, or gives up a lost object store.
+    ManageRemoteLogs = 10_066,
 }
 
 impl ApiKey {

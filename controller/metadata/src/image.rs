@@ -233,6 +233,8 @@ impl ClusterImage {
         if level < MetadataVersion::TIERED_STORAGE {
             // The downgrade was refused unless all of them were purged.
             self.remote_logs = Arc::default();
+        } else if level < MetadataVersion::STORE_IDENTITY {
+            Arc::make_mut(&mut self.remote_logs).drop_identities();
         }
     }
 

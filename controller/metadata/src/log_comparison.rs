@@ -355,9 +355,17 @@ impl ClusterImage {
         let mut outcome = election.elect_leader(partition.isr.clone(), None);
         let is_complete = comparison == LogComparison::Complete;
         if is_complete {
-            // The bucket may have more than the best log, unless an earlier leader has compared them.
+            // The bucket may have more than the best log, unless an earlier leader has compared them, and a
+            // replica that was complete still has its log.
+            let has_log = |id: &BrokerId| {
+                !partition.empty_replicas.contains(id)
+                    && !partition.has_damage(*id, DamageKind::LostTail)
+            };
             outcome.leader_recovery_state = match self.remote_logs().active(topic_id) {
-                Some(_) => partition.leader_recovery_state,
+                Some(_) if partition.former_elr.iter().any(has_log) => {
+                    partition.leader_recovery_state
+                }
+                Some(_) => LeaderRecoveryState::Recovering,
                 None => LeaderRecoveryState::Recovered,
             };
         }

@@ -46,7 +46,7 @@ pub use mirror::{
 };
 pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
-pub use remote_log::{RemoteLogRecord, RemoteLogState};
+pub use remote_log::{RecordedManifest, RemoteLogRecord, RemoteLogState};
 pub use topic::{RemoveTopicRecord, TopicRecord};
 
 /// Declares [`MetadataRecord`]. Each line has one record type and its `metadata.version => record

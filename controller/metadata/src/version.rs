@@ -47,6 +47,9 @@ impl MetadataVersion {
     /// The first level at which a replica drops committed records only for a recorded reason.
     pub const PROTECTED_RECORDS: Self = Self(6);
 
+    /// The first level that records the object store's id, and the partitions that have a manifest.
+    pub const STORE_IDENTITY: Self = Self(6);
+
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]
     pub fn from_level(level: i16) -> Option<Self> {

@@ -53,6 +53,7 @@ struct State {
     capacity_bytes: u64,
     /// The process that may use the disk. An odd number means that the machine is down.
     incarnation: u64,
+    power_losses: u64,
     changes: u64,
     /// The state before each mutating call, during [`SimDisk::crash_outcomes`].
     crash_points: Option<Vec<Tree>>,
@@ -74,6 +75,7 @@ impl SimDisk {
             sent: References::default(),
             capacity_bytes: CAPACITY_BYTES,
             incarnation: 0,
+            power_losses: 0,
             changes: 0,
             crash_points: None,
         };
@@ -86,6 +88,7 @@ impl SimDisk {
         let State { tree, rng, .. } = &mut *state;
         if crash == Crash::Power {
             tree.lose_power(rng);
+            state.power_losses += 1;
         }
         state.faults = Faults::default();
         state.locks.clear();
@@ -372,6 +375,11 @@ impl Disk for SimDisk {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    fn boot_scoped_id(&self, path: &Path) -> Option<String> {
+        let state = self.lock_if_alive().ok()?;
+        Some(format!("{}-{:?}", state.power_losses, state.tree.find(path).ok()?))
     }
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {

@@ -65,6 +65,10 @@ impl<T: Disk + ?Sized> Disk for Delayed<T> {
         self.inner.exists(path)
     }
 
+    fn boot_scoped_id(&self, path: &Path) -> Option<String> {
+        self.inner.boot_scoped_id(path)
+    }
+
     fn file_len(&self, path: &Path) -> io::Result<u64> {
         self.inner.file_len(path)
     }

@@ -17,7 +17,7 @@ use crate::{
     world::World,
 };
 
-const EFFECTS: [Effect; 11] = [
+const EFFECTS: [Effect; 15] = [
     Effect::Unavailable,
     Effect::Denied,
     Effect::Slow,
@@ -29,6 +29,10 @@ const EFFECTS: [Effect; 11] = [
     Effect::FlippedBit,
     Effect::Missing,
     Effect::ShortPages,
+    Effect::Foreign,
+    Effect::ReadOnly,
+    Effect::Full,
+    Effect::Narrow,
 ];
 
 /// The longest fault. It exceeds the timeout of a request.

@@ -184,14 +184,42 @@ impl Model {
         if self.bucket.logs.get(&name).is_some_and(|log| log.manifest.id >= parsed.id) {
             return Ok(());
         }
+        let log =
+            self.bucket.remote_log(key).map_err(|finding| self.violation(finding, Some(id)))?;
+        self.set_remote_log(id, log, now)
+    }
+
+    /// Applies the log start offsets that the controller records for a full store, like those of new manifests.
+    pub(crate) fn apply_recorded_starts(&mut self, now: Timestamp) -> CheckResult {
+        let is_behind = |id: &PartitionId, log: &RemoteLog| {
+            self.quorum.image.recorded_log_start((id.topic, id.partition))
+                > Some(log.manifest.start_offset)
+        };
+        let behind = self.partitions.keys().filter_map(|id| {
+            Some((*id, self.remote_log(*id)?.1.filter(|log| is_behind(id, log))?.clone()))
+        });
+        Vec::from_iter(behind)
+            .into_iter()
+            .try_for_each(|(id, log)| self.set_remote_log(id, log, now))
+    }
+
+    fn set_remote_log(
+        &mut self,
+        id: PartitionId,
+        mut log: RemoteLog,
+        now: Timestamp,
+    ) -> CheckResult {
+        if let Some(start) = self.quorum.image.recorded_log_start((id.topic, id.partition)) {
+            log.manifest.advance_start(start, None);
+            log.segments.retain(|entry| entry.end_offset > start);
+        }
         let clock_max = Timestamp(now.0 + self.bucket.skew_ms_max);
-        let check = |log| remote_log::check_manifest(self, id, &log, clock_max).map(|()| log);
-        let log = self.bucket.remote_log(key).and_then(check);
-        let log = log.map_err(|finding| self.violation(finding, Some(id)))?;
+        remote_log::check_manifest(self, id, &log, clock_max)
+            .map_err(|finding| self.violation(finding, Some(id)))?;
         let partition = self.partitions.entry(id).or_default();
         partition.tiered_end_max = partition.tiered_end_max.max(log.manifest.end_offset);
         partition.log_start_max = partition.log_start_max.max(log.manifest.start_offset);
-        self.bucket.logs.insert(name, log);
+        self.bucket.logs.insert((log.manifest.prefix.clone(), id.partition), log);
         self.check_local_starts(id)
     }
 

@@ -96,13 +96,19 @@ impl Observer {
         Some(model.remote_log(model.id_of(partition)?)?.1?.manifest.clone())
     }
 
-    /// The offsets of the remote log that a `read_committed` consumer must receive.
+    /// The offsets of the remote log that a `read_committed` consumer must receive after a restore, which
+    /// aborts the transactions whose markers are not tiered.
     pub(crate) fn committed_remote_offsets(&self, partition: &TopicPartition) -> Vec<Offset> {
         let model = self.model();
         let log = model.id_of(partition).and_then(|id| model.remote_log(id)?.1);
-        let batches = log.into_iter().flat_map(|log| model.bucket.batches(log));
-        let visible = batches.filter(|batch| {
-            !batch.is_transactional() || model.transactions.is_committed(partition, batch.base)
+        let batches = Vec::from_iter(log.into_iter().flat_map(|log| model.bucket.batches(log)));
+        let markers = BTreeMap::from_iter(
+            batches.iter().filter(|it| it.is_control()).map(|it| (it.producer, it.base)),
+        );
+        let visible = batches.iter().filter(|batch| {
+            !batch.is_transactional()
+                || (model.transactions.is_committed(partition, batch.base)
+                    && markers.get(&batch.producer) > Some(&batch.base))
         });
         visible.flat_map(|batch| batch.base.0..batch.end.0).map(Offset).collect()
     }

@@ -375,3 +375,65 @@ pub(super) async fn damaged_segment_is_repaired_from_the_bucket(world: World) ->
     };
     probed(&world, scenario).await
 }
+
+/// The store is a foreign, a full or a narrow one, first for a running leader and then for a new one. Retention goes on
+/// in the full store, and no record is lost in the foreign one.
+pub(super) async fn leaders_outlast_a_foreign_full_or_narrow_store(world: World) -> Result<()> {
+    let scenario = async {
+        let mut fixture =
+            start(&world, tiered_topic(&world).config("retention.bytes", "12000")).await?;
+        world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+        for effect in [Effect::Foreign, Effect::Full, Effect::Narrow] {
+            let fault = world.bucket()?.inject(Fault::new(effect));
+            for _ in 0..2 {
+                let end = fixture.end();
+                fixture.write(3 * RECORDS).await?;
+                sleep(TASK_TIME).await;
+                let has_expired = || {
+                    world
+                        .observer
+                        .highest_manifest(&fixture.partition)
+                        .is_some_and(|it| it.start_offset > end)
+                };
+                world.wait_for("retention", || effect != Effect::Full || has_expired()).await?;
+                fail_over(&fixture, false).await?;
+            }
+            drop(fault);
+            write_and_tier(&mut fixture).await?;
+        }
+        convergence::wait_for_quiescence(&world).await
+    };
+    probed(&world, scenario).await
+}
+
+/// The only replica is killed again and again during an outage of the store, and goes on. With a new disk it waits.
+pub(super) async fn only_replica_waits_for_the_store_only_after_a_loss(world: World) -> Result<()> {
+    let mut fixture = start(&world, tiered_topic(&world).replication_factor(1)).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    let leader = world.leader(&fixture.partition).await?;
+    let outage = world.bucket()?.inject(Fault::new(Effect::Stalled));
+    for is_intact in [true, true, false, false] {
+        if is_intact {
+            leader.kill()
+        } else {
+            leader.wipe()?
+        }
+        leader.start();
+        leader.wait_until_serving().await?;
+        sleep(TASK_TIME).await;
+        let written = fixture.try_to_write(1, SHORT_TIMEOUT).await;
+        require(
+            written == usize::from(is_intact),
+            STORE_OFF_PRODUCE_PATH,
+            &format!("{written} writes"),
+        )?;
+    }
+    drop(outage);
+    fixture.write(RECORDS).await?;
+    convergence::wait_for_quiescence(&world).await
+}
+
+pub(super) async fn backfill_and_slow_replay_have_bounded_costs(world: World) -> Result<()> {
+    world.start().await?;
+    super::store_costs::check(&world, Flush::Sometime).await
+}

@@ -33,10 +33,10 @@ const PROBES: usize = 2;
 
 /// How long a partition is probed after its last change. The chunks that probes leave half read fill a small
 /// cache, and would hold up a scenario's final read.
-const IDLE_TIME: Duration = Duration::from_secs(3);
+pub(crate) const IDLE_TIME: Duration = Duration::from_secs(3);
 
 /// The last Fetch version that identifies topics by name.
-const VERSION_WITH_TOPIC_NAMES: i16 = 12;
+pub(crate) const VERSION_WITH_TOPIC_NAMES: i16 = 12;
 
 /// The running probes. Dropping this stops them.
 #[derive(Debug)]

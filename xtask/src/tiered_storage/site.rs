@@ -31,7 +31,7 @@ const SETTINGS: [&str; 8] = [
 ];
 
 /// The id of the cluster that replaces a destroyed one.
-const SECOND_CLUSTER_ID: &str = "b3R0bGEtdGVzdC1raXQtMg";
+pub(super) const SECOND_CLUSTER_ID: &str = "b3R0bGEtdGVzdC1raXQtMg";
 
 /// One partition, as `ottla topic describe` shows it.
 #[derive(Debug)]
@@ -113,12 +113,12 @@ impl Site {
         self.cli().run(&format!("topic create {TOPIC} {configs} {flags}")).map(drop)
     }
 
-    /// Deletes the topic, and waits until the bucket has only the offsets of groups.
+    /// Deletes the topic, and waits until the bucket has only the offsets of groups and its id.
     pub(super) fn delete_topic(&self) -> Result<()> {
         self.cli().run(&format!("topic delete {TOPIC}"))?;
         wait::retry("the topic's objects are deleted", TIMEOUT, || {
             let mut keys = self.store.object_keys()?;
-            keys.retain(|key| !is_offsets_upload(key));
+            keys.retain(|key| !is_offsets_upload(key) && !key.contains("/store/"));
             ensure!(keys.is_empty(), "{} objects remain, such as {}", keys.len(), keys[0]);
             Ok(())
         })

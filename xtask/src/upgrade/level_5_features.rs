@@ -49,6 +49,22 @@ pub(super) fn use_tiered_storage(
     wait::until(format_args!("{first} has left the disks"), WAIT_MAX, is_tiered)
 }
 
+/// The bucket that the release began has gained an id, and still has all records for a restore.
+pub(super) fn check_bucket(nodes: &Cluster, cli: &Cli) -> Result<()> {
+    let refusal = cli.output("cluster forget-store", "")?;
+    ensure!(
+        String::from_utf8_lossy(&refusal.stderr).contains("not gone"),
+        "the store has no id: {refusal:?}"
+    );
+    let plan = cli.json(&format!(
+        "restore --dry-run --config {}",
+        nodes.node(1).properties_file().display()
+    ))?;
+    let topic = &plan["topics"][0];
+    ensure!(topic["losses"][0].is_null() && topic["partitions"][0]["start_offset"] == 0, "{plan}");
+    Ok(())
+}
+
 /// Moves a topic from a node that still runs the release.
 pub(super) fn use_mirror(cli: &Cli, released: &Path, directory: &Path) -> Result<()> {
     let mut node = Node::single(released, &directory.join("source"), [""; 0])?;

@@ -14,6 +14,7 @@ use protocol::{
     api::{api_versions::ApiVersionsRequest, broker_heartbeat::PurgedRemoteLog},
     sync::Mutex,
 };
+use tiering::StoreIdentity;
 
 use super::{
     ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
@@ -76,6 +77,12 @@ impl ClusterView {
     /// The first request to a broker of this cluster.
     pub fn expecting(&self, broker: BrokerId) -> ApiVersionsRequest {
         expecting(&self.cluster_id, self.generation.quorum.initial_voters(), broker)
+    }
+
+    /// The object store that holds the tiered records, if the metadata records one.
+    pub fn store_identity(&self) -> Option<StoreIdentity<'_>> {
+        let store_id = self.metadata.image().remote_logs().store_id()?;
+        Some(StoreIdentity { cluster_id: &self.cluster_id, store_id })
     }
 
     /// The epoch of the current registration; -1 before the first.

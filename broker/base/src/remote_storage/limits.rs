@@ -1,4 +1,4 @@
-//! The broker-wide limits on requests to the object store. Both take their setting with each call, because it can
+//! The broker-wide limits on requests to the object store. A setting comes with each call, because it can
 //! change at run time.
 
 use std::time::Duration;
@@ -17,6 +17,10 @@ const TRANSFER_TIME_MAX: Duration = Duration::from_secs(3600);
 /// How often a waiting transfer checks whether the rate has changed.
 const RATE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The bounds of [`AdaptiveSlots`]. One hanging request must not stop all others.
+const ADAPTIVE_SLOTS_MIN: usize = 2;
+const ADAPTIVE_SLOTS_MAX: usize = 1024;
+
 /// A limit on concurrent work, which admits it in order of arrival.
 #[derive(Debug)]
 pub struct Slots {
@@ -33,20 +37,68 @@ impl Default for Slots {
 impl Slots {
     /// Waits for one of `limit` slots. A lower limit takes effect as slots become free.
     pub async fn acquire(&self, limit: usize) -> SemaphorePermit<'_> {
-        let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
+        self.acquire_within(|| limit.clamp(1, Semaphore::MAX_PERMITS)).await
+    }
+
+    async fn acquire_within(&self, limit: impl Fn() -> usize) -> SemaphorePermit<'_> {
         {
-            let mut count = self.count.lock();
+            let (limit, mut count) = (limit(), self.count.lock());
             self.semaphore.add_permits(limit.saturating_sub(*count));
             *count = limit.max(*count);
         }
         loop {
             let permit = self.semaphore.acquire().await.expect("the semaphore is never closed");
-            let mut count = self.count.lock();
+            let (limit, mut count) = (limit(), self.count.lock());
             if *count <= limit {
                 return permit;
             }
             *count -= 1;
             permit.forget();
+        }
+    }
+}
+
+/// A limit on concurrent requests that follows the store's capacity: it halves under overload, and grows by one
+/// with each round of successes.
+#[derive(Debug, Default)]
+pub(super) struct AdaptiveSlots {
+    slots: Slots,
+    state: Mutex<Adaptation>,
+}
+
+#[derive(Debug, Default)]
+struct Adaptation {
+    /// The distance of the limit from [`ADAPTIVE_SLOTS_MAX`].
+    reduction: usize,
+    successes: usize,
+    reduced_at: Option<Instant>,
+}
+
+impl AdaptiveSlots {
+    pub(super) async fn acquire(&self) -> SemaphorePermit<'_> {
+        self.slots.acquire_within(|| ADAPTIVE_SLOTS_MAX - self.state.lock().reduction).await
+    }
+
+    /// Requests that started before the last reduction say nothing about the new limit.
+    pub(super) fn on_overload(&self, started_at: Instant) {
+        let in_use =
+            self.slots.count.lock().saturating_sub(self.slots.semaphore.available_permits());
+        let mut state = self.state.lock();
+        if state.reduced_at < Some(started_at) {
+            let limit = in_use.min(ADAPTIVE_SLOTS_MAX - state.reduction) / 2;
+            *state = Adaptation {
+                reduction: ADAPTIVE_SLOTS_MAX - limit.max(ADAPTIVE_SLOTS_MIN),
+                successes: 0,
+                reduced_at: Some(Instant::now()),
+            };
+        }
+    }
+
+    pub(super) fn on_success(&self) {
+        let mut state = self.state.lock();
+        state.successes += 1;
+        if state.successes >= ADAPTIVE_SLOTS_MAX - state.reduction {
+            (state.reduction, state.successes) = (state.reduction.saturating_sub(1), 0);
         }
     }
 }

@@ -1,24 +1,37 @@
 //! Reads of a remote log, through the caches. A read goes from the manifest to a page, a segment's index and a
 //! chunk, and starts the loads of the chunks after that one.
 
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use protocol::{
     Offset, ProducerStateEntry, api::fetch::AbortedTransaction, bug, limit, variation::Limit,
 };
+use storage::FirstBatch;
 use tiering::{
-    BatchLimits, Chunk, Damaged, Entry, Location, Manifest, Page, SegmentIndex, SnapshotLocation,
-    StoreError, StoreErrorKind, select_batches, unseal,
+    BatchLimits, CHUNKS_PER_PART, Damaged, Entry, Location, Manifest, Page, SegmentIndex,
+    SnapshotLocation, StoreError, StoreErrorKind, select_batches, unseal,
 };
-use tokio::time::sleep;
 
-use super::{RemoteStorage, cache::CacheKey};
+use super::{
+    RemoteStorage,
+    cache::{CacheKey, Lookup},
+    cursors::Cursor,
+    downloads::{LoadedBatches, Place},
+};
 use crate::metrics::count;
 
-/// How far a read prefetches, in chunks of the configured size and in loads. At 4 MiB and 50 ms for each, that
-/// keeps up with 600 MB/s.
-const PREFETCH_CHUNKS: Limit = limit!(8, 1..=4);
+/// A fetch's own size limit counts up to this fraction of the free cache, so that downloads shrink as it fills.
+const FREE_CACHE_DIVISOR: u64 = 128;
+
+/// A response below this size is filled up from the next downloads, which takes a copy.
+const JOINED_BYTES_MAX: usize = 512 << 10;
+
+/// A prefetch takes several chunks with one request only if this many such requests fit the read-ahead.
+const PARALLEL_LOADS_MIN: u64 = 8;
+
+/// How far a read prefetches at most, in chunks of the configured size and in loads.
+const PREFETCH_CHUNKS: Limit = limit!(32, 2..=32);
 const PREFETCH_LOADS_MAX: Limit = limit!(16, 1..=4);
 
 /// The same under a fetch quota, where prefetches delay the reads of other consumers.
@@ -31,47 +44,87 @@ pub struct RemoteLogReader {
     pub manifest: Arc<Manifest>,
 }
 
-/// Verified batches, with the index of their segment.
-#[derive(Debug)]
-pub struct LoadedChunk {
-    storage: Arc<RemoteStorage>,
-    key: CacheKey,
-    index: Arc<SegmentIndex>,
-    end_offset: Offset,
-    pub(super) batches: Bytes,
-}
-
-impl LoadedChunk {
-    /// The batches within the limits, and the aborted transactions that overlap them.
-    pub fn select(&self, limits: &BatchLimits) -> (Bytes, Vec<AbortedTransaction>) {
-        let Some((selected, next_offset)) = select_batches(&self.batches, limits) else {
-            return Default::default();
-        };
-        if next_offset >= self.end_offset {
-            self.release();
-        }
-        // A slice keeps the whole chunk alive until the response is sent, so copy a small one.
-        let batches = match selected.len() < self.batches.len() / 2 {
-            true => Bytes::copy_from_slice(&self.batches[selected]),
-            false => self.batches.slice(selected),
-        };
-        (batches, self.index.aborted_in(&(limits.offsets.start..next_offset)))
-    }
-
-    /// Lets the cache evict the chunk.
-    pub(super) fn release(&self) {
-        self.storage.chunks.release(&self.key);
-    }
-}
-
 impl RemoteLogReader {
-    /// The first chunk with a batch that ends above `offsets.start`; `None` if there is none. Prefetches up to
-    /// `offsets.end`. It is ready at the first poll if all that it needs is cached.
-    pub async fn chunk_from(
+    /// The first batches within the limits; `None` if there are none. Prefetches up to `until`. It is ready at the first
+    /// poll if all that it needs is cached.
+    pub async fn load(
         &self,
-        offsets: Range<Offset>,
-    ) -> Result<Option<LoadedChunk>, StoreError> {
-        let mut offset = offsets.start;
+        limits: &BatchLimits,
+        until: Offset,
+    ) -> Result<Option<LoadedBatches>, StoreError> {
+        let Some(place) = self.locate(limits.offsets.start).await? else { return Ok(None) };
+        let storage = &self.storage;
+        let cursor = storage.cursors.begin_read(&self.manifest, limits.offsets.start);
+        let requested =
+            count(limits.bytes_max).min(storage.chunks.free_bytes() / FREE_CACHE_DIVISOR);
+        let bytes = cursor.read_ahead.saturating_add(requested);
+        let lookup = place.lookup(cursor, bytes);
+        let (offsets, in_chunk) =
+            (place.chunk.end_offset..until, place.chunk.range().end - lookup.key.start);
+        // `join` polls the read first, so that the prefetches do not take its space in the cache.
+        let prefetch =
+            async { self.prefetch(offsets, bytes.saturating_sub(in_chunk), cursor.pause) };
+        futures_util::future::join(storage.batches(place, lookup), prefetch).await.0.map(Some)
+    }
+
+    /// The batches within the limits, from `first` and the cached ones after it, and the aborted transactions that
+    /// overlap them.
+    pub fn select(
+        &self,
+        first: LoadedBatches,
+        limits: &BatchLimits,
+    ) -> (Bytes, Vec<AbortedTransaction>) {
+        let (download_bytes, mut next, mut left) =
+            (first.download_bytes, Some(first), limits.clone());
+        let (mut pieces, mut aborted, mut size, mut position) = (Vec::new(), Vec::new(), 0, None);
+        while let Some(loaded) = next.take()
+            && let Some((selected, end)) = select_batches(&loaded.batches, &left)
+        {
+            let listed = loaded.place.index.aborted.iter().chain(&self.manifest.cut_transactions);
+            aborted.extend(listed.filter_map(|it| it.within(&(left.offsets.start..end))));
+            size += selected.len();
+            position = Some((
+                loaded.place.segment_id,
+                loaded.position.saturating_add(count(selected.end)),
+            ));
+            left = BatchLimits {
+                offsets: end..left.offsets.end,
+                bytes_max: limits.bytes_max.saturating_sub(size),
+                first_batch: FirstBatch::Limited,
+            };
+            if selected.end == loaded.batches.len() {
+                loaded.last_of.iter().for_each(|key| self.storage.chunks.release(key));
+                next = (size < JOINED_BYTES_MAX)
+                    .then(|| self.cached(end, Cursor { position, ..Cursor::default() }))
+                    .flatten();
+            }
+            pieces.push(loaded.batches.slice(selected));
+        }
+        if size > 0 {
+            self.storage.cursors.advance(
+                &self.manifest,
+                [limits.offsets.start, left.offsets.start],
+                count(size),
+                position,
+            );
+        }
+        aborted.sort_by_key(|it| (it.first_offset, it.producer_id));
+        aborted.dedup();
+        match &pieces[..] {
+            // A slice keeps its whole download in memory until the response is sent, so a small one is copied.
+            [only] if size >= download_bytes / (2 * CHUNKS_PER_PART) => (only.clone(), aborted),
+            pieces => (pieces.concat().into(), aborted),
+        }
+    }
+
+    fn cached(&self, offset: Offset, cursor: Cursor) -> Option<LoadedBatches> {
+        let place = self.prefetch_place(&self.prefetch_segment_from(offset)?, offset)?;
+        let lookup = place.lookup(cursor, u64::MAX);
+        Some(LoadedBatches::new(place, lookup.key.start, self.storage.chunks.cached(&lookup)?))
+    }
+
+    /// The first chunk with a batch that ends above `offset`.
+    async fn locate(&self, mut offset: Offset) -> Result<Option<Place>, StoreError> {
         while let Some(segment) = self.segment_from(offset).await? {
             let index = match self.index(&segment).await {
                 Err(error)
@@ -82,14 +135,8 @@ impl RemoteLogReader {
                 }
                 index => index?,
             };
-            let first = index.chunks_from(offset).next();
-            if let Some((part, chunk)) = first {
-                // `join` polls the read first, so that the prefetches do not take its room in the cache.
-                let prefetch = async { self.prefetch(chunk.end_offset..offsets.end) };
-                let (loaded, ()) =
-                    futures_util::future::join(self.chunk(&segment, &index, part, chunk), prefetch)
-                        .await;
-                return loaded.map(Some);
+            if let found @ Some(_) = Place::of(&self.manifest, &segment, index, offset) {
+                return Ok(found);
             }
             // A former compaction has left a gap at the segment's end.
             offset = segment.end_offset;
@@ -98,7 +145,7 @@ impl RemoteLogReader {
     }
 
     /// The first segment that ends above `offset`.
-    async fn segment_from(&self, offset: Offset) -> Result<Option<Entry>, StoreError> {
+    pub async fn segment_from(&self, offset: Offset) -> Result<Option<Entry>, StoreError> {
         let location = self.manifest.locations_from(offset).next();
         Ok(match location {
             Some(Location::Page(entry)) => {
@@ -110,84 +157,88 @@ impl RemoteLogReader {
     }
 
     pub async fn page(&self, entry: &Entry) -> Result<Arc<Page>, StoreError> {
-        let (key, size) = self.page_key(entry);
-        self.storage.pages.get(&key, size, || self.load_page(&key, entry)).await
+        Ok(self
+            .storage
+            .pages
+            .get(self.page_lookup(entry), |key| self.load_page(key, entry))
+            .await?
+            .1)
     }
 
     pub async fn index(&self, segment: &Entry) -> Result<Arc<SegmentIndex>, StoreError> {
-        let key = self.index_key(segment);
-        self.storage.indexes.get(&key, segment.index_size, || self.load_index(&key, segment)).await
+        Ok(self
+            .storage
+            .indexes
+            .get(self.index_lookup(segment), |key| self.load_index(key, segment))
+            .await?
+            .1)
     }
 
-    pub(super) async fn chunk(
-        &self,
-        segment: &Entry,
-        index: &Arc<SegmentIndex>,
-        part: usize,
-        chunk: Chunk,
-    ) -> Result<LoadedChunk, StoreError> {
-        let key = self.chunk_key(segment, part, chunk);
-        let batches =
-            self.storage.chunks.get(&key, chunk.size, || self.load_chunk(&key, chunk)).await?;
-        let (storage, index) = (Arc::clone(&self.storage), Arc::clone(index));
-        Ok(LoadedChunk { storage, key, index, end_offset: chunk.end_offset, batches })
-    }
-
-    /// Starts the loads for `offsets`, as far as the cached pages and indexes lead. Later reads continue it.
-    fn prefetch(&self, offsets: Range<Offset>) {
-        let storage = &*self.storage;
-        let mut bytes_left =
-            count(storage.config.chunk_bytes.saturating_mul(PREFETCH_CHUNKS.get()));
-        let is_throttled = storage.settings().fetch_bytes_per_second_max.is_some();
-        let mut loads_left =
-            if is_throttled { THROTTLED_PREFETCH_LOADS_MAX } else { PREFETCH_LOADS_MAX.get() };
-        let mut offset = offsets.start;
-        while offset < offsets.end && bytes_left > 0 && loads_left > 0 {
-            let Some(segment) = self.prefetch_segment_from(offset) else { return };
-            let key = self.index_key(&segment);
-            let index = storage
-                .indexes
-                .prefetch(&key, segment.index_size, || self.load_index(&key, &segment));
-            let (size, end_offset) = match index.and_then(|index| index.chunks_from(offset).next())
-            {
-                Some((part, chunk)) => {
-                    let key = self.chunk_key(&segment, part, chunk);
-                    storage.chunks.prefetch(&key, chunk.size, || self.load_chunk(&key, chunk));
-                    (chunk.size, chunk.end_offset)
-                }
-                None => (segment.size, segment.end_offset),
+    /// Starts the loads of the first chunks of `offsets` that fit `bytes`, as far as the cached pages and indexes lead.
+    /// Later reads continue it.
+    fn prefetch(&self, offsets: Range<Offset>, bytes: u64, pause: Option<Duration>) -> Option<()> {
+        let storage = &self.storage;
+        let bytes = bytes.min(count(
+            storage
+                .config
+                .chunk_bytes
+                .saturating_mul(PREFETCH_CHUNKS.get())
+                .min(storage.config.cache_bytes / 2),
+        ));
+        let (loads, load_bytes) = match storage.settings().fetch_bytes_per_second_max {
+            Some(_) => (THROTTLED_PREFETCH_LOADS_MAX, 0),
+            None => (PREFETCH_LOADS_MAX.get(), bytes / PARALLEL_LOADS_MIN),
+        };
+        let (mut offset, mut left) = (offsets.start, bytes);
+        for _ in 0..loads {
+            (offset < offsets.end && left > 0).then_some(())?;
+            let segment = self.prefetch_segment_from(offset)?;
+            let Some(place) = self.prefetch_place(&segment, offset) else {
+                (offset, left) = (segment.end_offset, left.saturating_sub(segment.size));
+                continue;
             };
-            (offset, bytes_left, loads_left) =
-                (end_offset, bytes_left.saturating_sub(size), loads_left - 1);
+            let start = Some(place.chunk.position).filter(|_| place.chunk.size <= left)?;
+            let last_before = |end| {
+                place.chunks().take_while(|it| it.range().end <= end).last().unwrap_or(place.chunk)
+            };
+            let lookup =
+                place.whole(last_before(start.saturating_add(load_bytes)).range().end, pause);
+            let (end, _) = storage.chunks.prefetch(&lookup, |key| storage.download(&place, key))?;
+            (offset, left) = (last_before(end).end_offset, left.saturating_sub(end - start));
         }
+        Some(())
+    }
+
+    fn prefetch_place(&self, segment: &Entry, offset: Offset) -> Option<Place> {
+        let (_, index) = self
+            .storage
+            .indexes
+            .prefetch(&self.index_lookup(segment), |key| self.load_index(key, segment))?;
+        Place::of(&self.manifest, segment, index?, offset)
     }
 
     fn prefetch_segment_from(&self, offset: Offset) -> Option<Entry> {
         match self.manifest.locations_from(offset).next()? {
             Location::Segment(segment) => Some(segment),
             Location::Page(entry) => {
-                let (key, size) = self.page_key(&entry);
-                let page =
-                    self.storage.pages.prefetch(&key, size, || self.load_page(&key, &entry))?;
-                page.segments_from(offset).first().copied()
+                let (_, page) = self
+                    .storage
+                    .pages
+                    .prefetch(&self.page_lookup(&entry), |key| self.load_page(key, &entry))?;
+                page?.segments_from(offset).first().copied()
             }
         }
     }
 
-    /// Also returns the page's size in memory.
-    fn page_key(&self, entry: &Entry) -> (CacheKey, u64) {
+    fn page_lookup(&self, entry: &Entry) -> Lookup {
         let key = self.manifest.directory_of(entry).page(entry.start_offset, entry.id);
-        ((key, 0), entry.segment_count.saturating_mul(count(size_of::<Entry>())))
+        Lookup::of_object(key, entry.segment_count.saturating_mul(count(size_of::<Entry>())))
     }
 
-    fn index_key(&self, segment: &Entry) -> CacheKey {
-        (self.manifest.directory_of(segment).aux(segment.start_offset, segment.id), 0)
-    }
-
-    fn chunk_key(&self, segment: &Entry, part: usize, chunk: Chunk) -> CacheKey {
-        (
-            self.manifest.directory_of(segment).part(segment.start_offset, segment.id, part),
-            chunk.position,
+    fn index_lookup(&self, segment: &Entry) -> Lookup {
+        Lookup::of_object(
+            self.manifest.directory_of(segment).aux(segment.start_offset, segment.id),
+            segment.index_size,
         )
     }
 
@@ -197,7 +248,7 @@ impl RemoteLogReader {
         entry: &Entry,
     ) -> impl Future<Output = Result<Arc<Page>, StoreError>> + use<> {
         let id = entry.id;
-        Arc::clone(&self.storage).read(key.0.clone(), None, move |bytes| {
+        Arc::clone(&self.storage).read(key.object.clone(), None, move |bytes| {
             let page: Page = unseal(&bytes)?;
             (page.id == id).then(|| Arc::new(page)).ok_or_else(misplaced)
         })
@@ -209,29 +260,14 @@ impl RemoteLogReader {
         segment: &Entry,
     ) -> impl Future<Output = Result<Arc<SegmentIndex>, StoreError>> + use<> {
         let id = segment.id;
-        Arc::clone(&self.storage).read(key.0.clone(), Some(0..segment.index_size), move |bytes| {
-            let index: SegmentIndex = unseal(&bytes)?;
-            (index.id == id).then(|| Arc::new(index)).ok_or_else(misplaced)
-        })
-    }
-
-    fn load_chunk(
-        &self,
-        key: &CacheKey,
-        chunk: Chunk,
-    ) -> impl Future<Output = Result<Bytes, StoreError>> + use<> {
-        let (storage, key) = (Arc::clone(&self.storage), key.0.clone());
-        // Taken at once, so that a read precedes its prefetches.
-        let turn =
-            storage.fetch_pace.take_turn(chunk.size, storage.settings().fetch_bytes_per_second_max);
-        async move {
-            while let Some(pause) = turn.pause(storage.settings().fetch_bytes_per_second_max) {
-                sleep(pause).await;
-            }
-            storage
-                .read(key, Some(chunk.range()), move |bytes| chunk.verify(&bytes).map(|()| bytes))
-                .await
-        }
+        Arc::clone(&self.storage).read(
+            key.object.clone(),
+            Some(0..segment.index_size),
+            move |bytes| {
+                let index: SegmentIndex = unseal(&bytes)?;
+                (index.id == id).then(|| Arc::new(index)).ok_or_else(misplaced)
+            },
+        )
     }
 }
 
@@ -256,7 +292,7 @@ impl RemoteStorage {
     }
 
     /// Reads within the limit of `remote.log.reader.threads`.
-    async fn read<T>(
+    pub(super) async fn read<T>(
         self: Arc<Self>,
         key: String,
         range: Option<Range<u64>>,

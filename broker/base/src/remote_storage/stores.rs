@@ -14,6 +14,8 @@ mod runtime;
 #[cfg(test)]
 #[cfg(feature = "object-stores")]
 mod tests;
+#[cfg(feature = "object-stores")]
+mod upload_body;
 
 use std::sync::Arc;
 

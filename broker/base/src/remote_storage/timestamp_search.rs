@@ -1,11 +1,14 @@
 //! Finding remote records by timestamp. The largest timestamps in the manifest, the pages and the indexes lead to
 //! one chunk, so a search reads nothing of the segments that cannot match.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
 use protocol::{Offset, Timestamp, bug};
 use storage::TimestampOffset;
-use tiering::{Entry, Location, StoreError};
+use tiering::{Chunk, Damaged, Entry, Location, SegmentIndex, StoreError};
 
-use super::{LoadedChunk, RemoteLogReader};
+use super::{RemoteLogReader, downloads::Place};
 use crate::runtime::blocking;
 
 impl RemoteLogReader {
@@ -22,11 +25,11 @@ impl RemoteLogReader {
         for location in self.manifest.locations_from(start) {
             for segment in self.segments_in(location, may_match).await? {
                 let index = self.index(&segment).await?;
-                for (part, chunk) in index.chunks_from(start) {
+                for (_, chunk) in index.chunks_from(start) {
                     if chunk.max_timestamp < timestamp {
                         continue;
                     }
-                    let chunk = self.chunk(&segment, &index, part, chunk).await?;
+                    let chunk = self.chunk(&segment, &index, chunk).await?;
                     let search =
                         move |batches: &[u8]| tiering::first_at_or_after(batches, start, timestamp);
                     if let Some(found) = decompress(chunk, search).await {
@@ -60,15 +63,31 @@ impl RemoteLogReader {
         }
         let index = self.index(first).await?;
         let mut chunks = index.chunks_from(start);
-        let Some((part, chunk)) = chunks.next() else { return Ok(max) };
+        let Some((_, chunk)) = chunks.next() else { return Ok(max) };
         max = chunks.map(|(_, chunk)| chunk.max_timestamp).fold(max, Timestamp::max);
         if chunk.max_timestamp > max {
-            let chunk = self.chunk(first, &index, part, chunk).await?;
+            let chunk = self.chunk(first, &index, chunk).await?;
             max = max.max(
                 decompress(chunk, move |batches| tiering::max_timestamp(batches, start)).await,
             );
         }
         Ok(max)
+    }
+
+    /// The batches of a chunk, which the cache need not keep.
+    async fn chunk(
+        &self,
+        segment: &Entry,
+        index: &Arc<SegmentIndex>,
+        chunk: Chunk,
+    ) -> Result<Bytes, StoreError> {
+        let place =
+            Place::of(&self.manifest, segment, Arc::clone(index), chunk.end_offset.plus(-1));
+        let place = place.ok_or_else(|| Damaged("its chunks do not ascend".to_owned()))?;
+        let lookup = place.whole(0, None);
+        let loaded = self.storage.batches(place, lookup).await?;
+        loaded.last_of.iter().for_each(|key| self.storage.chunks.release(key));
+        Ok(loaded.batches)
     }
 
     /// The wanted segments at a location. A page is read only if its summary is wanted.
@@ -93,11 +112,8 @@ impl RemoteLogReader {
 }
 
 async fn decompress<T: Send + 'static>(
-    chunk: LoadedChunk,
+    chunk: Bytes,
     search: impl FnOnce(&[u8]) -> T + Send + 'static,
 ) -> T {
-    chunk.release();
-    blocking::spawn(move || search(&chunk.batches))
-        .await
-        .expect("a timestamp search does not panic")
+    blocking::spawn(move || search(&chunk)).await.expect("a timestamp search does not panic")
 }

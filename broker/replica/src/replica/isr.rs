@@ -165,12 +165,11 @@ impl Replica {
         Some(IsrProposal { isr, leader_epoch: self.leader_epoch, partition_epoch })
     }
 
-    /// The ISR with which the only replica of a tiered partition ends its recovery (KIP-704). Otherwise no ISR
-    /// change ever would, and each of its later elections would wait for the store.
+    /// The ISR with which the leader of a tiered partition ends its recovery (KIP-704), without waiting for a follower.
+    /// Until then the partition counts as offline, and each later election waits for the store.
     fn recovery_end(&self, leader: &Leader) -> Option<BTreeMap<BrokerId, BrokerEpoch>> {
-        let is_alone =
-            self.assignment().is_some_and(|it| it.is_recovering && it.replicas.len() == 1);
-        (self.tier.is_some() && is_alone && !leader.has_pending_isr())
+        let is_recovering = self.assignment().is_some_and(|it| it.is_recovering);
+        (self.tier.is_some() && is_recovering && !leader.has_pending_isr())
             .then(|| [(self.local, BrokerEpoch(-1))].into())
     }
 

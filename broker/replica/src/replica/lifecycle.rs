@@ -284,8 +284,10 @@ impl Replica {
 
     /// The reasons why no assignment can be applied now.
     pub fn holds(&self) -> impl Iterator<Item = Hold> + use<> {
-        let confirmed = self.tier().and_then(Tier::confirmed).map(|it| it.id.leader_epoch);
-        let lacks_manifest = self.elected_in().is_some_and(|epoch| Some(epoch) != confirmed);
+        let lacks_manifest = self
+            .elected_in()
+            .zip(self.tier())
+            .is_some_and(|(epoch, tier)| !tier.may_lead_in(epoch));
         let holds = [
             self.damage.is_unreported().then_some(Hold::UnreportedLoss),
             self.damage.is_undecided().then_some(Hold::UndecidedTail),

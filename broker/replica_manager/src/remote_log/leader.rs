@@ -4,7 +4,10 @@
 //! The work runs in rounds of short steps, so that DeleteRecords does not wait for the copy of a large segment. Each
 //! kind of step backs off by itself: a missing permission to delete, or a damaged local segment, stops no other.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use base::{
     remote_storage::RemoteLogReader,
@@ -36,6 +39,7 @@ enum Step {
     Retain,
     LoadPage,
     Copy,
+    Expire,
     Sweep,
 }
 
@@ -77,6 +81,12 @@ impl FailedStep {
 
 /// Runs until it is aborted.
 pub(super) async fn run(context: Context) {
+    let context = Arc::new(context);
+    futures_util::future::join(context.lead_if_intact(), Box::pin(lead(Arc::clone(&context))))
+        .await;
+}
+
+async fn lead(context: Arc<Context>) {
     let mut backoff = None;
     let Loaded { manifest, lost_markers } = loop {
         match Box::pin(context.load()).await {
@@ -97,7 +107,9 @@ pub(super) async fn run(context: Context) {
         manifest: Manifest::clone(&manifest),
         commit_at: Some(Instant::now()),
         described_at: None,
-        confirmed: None,
+        published: manifest,
+        is_confirmed: false,
+        expiry_at: Instant::now(),
         first_page: None,
         lost_markers,
         upload: None,
@@ -116,15 +128,18 @@ pub(super) async fn run(context: Context) {
 
 #[derive(Debug)]
 struct Leader {
-    context: Context,
+    context: Arc<Context>,
     /// The next manifest.
     manifest: Manifest,
     /// Set while `manifest` has changes that are not confirmed: the latest time to write it.
     commit_at: Option<Instant>,
     /// The index of the metadata that `manifest` describes the topic by.
     described_at: Option<i64>,
-    /// The last confirmed manifest of this leader epoch.
-    confirmed: Option<Arc<Manifest>>,
+    /// The manifest that reads use: the loaded one, or the last confirmed one of this leader epoch.
+    published: Arc<Manifest>,
+    is_confirmed: bool,
+    /// Retention rests until then, or records that expire on arrival would cause a manifest each.
+    expiry_at: Instant,
     /// The page in which retention is at work. Holding it keeps an idle partition free of requests.
     first_page: Option<Arc<Page>>,
     lost_markers: Vec<(ProducerStateEntry, bool)>,
@@ -136,11 +151,11 @@ struct Leader {
 impl Leader {
     /// Returns whether it has made progress, so that another round should follow at once.
     async fn round(&mut self) -> bool {
-        if self.describe_topic() {
+        if self.follow_metadata() {
             self.commit_at = Some(Instant::now());
         }
         let mut has_copied = false;
-        if self.confirmed.is_some() {
+        if self.is_confirmed || self.is_store_full() {
             self.attempt(Step::LoadPage, Self::load_first_page).await;
             self.attempt(Step::Retain, Self::retain).await;
             let is_commit_due = self.commit_at.is_some_and(|at| at <= Instant::now());
@@ -148,15 +163,25 @@ impl Leader {
         }
         let must_commit = self.commit_at.is_some_and(|at| !has_copied || at <= Instant::now());
         let has_committed = must_commit && self.attempt(Step::Commit, Self::commit).await;
-        if self.confirmed.is_some() && !self.lost_markers.is_empty() {
+        let has_expired =
+            self.is_store_full() && self.attempt(Step::Expire, Self::expire_without_manifest).await;
+        if self.is_confirmed && !self.lost_markers.is_empty() {
             self.attempt(Step::AppendMarkers, Self::append_lost_markers).await;
         }
-        if std::mem::take(self.context.has_failed_write.get_mut()) {
+        if self.context.has_failed_write.swap(false, Ordering::Relaxed) {
             self.sweeper.expect_orphans();
         }
         let has_swept = self.commit_at.is_none() && self.attempt(Step::Sweep, Self::sweep).await;
         self.report();
-        has_copied || has_committed || has_swept
+        has_copied || has_committed || has_expired || has_swept
+    }
+
+    /// Whether the next manifest cannot be written until objects are deleted, and the controller can stand in for it.
+    fn is_store_full(&self) -> bool {
+        self.commit_at.is_some()
+            && self.context.is_store_full.load(Ordering::Relaxed)
+            && self.context.recorded_start().is_some()
+            && self.context.partition.is_leader()
     }
 
     /// Runs a step unless it is backing off. Returns whether it has made progress.
@@ -193,40 +218,44 @@ impl Leader {
     }
 
     fn report(&self) {
-        let Context { partition, term, .. } = &self.context;
+        let Context { partition, term, .. } = &*self.context;
         partition.update_tier(
             term,
             TierUpdate::Problem(self.backoffs.iter().flatten().find_map(|it| it.problem.clone())),
         );
-        let entries =
-            self.confirmed.iter().flat_map(|it| it.live_entries(self.first_page.as_deref()));
+        let entries = self.published.live_entries(self.first_page.as_deref());
         let (bytes, segments) = entries.fold((0, 0), |(bytes, segments), entry| {
             (entry.size.saturating_add(bytes), entry.segment_count.saturating_add(segments))
         });
         partition.update_tier(term, TierUpdate::Size { bytes, segments });
     }
 
-    /// Updates the manifest's description of the topic. Returns whether it has changed.
-    fn describe_topic(&mut self) -> bool {
-        let Context { manager, partition, .. } = &self.context;
+    /// Updates the manifest's description of the topic, and the objects that it owns. Returns whether a commit is due.
+    fn follow_metadata(&mut self) -> bool {
+        let Context { manager, partition, term, .. } = &*self.context;
         let index = manager.cluster.metadata.index();
         if self.described_at.replace(index) == Some(index) {
             return false;
         }
-        describe(&manager.config, &manager.cluster.metadata.image(), partition.key()).is_some_and(
-            |topic| std::mem::replace(&mut self.manifest.topic, topic) != self.manifest.topic,
-        )
+        let image = manager.cluster.metadata.image();
+        let log = image.remote_logs().get(term.log.topic_id, term.log.generation);
+        let owns_others = log.is_some_and(|log| self.manifest.set_owned(&log.owned));
+        let is_described_otherwise = describe(&manager.config, &image, partition.key())
+            .is_some_and(|topic| {
+                std::mem::replace(&mut self.manifest.topic, topic) != self.manifest.topic
+            });
+        owns_others || is_described_otherwise || self.context.needs_registration(Offset(0))
     }
 
-    fn reader(&self) -> Option<RemoteLogReader> {
-        Some(RemoteLogReader {
+    fn reader(&self) -> RemoteLogReader {
+        RemoteLogReader {
             storage: Arc::clone(self.context.storage()),
-            manifest: self.confirmed.clone()?,
-        })
+            manifest: Arc::clone(&self.published),
+        }
     }
 
     async fn load_first_page(&mut self) -> Result<bool, Failure> {
-        let Some(reader) = self.reader() else { return Ok(false) };
+        let reader = self.reader();
         match reader.manifest.pages.first() {
             Some(first) if self.first_page.as_ref().is_some_and(|page| page.id == first.id) => {}
             Some(first) => self.first_page = Some(reader.page(first).await?),
@@ -236,7 +265,7 @@ impl Leader {
     }
 
     async fn append_lost_markers(&mut self) -> Result<bool, Failure> {
-        let Context { partition, term, .. } = &self.context;
+        let Context { partition, term, .. } = &*self.context;
         let now = self.context.storage().clock.now();
         while let Some(&(producer, committed)) = self.lost_markers.last() {
             sometimes!("a leader appends the marker of a tiered transaction");
@@ -249,18 +278,21 @@ impl Leader {
 
     /// Moves the local start offset by the confirmed manifest, and the log start offset in the next one.
     async fn retain(&mut self) -> Result<bool, Failure> {
-        let Context { partition, term, .. } = &self.context;
+        let Context { partition, term, .. } = &*self.context;
         let now = self.context.storage().clock.now();
         let LocalState { segments, last_stable_offset, requested_start, config } =
             partition.local_state(term).await?;
-        let retention = match config.cleanup_policy.delete {
+        let retention = match config.cleanup_policy.delete && self.expiry_at <= Instant::now() {
             true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
             false => Retention::default(),
         };
         let first_page = self.first_page.as_deref();
-        let start = retention
-            .log_start(&self.manifest, first_page, &segments, last_stable_offset, now)
-            .max(requested_start);
+        let start =
+            retention.log_start(&self.manifest, first_page, &segments, last_stable_offset, now);
+        if start > self.manifest.start_offset.max(self.manifest.end_offset) {
+            self.expiry_at = Instant::now() + self.context.storage().config.task_interval;
+        }
+        let start = start.max(requested_start);
         if start > self.manifest.start_offset {
             self.manifest.advance_start(start, partition.epoch_before(start));
             self.commit_at = Some(Instant::now());
@@ -269,13 +301,16 @@ impl Leader {
             ms: config.remote.local_retention_ms,
             bytes: config.remote.local_retention_bytes,
         };
-        if let Some(confirmed) = &self.confirmed {
-            partition.advance_local_start(term, local_start(confirmed, &segments, local, now))?;
+        if self.is_confirmed {
+            partition
+                .advance_local_start(term, local_start(&self.published, &segments, local, now))?;
         }
+        let check_interval = self.context.manager.config.log_retention_check_interval;
+        let check_interval_ms = i64::try_from(check_interval.as_millis()).unwrap_or(i64::MAX);
         let active =
             segments.last().filter(|it| it.offsets.end > start && !config.remote.is_copy_disabled);
-        if let Some(active) =
-            active.filter(|_| is_roll_due(&segments, local, config.segment_ms, now))
+        if let Some(active) = active
+            .filter(|_| is_roll_due(&segments, local, config.segment_ms, check_interval_ms, now))
         {
             partition.roll_for_copy(active.offsets.start, now).await?;
         }
@@ -321,7 +356,14 @@ impl Leader {
 
     /// Writes the manifest, and confirms it.
     async fn commit(&mut self) -> Result<bool, Failure> {
-        let written = self.write_manifest().await;
+        let context = Arc::clone(&self.context);
+        if self.lost_markers.is_empty() {
+            context.partition.write_boot_checkpoint().await;
+        }
+        let slot = context.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
+        context.check_unidentified_store(&self.published).await?;
+        let written = context.in_store(self.write_manifest()).await;
+        drop(slot);
         if !bug!(FailedManifestWriteIsConfirmed) {
             written?;
         }
@@ -333,24 +375,48 @@ impl Leader {
             self.context.confirm(self.manifest.id).await?;
         }
         let confirmed = Arc::new(self.manifest.clone());
-        let start =
-            self.confirmed.replace(Arc::clone(&confirmed)).map_or(Offset(0), |it| it.start_offset);
-        let has_expired = confirmed.start_offset > start;
+        let before = std::mem::replace(&mut self.published, Arc::clone(&confirmed));
+        let was_confirmed = std::mem::replace(&mut self.is_confirmed, true);
+        let start = if was_confirmed { before.start_offset } else { Offset(0) };
+        let has_expired = confirmed.start_offset > start || confirmed.origins != before.origins;
         self.sweeper.schedule(if has_expired {
             SweepScope::Expired
         } else {
             SweepScope::Manifests
         });
         self.commit_at = None;
-        let Context { partition, term, .. } = &self.context;
-        partition.update_tier(term, TierUpdate::Confirmed(confirmed));
+        self.backoffs[Step::Expire as usize] = None;
+        context.take_role(TierUpdate::Confirmed(confirmed));
+        if !was_confirmed && self.lost_markers.is_empty() {
+            context.partition.write_boot_checkpoint().await;
+        }
         Ok(true)
+    }
+
+    /// Retention on a full store: the controller records the log start offset, so that the segments below it can be
+    /// deleted although the highest manifest still names them.
+    async fn expire_without_manifest(&mut self) -> Result<bool, Failure> {
+        let (context @ Context { partition, term, .. }, start) =
+            (&*self.context, self.manifest.start_offset);
+        context.register(start).await?;
+        if context.recorded_start() < Some(start) {
+            return Ok(false);
+        }
+        if start > self.published.start_offset {
+            sometimes!("retention goes on in a full store");
+            Arc::make_mut(&mut self.published).advance_start(start, partition.epoch_before(start));
+            let update = if self.is_confirmed { TierUpdate::Confirmed } else { TierUpdate::Loaded };
+            partition.update_tier(term, update(Arc::clone(&self.published)));
+        }
+        partition.advance_local_start(term, start)?;
+        let next = RemoteLogReader { manifest: Arc::new(self.manifest.clone()), ..self.reader() };
+        self.sweeper.delete_expired_segments(context, &next, self.published.id).await
     }
 
     async fn write_manifest(&mut self) -> Result<(), Failure> {
         let (context, manifest) = (&self.context, &mut self.manifest);
         let storage = context.storage();
-        let _slot = context.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
+
         while let Some(page) = manifest.next_page(storage.config.page_segments, context.next_id()?)
         {
             let key = manifest.directory().page(page.segments[0].start_offset, page.id);
@@ -362,7 +428,7 @@ impl Leader {
     }
 
     async fn sweep(&mut self) -> Result<bool, Failure> {
-        let Some(confirmed) = self.reader() else { return Ok(false) };
+        let confirmed = self.reader();
         self.sweeper.step(&self.context, &confirmed, self.upload.as_ref().map(Upload::id)).await
     }
 }

@@ -1,15 +1,23 @@
 //! The start of a leader epoch: loading the manifest, and making sure that the local log continues it.
 
-use std::sync::Arc;
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use base::remote_storage::RemoteLogReader;
-use protocol::{Offset, ProducerStateEntry, bug};
-use tiering::{Directory, Kind, Lineage, Manifest, ObjectKey};
+use protocol::{Offset, ProducerStateEntry, api::create_topics::SourcePartition, bug, sometimes};
+use replica::TierUpdate;
+use tiering::{Directory, Entry, Kind, Lineage, Manifest, ObjectId, ObjectKey};
+use tokio::time::sleep;
 
 use super::{Context, Failure, MANIFEST_REQUESTS_MAX};
 
 const REMEDY: &str = "check ottla.remote.storage.url and restore the bucket, or give up the remote log with \
     remote.storage.enable=false and remote.log.delete.on.disable=true";
+
+const NO_STORE_ID: &str = "the object store has no id, because no leader has found its manifest there since the upgrade; \
+                           correct ottla.remote.storage.url, or run `ottla cluster forget-store` if no store has records";
 
 /// The remote log as a new leader finds it.
 #[derive(Debug)]
@@ -20,12 +28,38 @@ pub(super) struct Loaded {
     pub(super) lost_markers: Vec<(ProducerStateEntry, bool)>,
 }
 
+/// How long the only replica tries to compare its log with the bucket, before it relies on its own evidence.
+const BUCKET_WAIT_MAX: Duration = Duration::from_secs(2);
+
 impl Context {
+    /// Keeps the store off the produce path after a crash of the only replica.
+    pub(super) async fn lead_if_intact(&self) {
+        self.partition.write_boot_checkpoint().await;
+        sleep(BUCKET_WAIT_MAX).await;
+        if !self.partition.is_leader()
+            && self.partition.is_intact_since_it_led().await
+            && !self.is_behind_bucket.load(Ordering::Relaxed)
+        {
+            sometimes!("an intact replica leads without the bucket");
+            self.take_role(TierUpdate::LogIsIntact);
+        }
+    }
+
     pub(super) async fn load(&self) -> Result<Loaded, Failure> {
         let Self { partition, term, .. } = self;
-        let mut manifest = self.find_manifest().await?;
+        let mut manifest = {
+            let _slot = self.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
+            self.in_store(self.find_manifest()).await?
+        };
+        if let Some(start) = self.recorded_start().filter(|it| *it > manifest.start_offset) {
+            manifest.advance_start(
+                start,
+                partition.epoch_before(start).filter(|_| partition.is_leader()),
+            );
+        }
         let (mut log, is_held) = partition.local_log(term, manifest.end_offset)?;
         if let Some(start) = manifest.start_for_leader(&log).filter(|_| is_held) {
+            self.is_behind_bucket.store(true, Ordering::Relaxed);
             partition
                 .restart_as_leader(term, self.storage(), start)
                 .await
@@ -50,7 +84,8 @@ impl Context {
         let (mut lost_markers, end) = (Vec::new(), reader.manifest.end_offset);
         if let Some(last) = reader.manifest.segments.last() {
             for producer in partition.transactions_open_below(end) {
-                let committed = reader.index(last).await?.is_committed(producer.producer_id, end);
+                let committed = !reader.manifest.is_cut(producer.producer_id)
+                    && reader.index(last).await?.is_committed(producer.producer_id, end);
                 lost_markers.push((producer, committed));
             }
         }
@@ -62,7 +97,6 @@ impl Context {
         let (log, bucket) = (&self.term.log, &self.storage().bucket);
         let prefix = log.prefix(&self.manager.cluster.cluster_id);
         let directory = Directory { prefix: &prefix, partition: self.partition.name().partition };
-        let _slot = self.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
         let writer = self.writer()?;
         if let Some(manifest) = bucket.latest_manifest(directory).await? {
             return match manifest.id.writer() <= writer {
@@ -70,20 +104,80 @@ impl Context {
                 false => Err(self.superseded(&manifest)),
             };
         }
-        let (local, _) = self.partition.local_log(&self.term, Offset(0))?;
+        if self.recorded_start().is_some() {
+            return Err(no_manifest(directory));
+        }
+        let (local, is_held) = self.partition.local_log(&self.term, Offset(0))?;
+        let recorded = log
+            .source_partitions
+            .iter()
+            .flatten()
+            .find(|it| it.source_index == directory.partition);
+        // Without that record: a partition that was added after the restore starts as an ordinary leader.
+        let is_restored = recorded.is_some() || (log.source_partitions.is_none() && is_held);
+        let source = log
+            .source
+            .as_ref()
+            .filter(|_| is_restored)
+            .map(|prefix| Directory { prefix, ..directory });
         let has_deleted = log.is_since_creation && local.offsets.start > Offset(0);
-        self.check_is_new(directory, has_deleted && log.source.is_none()).await?;
-        if let Some(prefix) = &log.source {
-            let source = Directory { prefix, ..directory };
+        self.check_is_new(directory, has_deleted && source.is_none()).await?;
+        if let Some(source) = source {
             match bucket.latest_manifest(source).await? {
-                Some(manifest) if manifest.id.leader_epoch >= writer.0 => {
-                    return Err(self.superseded(&manifest));
-                }
-                Some(manifest) => return Ok(manifest.inherited_by(directory.prefix, &log.owned)),
-                None => self.check_is_new(source, has_deleted).await?,
+                Some(manifest) => return self.inherit(manifest, directory.prefix, recorded).await,
+                None => self.check_is_new(source, has_deleted || recorded.is_some()).await?,
             }
         }
+        if self.has_unidentified_store() {
+            return Err(Failure::Problem(NO_STORE_ID.to_owned()));
+        }
         Ok(Manifest::new(directory, local.offsets))
+    }
+
+    /// The first commit after the upgrade gives the store its id, so it must still be the store that had `manifest`.
+    pub(super) async fn check_unidentified_store(
+        &self,
+        manifest: &Manifest,
+    ) -> Result<(), Failure> {
+        let is_stored = manifest.id != ObjectId::default();
+        if is_stored && self.has_unidentified_store() {
+            let directory = manifest.directory_of(&Entry { id: manifest.id, ..Entry::default() });
+            self.storage()
+                .bucket
+                .latest_manifest(directory)
+                .await?
+                .ok_or_else(|| Failure::Problem(NO_STORE_ID.to_owned()))?;
+        }
+        Ok(())
+    }
+
+    fn has_unidentified_store(&self) -> bool {
+        let image = self.manager.cluster.metadata.image();
+        image.records_manifests() && image.remote_logs().has_unidentified_store()
+    }
+
+    /// The first manifest of a restored partition. A source that still runs may have more records than were recorded.
+    async fn inherit(
+        &self,
+        source: Manifest,
+        prefix: &str,
+        recorded: Option<&SourcePartition>,
+    ) -> Result<Manifest, Failure> {
+        if source.id.leader_epoch >= self.term.leader_epoch {
+            return Err(self.superseded(&source));
+        }
+        if let Some(end) = recorded.map(|it| it.end_offset).filter(|it| *it > source.end_offset) {
+            let key = source.directory().manifest(source.id);
+            return Err(Failure::Problem(format!(
+                "{key} ends before offset {end}, up to which the partition was restored; {REMEDY}"
+            )));
+        }
+        let mut manifest = source.inherited_by(prefix, &self.term.log.owned);
+        manifest.advance_start(recorded.map_or(Offset(0), |it| it.start_offset), None);
+        if let Some(snapshot) = manifest.tiered_start().snapshot {
+            manifest.cut_open_transactions(&self.storage().producer_snapshot(snapshot).await?);
+        }
+        Ok(manifest)
     }
 
     /// Checks that a directory without a manifest never had one, which precedes every copy and every local deletion.
@@ -95,10 +189,7 @@ impl Context {
     ) -> Result<(), Failure> {
         let listing = self.storage().bucket.list(&directory.of_kind(Kind::Data), None).await?;
         if has_deleted || listing.keys.iter().any(|key| ObjectKey::parse(key).is_some()) {
-            let prefix = directory.of_kind(Kind::Manifest);
-            return Err(Failure::Problem(format!(
-                "the bucket has no manifest under {prefix}; {REMEDY}"
-            )));
+            return Err(no_manifest(directory));
         }
         Ok(())
     }
@@ -110,4 +201,11 @@ impl Context {
              cluster writes to that prefix"
         ))
     }
+}
+
+fn no_manifest(directory: Directory<'_>) -> Failure {
+    Failure::Problem(format!(
+        "the bucket has no manifest under {}; {REMEDY}",
+        directory.of_kind(Kind::Manifest)
+    ))
 }

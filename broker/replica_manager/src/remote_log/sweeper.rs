@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use base::{config::RemoteStorageConfig, remote_storage::RemoteLogReader};
-use protocol::sometimes;
-use tiering::{Listing, ObjectId, ObjectKey, Sweep, SweepScope, Verdict};
+use protocol::{Offset, sometimes};
+use tiering::{Kind, Listing, ObjectId, ObjectKey, Sweep, SweepScope, Verdict};
 use tokio::time::Instant;
 
 use super::{Context, Failure};
@@ -21,6 +21,8 @@ pub(super) struct Sweeper {
     /// The search for obsolete objects that a duplicate of a successful write has brought back.
     duplicates: Repeated,
     running: Option<Sweep>,
+    /// The log start offset up to which [`Sweeper::delete_expired_segments`] is done.
+    expired_until: Offset,
 }
 
 /// The times of a sweep for the earliest and for the latest of its causes.
@@ -44,8 +46,15 @@ impl Sweeper {
     pub(super) fn new(config: &RemoteStorageConfig) -> Self {
         let (delay, grace) = (config.task_interval, config.orphan_grace);
         let (orphans, duplicates) = Default::default();
-        let mut sweeper =
-            Self { delay, grace, scheduled: None, orphans, duplicates, running: None };
+        let mut sweeper = Self {
+            delay,
+            grace,
+            scheduled: None,
+            orphans,
+            duplicates,
+            running: None,
+            expired_until: Offset(0),
+        };
         sweeper.expect_orphans();
         sweeper
     }
@@ -106,6 +115,40 @@ impl Sweeper {
         storage.bucket.delete(&obsolete).await?;
         sweep.advance(after);
         Ok(true)
+    }
+
+    /// Deletes one listing's worth of the segments before the first one of `next`, whose log start offset the controller has
+    /// recorded. Returns whether there were any. It spares the objects of other writers after the `stored` manifest's.
+    pub(super) async fn delete_expired_segments(
+        &mut self,
+        context: &Context,
+        next: &RemoteLogReader,
+        stored: ObjectId,
+    ) -> Result<bool, Failure> {
+        let (start, storage, own) =
+            (next.manifest.start_offset, context.storage(), context.writer()?);
+        if start <= self.expired_until
+            || context.manager.cluster.metadata.image().recovery().is_open
+        {
+            return Ok(false);
+        }
+        let first_kept = next.segment_from(start).await?.map_or(start, |it| it.start_offset);
+        let is_expired = |ObjectKey { start_offset, id, .. }: ObjectKey<'_>| {
+            start_offset < first_kept && (id.writer() <= stored.writer() || id.writer() == own)
+        };
+        let _slot = context.manager.sweepers.acquire(storage.settings().expiration_threads).await;
+        for prefix in
+            Vec::from_iter(next.manifest.owned_directories().map(|it| it.of_kind(Kind::Data)))
+        {
+            let mut keys = storage.bucket.list(&prefix, None).await?.keys;
+            keys.retain(|key| ObjectKey::parse(key).is_some_and(is_expired));
+            if !keys.is_empty() {
+                storage.bucket.delete(&keys).await?;
+                return Ok(true);
+            }
+        }
+        self.expired_until = start;
+        Ok(false)
     }
 
     fn take_due(&mut self) -> Option<SweepScope> {

@@ -67,14 +67,14 @@ impl Upload {
         let put_part =
             async { if chunks.is_empty() { Ok(()) } else { context.put(&part, chunks).await } };
         if !is_last {
-            put_part.await?;
+            context.in_store(put_part).await?;
             self.index = index;
             sometimes!("an upload has stored a part of its segment");
             return Ok(None);
         }
         let (sealed, aux) = (seal(&index), directory.aux(start, id));
         let put_aux = context.put(&aux, vec![sealed.clone(), self.snapshot.clone()]);
-        futures_util::future::try_join(put_part, put_aux).await?;
+        context.in_store(futures_util::future::try_join(put_part, put_aux)).await?;
         self.index = index;
         let chunks = self.index.chunks.iter();
         Ok(Some(Entry {

@@ -28,7 +28,8 @@ impl ClusterCounts {
             cluster.topics += 1;
             for (_, partition) in topic.partitions() {
                 cluster.partitions += 1;
-                cluster.offline_partitions += u64::from(partition.leader.is_none());
+                cluster.offline_partitions +=
+                    u64::from(image.serving_leader(topic.id, partition).is_none());
                 cluster.preferred_replica_imbalance += u64::from(!partition.has_preferred_leader());
             }
         }

@@ -1,24 +1,28 @@
 //! The replication state of partitions, according to the metadata image. While no controller is active,
 //! the image still has dead brokers as leaders and in the ISR, so those that are unreachable don't count.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use base::config::topic_config;
 use metadata::{
     ConfigResource, Partition, Topic, health::ReplicationState as State, record::DamageKind,
 };
-use protocol::BrokerId;
 use serde::Serialize;
 
 use super::source::Source;
 
 pub(super) fn state_of(
+    source: &Source<'_>,
+    topic: &Topic,
     partition: &Partition,
     min_isr: usize,
-    unreachable: &BTreeSet<BrokerId>,
 ) -> State {
+    let unreachable = source.unreachable();
     let isr = partition.isr.iter().filter(|id| !unreachable.contains(id)).count();
-    let has_leader = partition.leader.is_some_and(|leader| !unreachable.contains(&leader));
+    let has_leader = source
+        .image
+        .serving_leader(topic.id, partition)
+        .is_some_and(|leader| !unreachable.contains(&leader));
     State::of(has_leader, isr, partition.replication_factor(), min_isr)
 }
 
@@ -62,18 +66,18 @@ impl PartitionCounts {
     pub(super) fn of_cluster(source: &Source<'_>) -> Self {
         let (mut counts, mut min_isr) = (Self::default(), MinIsr::new(source));
         for topic in source.image.topics().iter() {
-            counts.add(topic, min_isr.of(topic), source.unreachable());
+            counts.add(topic, min_isr.of(topic), source);
         }
         counts
     }
 
-    pub(super) fn add(&mut self, topic: &Topic, min_isr: usize, unreachable: &BTreeSet<BrokerId>) {
+    pub(super) fn add(&mut self, topic: &Topic, min_isr: usize, source: &Source<'_>) {
         for (_, partition) in topic.partitions() {
             self.total += 1;
             let kinds = || partition.damage.iter().map(|it| it.kind);
             self.unreadable += usize::from(kinds().any(|kind| kind == DamageKind::NoCopy));
             self.damaged += usize::from(kinds().any(|kind| kind != DamageKind::NoCopy));
-            match state_of(partition, min_isr, unreachable) {
+            match state_of(source, topic, partition, min_isr) {
                 State::Offline => self.offline += 1,
                 State::UnderMinIsr => self.under_min_isr += 1,
                 State::UnderReplicated => self.under_replicated += 1,

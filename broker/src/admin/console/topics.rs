@@ -54,7 +54,7 @@ struct TopicRow<'a> {
 impl<'a> TopicRow<'a> {
     fn new(topic: &'a Topic, min_isr: usize, source: &Source<'_>) -> Self {
         let mut partitions = PartitionCounts::default();
-        partitions.add(topic, min_isr, source.unreachable());
+        partitions.add(topic, min_isr, source);
         let replication_factor =
             topic.partition(PartitionIndex(0)).map_or(0, Partition::replication_factor);
         Self {
@@ -270,7 +270,7 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     summary.set_usage(&usage);
     let mut rows = Vec::new();
     for (index, partition) in topic.partitions() {
-        let state = state_of(partition, min_isr, source.unreachable());
+        let state = state_of(source, topic, partition, min_isr);
         let tiering = replicas.remove(&index).and_then(|replica| Tiering::of(replica, source));
         let is_degraded =
             state != State::Healthy || tiering.as_ref().is_some_and(|it| it.problem.is_some());
@@ -294,7 +294,7 @@ pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value,
     for topic in source.topics().filter(|it| listing.matches(it.name.as_str())) {
         let min_isr = min_isrs.of(topic);
         for (index, partition) in topic.partitions() {
-            let state = state_of(partition, min_isr, source.unreachable());
+            let state = state_of(source, topic, partition, min_isr);
             if state != State::Healthy {
                 rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
             }

@@ -198,6 +198,10 @@ impl Probe {
             format!(
                 "give the machine a role, or set keys in the environment or as {OPTION_PREFIX}NAME"
             )
+        } else if is(failure::THROTTLED) {
+            "lower the load on the bucket, or raise its request limit".to_owned()
+        } else if is(failure::FULL) {
+            "raise the bucket's quota, or lower the retention of tiered topics".to_owned()
         } else if is(failure::CREDENTIALS_REFUSED) {
             "check the keys, their expiry, and this machine's clock".to_owned()
         } else {

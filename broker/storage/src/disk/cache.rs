@@ -177,6 +177,10 @@ impl Disk for CachedDisk {
         self.disk.exists(path)
     }
 
+    fn boot_scoped_id(&self, path: &Path) -> Option<String> {
+        self.disk.boot_scoped_id(path)
+    }
+
     fn file_len(&self, path: &Path) -> io::Result<u64> {
         self.disk.file_len(path)
     }

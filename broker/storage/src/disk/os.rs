@@ -5,7 +5,7 @@
 use std::{
     any::Any,
     fs, io,
-    os::unix::fs::FileExt as _,
+    os::unix::fs::{FileExt as _, MetadataExt as _},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -109,6 +109,17 @@ impl Disk for OsDisk {
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         fs::exists(path)
+    }
+
+    fn boot_scoped_id(&self, path: &Path) -> Option<String> {
+        let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        let file = fs::metadata(path).ok()?;
+        let created = file
+            .created()
+            .ok()
+            .and_then(|it| it.duration_since(UNIX_EPOCH).ok())
+            .unwrap_or_default();
+        Some(format!("{}-{}-{}-{}", boot_id.trim(), file.dev(), file.ino(), created.as_nanos()))
     }
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {

@@ -497,3 +497,17 @@ fn emptied_log_does_not_take_a_truncated_epoch_from_its_checkpoint() {
         Some(LeaderEpoch(5))
     );
 }
+
+#[test]
+fn start_that_only_the_checkpoint_of_a_release_has_survives_the_upgrade() {
+    let mut fixture = Fixture::new(LogConfig::default());
+    (0..3).for_each(|_| fixture.append(1, 10).unwrap());
+    fixture.log.close(&[]).unwrap();
+    fixture.log.log_dir().set_log_start_offset(&partition(), Offset(2));
+    fixture.log.log_dir().checkpoint().unwrap();
+    for is_protected in [false, true] {
+        let recovery = crate::RecoveryConfig { is_protected, leader_epoch: None };
+        fixture = fixture.reopen(LogConfig { recovery, ..LogConfig::default() }, &mut ());
+        assert_eq!(fixture.log.log_start_offset(), Offset(2));
+    }
+}

@@ -4,10 +4,15 @@
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-use protocol::{Offset, ProducerStateEntry, Timestamp};
+use protocol::{Offset, ProducerStateEntry, Timestamp, records::crc32c};
 
 use super::{AgeLookup, Log};
-use crate::{Error, LogDir, disk::read_file, producer_snapshot, segment::Segment};
+use crate::{
+    Error, LogDir,
+    disk::{Mode, read_file},
+    producer_snapshot,
+    segment::Segment,
+};
 
 /// One segment, as the rules of tiered storage see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +47,44 @@ impl SnapshotRead {
     pub fn run(&self) -> Result<Option<Bytes>, Error> {
         let bytes = self.dir.check(&self.path, read_file(self.dir.disk(), &self.path))?;
         Ok(bytes.filter(|bytes| decode_producer_snapshot(bytes).is_some()).map(Bytes::from))
+    }
+}
+
+/// A file with an offset that the log has reached during this boot, and that no manifest exceeds. After a crash of the
+/// process it shows, without the bucket, that the log still continues the remote log. It is never synced.
+#[derive(Debug)]
+pub struct BootCheckpoint {
+    dir: Arc<LogDir>,
+    path: PathBuf,
+}
+
+impl BootCheckpoint {
+    /// Replaces the offset. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn write(&self, offset: Offset) -> Result<(), Error> {
+        self.dir.before_write()?;
+        let written = self
+            .dir
+            .disk()
+            .open(&self.path, Mode::Write)
+            .and_then(|file| file.write_all_at(&self.content(offset).unwrap_or_default(), 0));
+        self.dir.check(&self.path, written)
+    }
+
+    /// `None` after a reboot, in a copy of the directory, and if the file is missing or damaged. Blocks.
+    #[must_use]
+    pub fn read(&self) -> Option<Offset> {
+        let bytes = read_file(self.dir.disk(), &self.path).ok()??;
+        let offset = Offset(i64::from_be_bytes(*bytes.first_chunk()?));
+        (self.content(offset)? == bytes).then_some(offset)
+    }
+
+    fn content(&self, offset: Offset) -> Option<Vec<u8>> {
+        let crc =
+            crc32c(format!("{offset} {}", self.dir.disk().boot_scoped_id(&self.path)?).as_bytes());
+        Some([&offset.0.to_be_bytes()[..], &crc.to_be_bytes()].concat())
     }
 }
 
@@ -82,6 +125,12 @@ impl Log {
         summaries
             .filter(|it| it.offsets.end > it.offsets.start.max(self.log_start_offset))
             .collect()
+    }
+
+    /// The log's [`BootCheckpoint`]. No deletion or move of the log may overlap with its use.
+    #[must_use]
+    pub fn boot_checkpoint(&self) -> BootCheckpoint {
+        BootCheckpoint { dir: Arc::clone(&self.dir), path: self.path.join("boot-checkpoint") }
     }
 
     /// Prepares the read of the producer snapshot at a segment's base offset.

@@ -25,7 +25,8 @@ use protocol::{
         assign_replicas_to_dirs::AssignReplicasToDirsRequest,
         broker_heartbeat::BrokerHeartbeatRequest, broker_registration::BrokerRegistrationRequest,
         copy_mirror_offsets::CopyMirrorOffsetsRequest, envelope::EnvelopeRequest,
-        report_disk_usage::ReportDiskUsageRequest, update_mirror::UpdateMirrorRequest,
+        report_disk_usage::ReportDiskUsageRequest, report_manifests::ReportManifestsRequest,
+        update_mirror::UpdateMirrorRequest,
     },
 };
 
@@ -165,5 +166,7 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::UpdateMirror => between_nodes::<UpdateMirrorRequest>(),
         ApiKey::CopyMirrorOffsets => between_nodes::<CopyMirrorOffsetsRequest>(),
         ApiKey::DescribeHistory => topics::describe_history(world),
+        ApiKey::ReportManifests => between_nodes::<ReportManifestsRequest>(),
+        ApiKey::ManageRemoteLogs => cluster::manage_remote_logs(),
     }
 }

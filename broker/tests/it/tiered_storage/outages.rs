@@ -1,13 +1,19 @@
 //! A store that fails, hangs or refuses stops neither producers nor reads of the tail.
 
+use std::time::Duration;
+
 use protocol::{
     ErrorCode, Offset,
-    api::{fetch::FetchRequest, list_offsets::EARLIEST_LOCAL},
+    api::{
+        fetch::FetchRequest,
+        list_offsets::{EARLIEST, EARLIEST_LOCAL, LATEST},
+    },
 };
+use tokio::time::sleep;
 
 use super::{
     ONLY_TAIL_IS_LOCAL, admin_port, assert_readable, create_offloaded, create_tiered,
-    delete_records, fill, has_records, let_tasks_run, start,
+    delete_records, fill, has_records, let_tasks_run, offset, set, start,
     store::{Fault, Operation},
     tier_offsets, value_at, wait_for_offset,
 };
@@ -87,4 +93,44 @@ async fn leader_that_starts_during_an_outage_serves_the_tail_and_resets_no_consu
     wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 30).await;
     assert_eq!(delete_records(&mut client, &topic, 5, 10_000).await, Ok(5));
     assert_readable(&mut client, &topic, 5..35).await;
+}
+
+#[tokio::test]
+async fn crashed_only_replica_leads_without_the_store_unless_it_may_have_lost_records() {
+    let (node, mut client, store) = start().await;
+    let topic = create_offloaded(&mut client, "t", 25).await;
+    store.set_fault(Some(Fault::Hang));
+    let node = node.kill().await.start().await;
+    let mut client = node.connect().await;
+    wait_for_offset(&mut client, &topic, LATEST, 25).await;
+    fill(&mut client, &topic, 25..35).await;
+
+    // A copy of the directory may be an older one.
+    let (log, host) = (node.partition_dir("t", 0), node.kill().await);
+    std::fs::copy(log.join("boot-checkpoint"), log.join("copy")).unwrap();
+    std::fs::rename(log.join("copy"), log.join("boot-checkpoint")).unwrap();
+    let node = host.start().await;
+    sleep(Duration::from_secs(3)).await;
+    let offline = "kafka_controller_kafkacontroller_offlinepartitionscount";
+    wait_for_metrics(&[admin_port(&node)], &[(offline, 1)]).await;
+    store.set_fault(None);
+    wait_for_metrics(&[admin_port(&node)], &[(offline, 0)]).await;
+    assert_readable(&mut node.connect().await, &topic, 0..35).await;
+}
+
+#[tokio::test]
+async fn retention_frees_a_full_store_also_under_a_new_leader() {
+    let (mut node, mut client, store) = start().await;
+    let topic = create_offloaded(&mut client, "t", 95).await;
+    store.set_fault(Some(Fault::Full(18)));
+    set(&mut client, &topic, "retention.bytes", "8000").await;
+    wait_for_offset(&mut client, &topic, EARLIEST, 20).await;
+    node = node.restart().await;
+    let mut client = node.connect().await;
+    assert_eq!(offset(&mut client, &topic, EARLIEST).await, 20);
+    assert_readable(&mut client, &topic, 20..95).await;
+    fill(&mut client, &topic, 95..105).await;
+    set(&mut client, &topic, "retention.bytes", "2000").await;
+    wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 100).await;
+    assert_readable(&mut client, &topic, 80..105).await;
 }

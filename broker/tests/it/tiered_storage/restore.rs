@@ -47,6 +47,7 @@ async fn restore_needs_alter_on_the_cluster_and_leaves_the_source_unchanged() {
             owned: Vec::new(),
             leader_epoch: LeaderEpoch(1),
             next_producer_id: ProducerId(0),
+            source_partitions: None,
         },
         ..Default::default()
     };

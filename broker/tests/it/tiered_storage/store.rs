@@ -31,6 +31,8 @@ pub(super) enum Fault {
     Hang,
     /// The operation is denied for the keys that contain the text.
     Deny(Operation, &'static str),
+    /// Writes fail while the store has more than this many objects.
+    Full(usize),
 }
 
 #[derive(Debug, Default)]
@@ -65,6 +67,11 @@ impl MemoryStore {
         objects
     }
 
+    /// Replaces all objects, as if the URL led to another store. Returns the former ones.
+    pub(super) fn swap(&self, objects: BTreeMap<String, Bytes>) -> BTreeMap<String, Bytes> {
+        std::mem::replace(&mut self.state().objects, objects)
+    }
+
     /// Replaces or removes an object, without a request.
     pub(super) fn set_object(&self, key: &str, content: Option<Bytes>) {
         match content {
@@ -91,7 +98,12 @@ impl MemoryStore {
                 Some(Fault::Deny(denied, text)) if denied == operation && key.contains(text) => {
                     return Err(StoreError::new(StoreErrorKind::Denied, "403 Access Denied"));
                 }
-                Some(Fault::Deny(..)) | None => return Ok(()),
+                Some(Fault::Full(limit))
+                    if operation == Operation::Put && self.state().objects.len() > limit =>
+                {
+                    return Err(StoreError::new(StoreErrorKind::Full, "403 Quota Exceeded"));
+                }
+                Some(Fault::Deny(..) | Fault::Full(_)) | None => return Ok(()),
             }
         }
     }

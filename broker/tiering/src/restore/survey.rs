@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::PartitionIndex;
 
 use super::cluster_of;
-use crate::{Directory, Kind, Listing, ObjectId, ObjectKey, OffsetsDirectory};
+use crate::{Directory, Kind, Listing, ObjectId, ObjectKey, OffsetsDirectory, StoreIdentity};
+
+/// The number of keys after which the search for clusters leaves a directory that has none.
+const FOREIGN_KEYS_MAX: usize = 500;
 
 /// A search in progress, and its results so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +22,9 @@ pub struct Survey {
     clusters: BTreeSet<String>,
     manifests: BTreeMap<(String, PartitionIndex), ObjectId>,
     uploads: BTreeMap<OffsetsDirectory, ObjectId>,
+    /// The partitions that have segments.
+    with_data: BTreeSet<(String, PartitionIndex)>,
+    heartbeats: Vec<String>,
 }
 
 impl Survey {
@@ -47,6 +53,16 @@ impl Survey {
         for key in &listing.keys {
             skipped = self.add_key(key);
         }
+        // Another program's directory may have millions of keys.
+        if self.cluster_id.is_none()
+            && let Some(last) = listing.keys.last_chunk::<FOREIGN_KEYS_MAX>()
+        {
+            let directory = last[0]
+                .split_inclusive('/')
+                .next()
+                .filter(|it| it.ends_with('/') && last[FOREIGN_KEYS_MAX - 1].starts_with(it));
+            skipped = skipped.or_else(|| directory.map(str::to_owned));
+        }
         // `0` is the character after `/`, so this sorts directly after the directory's keys.
         let past = skipped.map(|directory| format!("{}0", directory.trim_end_matches('/')));
         self.after = past.max(listing.keys.last().cloned());
@@ -55,6 +71,9 @@ impl Survey {
 
     /// Returns the key's directory, if its other keys are of no interest.
     fn add_key(&mut self, key: &str) -> Option<String> {
+        if StoreIdentity::parse(key).is_some_and(|it| it.heartbeat_key() == key) {
+            self.heartbeats.push(key.to_owned());
+        }
         let (object, upload) = (ObjectKey::parse(key), OffsetsDirectory::parse(key));
         let cluster_id = match &upload {
             Some((directory, _)) => directory.cluster_id.clone(),
@@ -68,6 +87,7 @@ impl Survey {
         self.uploads.extend(upload);
         let ObjectKey { directory, kind, id, .. } = object?;
         if kind != Kind::Manifest {
+            self.with_data.insert((directory.prefix.to_owned(), directory.partition));
             return Some(directory.of_kind(kind));
         }
         self.manifests.insert((directory.prefix.to_owned(), directory.partition), id);
@@ -84,6 +104,18 @@ impl Survey {
         let manifests = self.manifests.iter();
         manifests
             .map(|((prefix, partition), id)| (Directory { prefix, partition: *partition }, *id))
+    }
+
+    /// The partitions that have segments, but no manifest.
+    pub fn without_manifest(&self) -> impl Iterator<Item = Directory<'_>> {
+        let found = self.with_data.iter().filter(|it| !self.manifests.contains_key(it));
+        found.map(|(prefix, partition)| Directory { prefix, partition: *partition })
+    }
+
+    /// The keys of the heartbeats.
+    #[must_use]
+    pub fn heartbeats(&self) -> &[String] {
+        &self.heartbeats
     }
 
     /// The keys of the latest upload of each partition of `__consumer_offsets`.

@@ -115,7 +115,15 @@ fn latest_description_gives_the_configs_without_the_throttles() {
     let topic = only_topic(&inventory(&manifests), false);
     let configs: Vec<_> =
         topic.configs.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    assert_eq!(configs, ["remote.storage.enable=true", "retention.ms=2"]);
+    assert_eq!(
+        configs,
+        [
+            "cleanup.policy=delete",
+            "remote.storage.enable=true",
+            "retention.bytes=-1",
+            "retention.ms=2"
+        ]
+    );
     assert_eq!(topic.partitions.len(), 4);
 }
 
@@ -197,4 +205,26 @@ fn restored_topic_is_recognised_after_it_has_deleted_the_sources_manifests() {
     assert_eq!((topic.is_restored, topic.source), (true, prefix(2)));
     assert_eq!(topic.partitions[0].map(|it| (it.end_offset.0, it.bytes)), Some((30, 300)));
     assert_eq!(offsets(&inventory.plan(true, |_| true)), [("billing", 0, 30, -1)]);
+}
+
+#[test]
+fn missing_objects_and_manifests_are_named_and_the_rest_returns() {
+    let mut inventory = Inventory::default();
+    inventory.add_audited(orders(1, 0, 9, 5), &[Offset(0)..Offset(20), Offset(40)..Offset(50)]);
+    for prefix in &[prefix(1), prefix(2)] {
+        inventory.add_without_manifest(Directory { prefix, partition: PartitionIndex(1) });
+    }
+    let topic = only_topic(&inventory, true);
+    let only = SourcePartition {
+        source_index: PartitionIndex(0),
+        start_offset: Offset(20),
+        end_offset: Offset(90),
+    };
+    let RestoreSource { owned, source_partitions, .. } = topic.restore_source();
+    assert_eq!((owned.len(), source_partitions, topic.losses.len()), (0, Some(vec![only]), 3));
+    assert_eq!(inventory.plan(true, |_| true).without_manifests, [prefix(2)]);
+    assert_eq!(
+        [604_809_000, 604_809_001].map(|now| topic.is_expired(Timestamp(now))),
+        [false, true]
+    );
 }

@@ -15,6 +15,17 @@ use crate::{
     time::rfc3339,
 };
 
+/// The kinds of data that no bucket has.
+const NOT_RESTORED: [&str; 4] = [
+    "the records after END, and the transactions that are open there",
+    "compacted and other untiered topics",
+    "share groups and transactional ids",
+    "users, ACLs, quotas and broker configs",
+];
+
+const EXPIRED: &str = "all of its records are past retention.ms, and expire at once; to keep them, restore it with \
+                       --topic-config retention.ms=-1";
+
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     /// The old cluster's id.
@@ -23,6 +34,7 @@ pub(super) struct Report {
     own_objects: bool,
     pub(super) topics: Vec<TopicView>,
     pub(super) groups: Vec<GroupView>,
+    not_restored: &'static [&'static str],
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -48,6 +60,11 @@ pub(super) struct TopicView {
     replication_factor: Option<i16>,
     configs: BTreeMap<String, String>,
     partitions: Vec<PartitionView>,
+    losses: Vec<String>,
+    /// Whether all records are past `retention.ms`.
+    is_expired: bool,
+    /// Whether this run has applied `--own-objects`.
+    owns_objects: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -102,6 +119,8 @@ impl TopicView {
             superseded: topic.superseded.clone(),
             replication_factor: (!topic.is_restored).then_some(replication_factor),
             configs: topic.configs.clone(),
+            losses: topic.losses.clone(),
+            is_expired: super::is_expired(topic),
             partitions: (0..).zip(&topic.partitions).map(partition).collect(),
             ..Self::default()
         }
@@ -145,6 +164,7 @@ impl TopicView {
             (!listed.is_empty()).then(|| listed.join(","))
         };
         let warnings = [
+            self.is_expired.then(|| EXPIRED.to_owned()),
             (!self.superseded.is_empty()).then(|| {
                 let others = self.superseded.join(", ");
                 format!(
@@ -160,7 +180,11 @@ impl TopicView {
                 )
             }),
         ];
-        warnings.into_iter().flatten().map(move |warning| format!("topic {name}: {warning}"))
+        warnings
+            .into_iter()
+            .flatten()
+            .chain(self.losses.iter().cloned())
+            .map(move |warning| format!("topic {name}: {warning}"))
     }
 }
 
@@ -198,7 +222,21 @@ impl GroupView {
 
 impl Report {
     pub(super) fn new(from: &str, dry_run: bool, own_objects: bool) -> Self {
-        Self { from: from.to_owned(), dry_run, own_objects, topics: Vec::new(), groups: Vec::new() }
+        Self {
+            from: from.to_owned(),
+            dry_run,
+            own_objects,
+            topics: Vec::new(),
+            groups: Vec::new(),
+            not_restored: &NOT_RESTORED,
+        }
+    }
+
+    pub(super) fn set_owned(&mut self, topic: &TopicPlan, owns_objects: bool) {
+        self.topics
+            .iter_mut()
+            .filter(|it| it.source == topic.source)
+            .for_each(|it| it.owns_objects = owns_objects);
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
@@ -263,7 +301,8 @@ impl fmt::Display for Report {
                 Outcome::AlreadyRestored => "was already restored",
                 Outcome::Failed | Outcome::HasMembers => "not restored",
             };
-            writeln!(f, "topic {} {verb} from {}", topic.name(), topic.source)?;
+            let owned = if topic.owns_objects { ", and owns its objects" } else { "" };
+            writeln!(f, "topic {} {verb} from {}{owned}", topic.name(), topic.source)?;
         }
         if self.topics.iter().all(|topic| topic.outcome == Outcome::Failed) {
             return Ok(());
@@ -273,6 +312,7 @@ impl fmt::Display for Report {
             true => writeln!(f, "\nThe bucket has no group offsets for these topics.")?,
             false => write!(f, "\n{}", self.offsets())?,
         }
+        writeln!(f, "\nThese do not return:\n- {}", self.not_restored.join("\n- "))?;
         if self.dry_run {
             writeln!(f, "\nThis was a dry run. Nothing was changed.")?;
         }

@@ -1,21 +1,28 @@
 //! The requests of a restore to the new cluster.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use client::{
     Admin, Cluster, ConfigResource, Isolation, NewTopic, OffsetAndMetadata, OffsetSpec,
     connection::api_versions_request,
 };
-use metadata::MetadataVersion;
+use metadata::{
+    MetadataRecord, MetadataVersion,
+    record::{LeaderRecoveryState, RemoteLogRecord, RemoteLogState},
+};
 use protocol::{
-    BrokerId, ErrorCode, GroupId, PartitionIndex, TopicId, TopicName, TopicPartition,
-    api::create_topics::RestoreSource,
+    BrokerId, ErrorCode, GroupId, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
+    api::manage_remote_logs::{ManageRemoteLogsRequest, OWN_OBJECTS},
 };
 use tiering::restore::{OffsetPlan, TopicPlan};
 use tokio::time::sleep;
 
 use crate::{
     Error,
+    cluster::{describe_metadata, manage_remote_logs},
     connect::Connect,
     offset_lookup::{OffsetLookup, Offsets},
 };
@@ -32,11 +39,60 @@ const COMMIT_OFFSETS_MAX: usize = 200;
 /// The cluster into which topics are restored.
 #[derive(Debug)]
 pub struct RestoreTarget {
+    connect: Connect,
+    cluster: Cluster,
+    serving_at_start: usize,
     admin: Admin,
     cluster_id: String,
     broker_count: usize,
     /// The topics that existed when the command started.
     topics: BTreeMap<TopicName, Option<TopicId>>,
+}
+
+/// The remote logs of the new cluster at one moment. The default has none.
+#[derive(Debug, Default)]
+pub struct TargetLogs {
+    /// By prefix.
+    logs: BTreeMap<String, RemoteLogRecord>,
+    owned: BTreeSet<String>,
+    topic_ids: BTreeSet<TopicId>,
+    /// The number of partitions that do not wait for the bucket.
+    pub(super) serving: usize,
+}
+
+impl TargetLogs {
+    /// Whether the objects under a prefix are the new cluster's own.
+    #[must_use]
+    pub fn writes(&self, prefix: &str) -> bool {
+        self.logs.contains_key(prefix)
+    }
+
+    /// Whether the new cluster may delete the objects under another's prefix.
+    #[must_use]
+    pub fn owns(&self, prefix: &str) -> bool {
+        self.owned.contains(prefix)
+    }
+
+    /// The prefixes that existing topics were restored from.
+    pub fn sources(&self) -> impl Iterator<Item = &str> {
+        self.active().filter_map(|log| log.source.as_deref())
+    }
+
+    /// Whether the new cluster has a topic.
+    #[must_use]
+    pub fn has_topic(&self, id: TopicId) -> bool {
+        self.topic_ids.contains(&id)
+    }
+
+    /// Whether the new cluster knows its store by this id.
+    #[must_use]
+    pub fn has_store(&self, id: Uuid) -> bool {
+        self.logs.values().any(|log| log.store_id == id)
+    }
+
+    fn active(&self) -> impl Iterator<Item = &RemoteLogRecord> {
+        self.logs.values().filter(|log| log.state == RemoteLogState::Active)
+    }
 }
 
 /// The result of restoring a group's offsets.
@@ -57,12 +113,17 @@ impl RestoreTarget {
         }
         check_metadata_version(&cluster).await?;
         let topics = admin.list_topics().await?;
-        Ok(Self {
+        let mut target = Self {
+            connect: connect.clone(),
+            cluster,
+            serving_at_start: 0,
             cluster_id: admin.describe_cluster().await?.cluster_id,
             admin,
             broker_count: brokers.len(),
             topics: topics.iter().map(|topic| (topic.name.clone(), topic.id)).collect(),
-        })
+        };
+        target.serving_at_start = target.remote_logs().await?.serving;
+        Ok(target)
     }
 
     /// The cluster's id.
@@ -75,6 +136,47 @@ impl RestoreTarget {
     #[must_use]
     pub fn has_topic(&self, name: &TopicName, id: TopicId) -> bool {
         self.topics.get(name) == Some(&Some(id))
+    }
+
+    /// The cluster's current remote logs.
+    ///
+    /// # Errors
+    /// The cluster does not respond.
+    pub async fn remote_logs(&self) -> Result<TargetLogs, Error> {
+        let mut found = TargetLogs::default();
+        for record in
+            Box::pin(self.connect.within(describe_metadata(&self.cluster, None))).await?.records
+        {
+            match record {
+                MetadataRecord::RemoteLog(log) if log.state != RemoteLogState::Deleted => {
+                    found.owned.extend(log.owned.iter().cloned());
+                    found.logs.insert(log.prefix(&self.cluster_id), log);
+                }
+                MetadataRecord::Partition(it) => {
+                    found.topic_ids.insert(it.topic_id);
+                    found.serving +=
+                        usize::from(it.leader_recovery_state == LeaderRecoveryState::Recovered);
+                }
+                _ => {}
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) fn serving_at_start(&self) -> usize {
+        self.serving_at_start
+    }
+
+    pub(super) async fn own_objects(&self, topic: &TopicPlan) -> Result<(), Error> {
+        let described = describe_metadata(&self.cluster, Some(vec![topic.name.clone()])).await?;
+        let topic_id = described.partitions().next().map(|(_, it)| it.topic_id).unwrap_or_default();
+        let request = ManageRemoteLogsRequest {
+            action: OWN_OBJECTS,
+            topic_id,
+            prefixes: topic.owned.clone(),
+            ..Default::default()
+        };
+        manage_remote_logs(&self.cluster.any().await?, &request).await
     }
 
     pub(super) fn broker_count(&self) -> i16 {
@@ -115,8 +217,7 @@ impl RestoreTarget {
         let exists = || {
             let (name, source) = (&topic.name, &topic.source);
             Error::Cluster(format!("topic {name} exists, and does not continue {source}")).with_tip(
-                "delete it, or leave it out with --topic; if a restore has just created it, run the \
-                 command again once its partitions have leaders",
+                "leave it out with --topic, or remove it if none of its records is needed",
             )
         };
         if self.topics.contains_key(&topic.name) {
@@ -126,15 +227,11 @@ impl RestoreTarget {
             .partitions(i32::try_from(topic.partitions.len()).ok())
             .replication_factor(replication_factor);
         new.configs.clone_from(&topic.configs);
-        let source = RestoreSource {
-            source: topic.source.clone(),
-            owned: topic.owned.clone(),
-            leader_epoch: topic.leader_epoch,
-            next_producer_id: topic.next_producer_id,
-        };
-        self.admin.restore_topic(&new, source).await.map_err(|error| match error.code() {
-            Some(ErrorCode::TopicAlreadyExists) => exists(),
-            _ => error.into(),
+        self.admin.restore_topic(&new, topic.restore_source()).await.map_err(|error| {
+            match error.code() {
+                Some(ErrorCode::TopicAlreadyExists) => exists(),
+                _ => error.into(),
+            }
         })
     }
 

@@ -108,6 +108,8 @@ const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<unregister_controller::UnregisterControllerRequest>,
     both::<update_features::UpdateFeaturesRequest>,
     both::<update_mirror::UpdateMirrorRequest>,
+    both::<report_manifests::ReportManifestsRequest>,
+    both::<manage_remote_logs::ManageRemoteLogsRequest>,
     both::<write_share_group_state::WriteShareGroupStateRequest>,
     both::<write_txn_markers::WriteTxnMarkersRequest>,
 ];

@@ -9,7 +9,9 @@
 //! | 6 | may return THROTTLING_QUOTA_EXCEEDED (KIP-599) |
 //! | 7 | the response has the topic's id (KIP-516) |
 
-use crate::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName};
+use crate::{
+    BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId, TopicName,
+};
 
 crate::api! {
     key CreateTopics, versions 2..=7, flexible 5..;
@@ -46,6 +48,17 @@ crate::api! {
         leader_epoch: LeaderEpoch { 5.. },
         /// The cluster allocates no lower producer id from now on.
         next_producer_id: ProducerId { 5.. },
+        /// The partitions that continue the source, ascending. The others start empty. With null, each leader
+        /// goes by the objects that it finds.
+        source_partitions: Option<Vec<SourcePartition>> { 5.., tag 0 },
+    }
+
+    /// The records with which a partition is restored. Its fields start at version 0, because the metadata has it too.
+    #[derive(Copy, Eq)]
+    struct SourcePartition {
+        source_index: PartitionIndex { 0.. },
+        start_offset: Offset { 0.. },
+        end_offset: Offset { 0.. },
     }
 
     struct CreatableReplicaAssignment {

@@ -91,7 +91,16 @@ where
         }
         ApiKey::CreateTopics => {
             // Nested in `restore`.
-            let ours = ["source", "owned", "leader_epoch", "next_producer_id"];
+            let ours = [
+                "source",
+                "owned",
+                "leader_epoch",
+                "next_producer_id",
+                "source_partitions",
+                "source_index",
+                "start_offset",
+                "end_offset",
+            ];
             names.retain(|name| !ours.contains(&name.as_str()));
         }
         ApiKey::ApiVersions => names.retain(|name| name != "cluster_id" && name != "node_id"),

@@ -1,24 +1,34 @@
 //! The life of a remote log: it starts with `remote.storage.enable`, is `Deleting` once its topic is
 //! deleted or disables tiering, and ends when a broker reports its purge.
 
+mod identity;
 mod prefixes;
 mod restore;
 
 use std::collections::BTreeSet;
 
-use protocol::{ErrorCode, TopicId, TopicName, api::broker_heartbeat::PurgedRemoteLog};
+use protocol::{
+    BrokerId, ErrorCode, TopicId, TopicName,
+    api::{
+        broker_heartbeat::PurgedRemoteLog,
+        manage_remote_logs::{
+            FORGET_STORE, ManageRemoteLogsRequest, ManageRemoteLogsResponse, OWN_OBJECTS,
+        },
+    },
+};
 
 pub use self::prefixes::Purge;
 pub(super) use self::restore::Restorer;
 use super::{Refusal, Settings};
 use crate::{
-    ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, ResourceType,
+    ClusterImage, ConfigResource, Decision, MetadataRecord, MetadataVersion, Partition,
+    ResourceType,
     config::{
         InvalidConfig, Layers, Overrides, TopicConfig, affects_remote_limits,
         validate_remote_limits,
     },
     generation::reports::INTERNAL_TOPICS,
-    record::{RemoteLogRecord, RemoteLogState, RemoveTopicRecord},
+    record::{LeaderRecoveryState, RemoteLogRecord, RemoteLogState, RemoveTopicRecord},
 };
 
 /// The most remote logs. Those of deleted topics accumulate while the store is down.
@@ -75,6 +85,7 @@ impl ClusterImage {
                 topic_id,
                 generation: self.remote_logs().last(topic_id).map_or(0, |log| log.generation + 1),
                 is_since_creation: self.topics().by_id(topic_id).is_none(),
+                has_recorded_manifests: self.records_manifests(),
                 ..RemoteLogRecord::default()
             });
         };
@@ -141,6 +152,40 @@ impl ClusterImage {
         })
     }
 
+    /// Decides a ManageRemoteLogs request.
+    pub fn manage_remote_logs(
+        &self,
+        request: &ManageRemoteLogsRequest,
+        cluster_id: &str,
+    ) -> Decision<ManageRemoteLogsResponse> {
+        let decided = match request.action {
+            OWN_OBJECTS => self.own_objects(request.topic_id, &request.prefixes, cluster_id),
+            FORGET_STORE => self.forget_store(request.store_id),
+            action => Err(format!("The action {action} is unknown.")),
+        };
+        let mut decision = Decision::unchanged(ManageRemoteLogsResponse::default());
+        match decided {
+            Ok(_) if request.validate_only => {}
+            Ok(records) => decision.records = records,
+            Err(message) => {
+                decision.response = ManageRemoteLogsResponse {
+                    error_code: ErrorCode::InvalidRequest,
+                    error_message: Some(message),
+                }
+            }
+        }
+        decision
+    }
+
+    /// The leader that clients can use. One that still has to compare its log with the bucket serves nothing.
+    #[must_use]
+    pub fn serving_leader(&self, topic_id: TopicId, partition: &Partition) -> Option<BrokerId> {
+        let awaits_bucket = partition.leader_recovery_state == LeaderRecoveryState::Recovering
+            && self.records_manifests()
+            && self.remote_logs().active(topic_id).is_some();
+        partition.leader.filter(|_| !awaits_bucket)
+    }
+
     /// The records that delete a topic, and have its objects purged.
     pub(crate) fn topic_removal(&self, topic_id: TopicId) -> Vec<MetadataRecord> {
         let remote_log = self.remote_logs().active(topic_id).map(|log| deleting(log).into());
@@ -151,13 +196,12 @@ impl ClusterImage {
     /// image shows the result.
     pub(super) fn complete_purges(&self, purged: &[PurgedRemoteLog]) -> Vec<MetadataRecord> {
         let purged: BTreeSet<_> = purged.iter().map(|log| (log.topic_id, log.generation)).collect();
-        let deleted = |(topic_id, generation)| {
+        let complete = |(topic_id, generation)| {
             let log = self.remote_logs().get(topic_id, generation)?;
-            let state = RemoteLogState::Deleted;
-            let record = RemoteLogRecord { topic_id, generation, state, ..Default::default() };
-            (log.state == RemoteLogState::Deleting).then(|| record.into())
+
+            (log.state == RemoteLogState::Deleting).then(|| deleted(log).into())
         };
-        purged.into_iter().filter_map(deleted).collect()
+        purged.into_iter().filter_map(complete).collect()
     }
 
     /// Why remote logs prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
@@ -181,6 +225,10 @@ impl ClusterImage {
             )
         })
     }
+}
+
+fn deleted(&RemoteLogRecord { topic_id, generation, .. }: &RemoteLogRecord) -> RemoteLogRecord {
+    RemoteLogRecord { topic_id, generation, state: RemoteLogState::Deleted, ..Default::default() }
 }
 
 fn deleting(log: &RemoteLogRecord) -> RemoteLogRecord {

@@ -9,7 +9,7 @@ use crate::{
     config::TopicConfig,
     record::{
         DamageKind, LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord,
-        ReplicaDamage,
+        RecordedManifest, ReplicaDamage,
     },
 };
 
@@ -50,6 +50,8 @@ pub struct Partition {
     /// The leader epoch of the last lossy election, disaster recovery or upgrade to `metadata.version` 6;
     /// -1 below that level. No committed record of this or a later epoch may be truncated.
     pub protected_from: LeaderEpoch,
+    /// Set before any replica relies on a manifest of tiered storage.
+    pub manifest: Option<RecordedManifest>,
     /// The leader, or `None` if the partition is offline.
     pub leader: Option<BrokerId>,
     /// Incremented by every record that sets the leader.
@@ -218,6 +220,7 @@ impl Partition {
         }
         self.former_elr.retain(|id| self.replicas.contains(id));
         self.damage.retain(|damage| self.replicas.contains(&damage.broker));
+        self.manifest = record.manifest.or(self.manifest);
         self.lossy_epoch = record.lossy_epoch.unwrap_or(self.lossy_epoch);
         if let Some(leader) = record.leader {
             self.leader = some_broker(leader);
@@ -244,6 +247,7 @@ impl Partition {
         } else if !self.is_protected() {
             partition.protected_from = self.leader_epoch;
         }
+        partition.manifest.take_if(|_| level < MetadataVersion::STORE_IDENTITY);
         if level < MetadataVersion::REPLICA_REPAIR {
             partition.former_elr.clear();
             partition.damage.clear();
@@ -308,6 +312,7 @@ impl Partition {
             damage: self.damage.clone(),
             lossy_epoch: self.lossy_epoch,
             protected_from: self.protected_from,
+            manifest: self.manifest,
         }
     }
 }
@@ -328,6 +333,7 @@ impl From<&PartitionRecord> for Partition {
             damage: record.damage.clone(),
             lossy_epoch: record.lossy_epoch,
             protected_from: record.protected_from,
+            manifest: record.manifest,
             leader: some_broker(record.leader),
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,

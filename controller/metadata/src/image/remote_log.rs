@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use protocol::TopicId;
+use protocol::{TopicId, Uuid};
 
 use crate::{
     MetadataRecord,
@@ -41,6 +41,26 @@ impl RemoteLogs {
     /// All remote logs, sorted by topic id and generation.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<RemoteLogRecord>> {
         self.logs.values()
+    }
+
+    /// The id of the cluster's object store. There is none until the first manifest, and after the last purge.
+    #[must_use]
+    pub fn store_id(&self) -> Option<Uuid> {
+        self.iter().map(|log| log.store_id).find(|id| *id != Uuid::ZERO)
+    }
+
+    /// Whether a store without an id may hold records. Only a leader that finds its manifest then knows which store that is.
+    #[must_use]
+    pub fn has_unidentified_store(&self) -> bool {
+        self.store_id().is_none() && self.all_active().any(|log| !log.has_recorded_manifests)
+    }
+
+    /// Drops the fields that a level below `STORE_IDENTITY` does not maintain.
+    pub(super) fn drop_identities(&mut self) {
+        for log in self.logs.values_mut().map(Arc::make_mut) {
+            (log.store_id, log.has_recorded_manifests, log.source_partitions) =
+                (Uuid::ZERO, false, None);
+        }
     }
 
     /// The topic's remote log with the highest generation.

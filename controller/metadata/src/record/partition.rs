@@ -5,7 +5,7 @@ use protocol::{
     Reader, Sink, TopicId, Wire,
 };
 
-use super::ReplicaDamage;
+use super::{RecordedManifest, ReplicaDamage};
 
 protocol::stored! {
     /// A new partition. In a snapshot, it holds the partition's whole state.
@@ -42,6 +42,7 @@ protocol::stored! {
         lossy_epoch: LeaderEpoch { 2.., tag 8 },
         /// From `metadata.version` 6. A new partition leaves it at -1, which stands for `leader_epoch`.
         protected_from: LeaderEpoch { 2.., tag 9 },
+        manifest: Option<RecordedManifest> { 2.., tag 10 },
     }
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition
@@ -72,6 +73,7 @@ protocol::stored! {
         comparison: LogComparison { 2.., tag 14 },
         /// The least leader epoch after the change. It keeps a mirror topic above its source.
         leader_epoch_min: Option<LeaderEpoch> { 2.., tag 15 },
+        manifest: Option<RecordedManifest> { 2.., tag 16 },
     }
 }
 

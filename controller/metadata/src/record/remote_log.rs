@@ -1,6 +1,9 @@
 //! The record of a topic's objects in the bucket of tiered storage.
 
-use protocol::{Context, DecodeError, Reader, Sink, TopicId, Wire};
+use protocol::{
+    Context, DecodeError, Offset, Reader, Sink, TopicId, Uuid, Wire,
+    api::create_topics::SourcePartition,
+};
 
 protocol::stored! {
     /// The whole state of one remote log. It replaces the record with the same topic and generation.
@@ -20,6 +23,23 @@ protocol::stored! {
         source: Option<String> { 0.. },
         /// The prefixes of other remote logs whose objects this one may delete.
         owned: Vec<String> { 0.. },
+        /// The object store that holds it; zero until a leader reports a manifest.
+        store_id: Uuid { 0.., tag 0 },
+        /// Whether it began at `metadata.version` 6, so that each of its partitions with a manifest is recorded.
+        has_recorded_manifests: bool { 0.., tag 1 },
+        /// The partitions that continue `source`, ascending; null if the restore did not record them.
+        source_partitions: Option<Vec<SourcePartition>> { 0.., tag 2 },
+    }
+}
+
+protocol::wire_struct! {
+    /// The fact that a partition has a manifest.
+    #[derive(Copy, Eq)]
+    RecordedManifest {
+        /// The generation of the remote log.
+        generation: i32 { 0.. },
+        /// It overrides a lower one in the manifest, which cannot be replaced while the store is full.
+        log_start_offset: Offset { 0.. },
     }
 }
 

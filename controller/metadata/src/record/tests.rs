@@ -32,6 +32,7 @@ fn samples() -> Vec<MetadataRecord> {
         ..PartitionRecord::default()
     };
     let change = PartitionChangeRecord {
+        manifest: None,
         topic_id: ID,
         partition: PartitionIndex(3),
         isr: Some(Vec::new()),
@@ -109,6 +110,9 @@ fn samples() -> Vec<MetadataRecord> {
             .into(),
         HistoryRecord { epochs: vec![Default::default()], length: 7 }.into(),
         RemoteLogRecord {
+            store_id: Default::default(),
+            has_recorded_manifests: false,
+            source_partitions: None,
             topic_id: ID,
             generation: 2,
             state: RemoteLogState::Deleting,

@@ -12,6 +12,7 @@ use super::Site;
 use crate::{
     choices,
     cluster_spec::{BROKER_PORT, CONTROLLER_PORT},
+    entity::{Rng, task_rng},
     machine::Machine,
     markers,
     object_store::SimBucket,
@@ -77,7 +78,11 @@ pub(super) async fn check(site: &Site) -> Result<()> {
         }
         Ok(())
     };
-    eventually(BOUNDED_COSTS, MEASURING_TIME_MAX, unit).await
+    eventually(BOUNDED_COSTS, MEASURING_TIME_MAX, unit).await?;
+    if world.bucket.is_some() && task_rng().gen_bool(0.3) {
+        Box::pin(crate::scenario::store_costs::check(world, site.faults.flush)).await?;
+    }
+    Ok(())
 }
 
 fn counters(world: &World) -> [(&'static str, u64); 6] {
@@ -129,7 +134,10 @@ fn bounds(world: &World, at: &TopicPartition, has_groups: bool, ms: u64) -> [u64
         replicas
             * (10 * (segments + cleanings) + 2 * (flushes + scrubs(world, ms)) + 4 * checkpoints)
             + nodes * ms.div_ceil(500),
-        segments * (6 + 2_000 / chunk_bytes) + 3 * times("ottla.remote.offsets.interval.ms"),
+        // A check of the store's id follows each write, and precedes each heartbeat.
+        segments * (8 + 2 * (2_000 / chunk_bytes))
+            + 4 * times("ottla.remote.offsets.interval.ms")
+            + 2 * nodes * ms.div_ceil(1_000),
         idle_bytes
             + (replicas - 1) * (BATCHES * RECORD_BYTES + (BATCHES + commits) * 2 * FETCH_BYTES),
         commits,

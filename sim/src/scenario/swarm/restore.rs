@@ -4,7 +4,10 @@ use std::{fs, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, NewTopic};
-use protocol::{BrokerId, Offset, TopicPartition, api::create_topics::RestoreSource};
+use protocol::{
+    BrokerId, Offset, TopicPartition,
+    api::manage_remote_logs::{ManageRemoteLogsRequest, OWN_OBJECTS},
+};
 use tiering::{
     Manifest, ObjectKey,
     restore::{Inventory, Survey, TopicPlan},
@@ -109,11 +112,34 @@ async fn restore(
     let (cluster, is_owned) = (world.client().await?, task_rng().gen_bool(0.5));
     let admin = Admin::new(cluster.clone());
     check_survey(world, partitions).await?;
-    create_restored(&admin, partitions, is_owned).await?;
+    if task_rng().gen_bool(0.3) {
+        // An operator gives up an attempt that has failed, or that is half done.
+        let _fault = world.bucket()?.inject(Fault {
+            probability: task_rng().gen_range(0.0..=1.0),
+            ..Fault::new(Effect::ReadOnly)
+        });
+        create_restored(&admin, partitions, is_owned).await?;
+        sleep(Duration::from_millis(task_rng().gen_range(0..3_000))).await;
+        admin.delete_topics(&[partitions[0].name.topic.clone()]).await?;
+    }
+    let TopicPlan { name, owned, .. } = create_restored(&admin, partitions, is_owned).await?;
+    let own_objects = async || {
+        let topic_id = world.cast.image().topics().get(name.as_str()).context("no topic")?.id;
+        let request = ManageRemoteLogsRequest {
+            action: OWN_OBJECTS,
+            topic_id,
+            prefixes: owned.clone(),
+            ..Default::default()
+        };
+        let response = cluster.any().await?.call(&request).await?;
+        ensure!(response.error_code.is_none() == is_owned, "{response:?}");
+        Ok(())
+    };
     let serve = async {
         faults.run(world, RESTORE_FAULT_TIME).await?;
         nemesis::heal(world).await?;
         convergence::wait_for_convergence(world).await?;
+        eventually(RESTORE_MATCHES, RESTORE_TIME_MAX, own_objects).await?;
         for TieredPartition { name, manifest, committed } in partitions {
             let sent = send(&world.history, cluster.clone(), name, 0..30, reliable_options()).await;
             let added = sent.into_iter().map(|(_, offset)| offset?.context("a send has no offset"));
@@ -179,14 +205,13 @@ async fn create_restored(
     admin: &Admin,
     partitions: &[TieredPartition],
     is_owned: bool,
-) -> Result<()> {
+) -> Result<TopicPlan> {
     let mut inventory = Inventory::default();
     partitions.iter().for_each(|partition| inventory.add_manifest(&partition.manifest));
     let plan = inventory.plan(is_owned, |_| true).topics.pop().context("the plan has no topic")?;
-    let TopicPlan { name, configs, source, owned, leader_epoch, next_producer_id, .. } = plan;
+    let TopicPlan { name, configs, .. } = plan.clone();
     let topic = NewTopic::new(name).partitions(i32::try_from(plan.partitions.len())?);
     let topic = configs.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
-    Ok(admin
-        .restore_topic(&topic, RestoreSource { source, owned, leader_epoch, next_producer_id })
-        .await?)
+    admin.restore_topic(&topic, plan.restore_source()).await?;
+    Ok(plan)
 }

@@ -5,22 +5,30 @@ use std::{fmt, ops::Range, sync::Arc};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use object_store::{
-    GetOptions, PutOptions, PutPayload,
+    GetOptions, PutOptions,
     list::{PaginatedListOptions, PaginatedListStore},
     path::Path,
 };
-use tiering::{Listing, ObjectStore, StoreError, StoreErrorKind, StoreFuture};
+use tiering::{Listing, ObjectStore, Progress, StoreError, StoreErrorKind, StoreFuture};
 
 use super::{
     failure::{self, check_read_size},
     runtime::StoreRuntime,
+    upload_body::UploadBody,
 };
 use crate::config::remote_storage::{StoreOptions, StoreUrl};
+
+/// The most requests for one page with keys. A versioned bucket sends an empty one for each run of delete markers.
+const LIST_REQUESTS_MAX: usize = 100_000;
+
+/// The usual size of a page.
+const PAGE_KEYS: usize = 1000;
 
 /// The part of a bucket below a prefix.
 pub(super) struct CloudStore<Client> {
     bucket: Arc<CloudBucket<Client>>,
-    runtime: StoreRuntime,
+    runtime: Arc<StoreRuntime>,
+    progress: Progress,
 }
 
 struct CloudBucket<Client> {
@@ -46,28 +54,53 @@ impl<Client> CloudStore<Client> {
         runtime: StoreRuntime,
     ) -> Self {
         let prefix = if url.path.is_empty() { String::new() } else { format!("{}/", url.path) };
-        Self { bucket: Arc::new(CloudBucket { client, prefix, options: options.clone() }), runtime }
+        Self {
+            bucket: Arc::new(CloudBucket { client, prefix, options: options.clone() }),
+            runtime: Arc::new(runtime),
+            progress: Progress::default(),
+        }
     }
 }
 
 impl<Client: object_store::ObjectStore + PaginatedListStore> ObjectStore for CloudStore<Client> {
+    fn reporting_to(&self, progress: &Progress) -> Option<Box<dyn ObjectStore>> {
+        Some(Box::new(Self {
+            bucket: Arc::clone(&self.bucket),
+            runtime: Arc::clone(&self.runtime),
+            progress: progress.clone(),
+        }))
+    }
+
     fn put<'a>(&'a self, key: &'a str, pieces: Vec<Bytes>) -> StoreFuture<'a, ()> {
         let (bucket, path) = (Arc::clone(&self.bucket), self.bucket.path(key));
+        let progress = self.progress.clone();
         self.runtime.run(async move {
-            let (path, payload) = (path?, PutPayload::from_iter(pieces));
-            let put = bucket.client.put_opts(&path, payload, PutOptions::default()).await;
+            let (path, body) = (path?, UploadBody::new(pieces));
+            let put = tokio::select! {
+                biased;
+                put = bucket.client.put_opts(&path, body.payload(), PutOptions::default()) => put,
+                never = body.report_to(&progress) => match never {},
+            };
             put.map(drop).map_err(|error| bucket.classify(&error))
         })
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Option<Range<u64>>) -> StoreFuture<'a, Bytes> {
         let (bucket, path) = (Arc::clone(&self.bucket), self.bucket.path(key));
+        let progress = self.progress.clone();
         self.runtime.run(async move {
             let (path, options) = (path?, GetOptions::default().with_range(range));
             let response = bucket.client.get_opts(&path, options).await;
             let response = response.map_err(|error| bucket.classify(&error))?;
-            check_read_size(response.range.end.saturating_sub(response.range.start))?;
-            response.bytes().await.map_err(|error| bucket.classify(&error))
+            let size = check_read_size(response.range.end.saturating_sub(response.range.start))?;
+            let (mut body, mut bytes) = (response.into_stream(), Vec::with_capacity(size));
+            while bytes.len() <= size
+                && let Some(piece) = body.next().await
+            {
+                bytes.extend_from_slice(&piece.map_err(|error| bucket.classify(&error))?);
+                progress.report();
+            }
+            Ok(bytes.into())
         })
     }
 
@@ -75,11 +108,13 @@ impl<Client: object_store::ObjectStore + PaginatedListStore> ObjectStore for Clo
         let bucket = Arc::clone(&self.bucket);
         let whole = |key: &str| format!("{}{key}", self.bucket.prefix);
         let (prefix, after) = (whole(prefix), after.map(whole));
-        self.runtime.run(async move { bucket.list(&prefix, after).await })
+        let progress = self.progress.clone();
+        self.runtime.run(async move { bucket.list(&prefix, after, &progress).await })
     }
 
     fn delete<'a>(&'a self, keys: &'a [String]) -> StoreFuture<'a, ()> {
         let bucket = Arc::clone(&self.bucket);
+        let progress = self.progress.clone();
         let paths: Result<Vec<_>, _> = keys.iter().map(|key| bucket.path(key)).collect();
         self.runtime.run(async move {
             let paths: Vec<object_store::Result<Path>> = paths?.into_iter().map(Ok).collect();
@@ -87,7 +122,7 @@ impl<Client: object_store::ObjectStore + PaginatedListStore> ObjectStore for Clo
             while let Some(result) = results.next().await {
                 match result.map_err(|error| bucket.classify(&error)) {
                     Err(error) if error.kind != StoreErrorKind::NotFound => return Err(error),
-                    _ => {}
+                    _ => progress.report(),
                 }
             }
             Ok(())
@@ -106,11 +141,35 @@ impl<Client: PaginatedListStore> CloudBucket<Client> {
 
     /// The first page with a key after `after`. A store may send empty pages, and Azure's emulator
     /// always starts at the first key. Both arguments include the URL's prefix.
-    async fn list(&self, prefix: &str, after: Option<String>) -> Result<Listing, StoreError> {
+    async fn list(
+        &self,
+        prefix: &str,
+        mut after: Option<String>,
+        progress: &Progress,
+    ) -> Result<Listing, StoreError> {
         let mut options = PaginatedListOptions { offset: after.clone(), ..Default::default() };
-        loop {
+        for _ in 0..LIST_REQUESTS_MAX {
             let listed = Some(prefix).filter(|prefix| !prefix.is_empty());
-            let page = self.client.list_paginated(listed, options).await;
+            let page = self.client.list_paginated(listed, options.clone()).await;
+            progress.report();
+            // The client refuses a whole page for one key that is no path, such as another program's `a//b`. Shorter pages
+            // lead up to that key.
+            if let Some(key) =
+                page.as_ref().err().and_then(refused_key).filter(|key| Some(*key) > after.as_ref())
+            {
+                match options.max_keys.unwrap_or(PAGE_KEYS) / 2 {
+                    0 => {
+                        after = Some(key.clone());
+                        options = PaginatedListOptions {
+                            offset: after.clone(),
+                            max_keys: Some(1),
+                            ..Default::default()
+                        };
+                    }
+                    half => options.max_keys = Some(half),
+                }
+                continue;
+            }
             let page = page.map_err(|error| self.classify(&error))?;
             let mut keys = Vec::new();
             for object in &page.result.objects {
@@ -135,5 +194,14 @@ impl<Client: PaginatedListStore> CloudBucket<Client> {
                 }
             }
         }
+        Err(StoreError::new(StoreErrorKind::Unavailable, "the listing does not end"))
+    }
+}
+
+fn refused_key(error: &object_store::Error) -> Option<&String> {
+    use object_store::path::Error::{BadSegment, EmptySegment};
+    match failure::causes(error).find_map(|cause| cause.downcast_ref())? {
+        BadSegment { path, .. } | EmptySegment { path } => Some(path),
+        _ => None,
     }
 }

@@ -254,6 +254,9 @@ fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 fn store_error(error: io::Error) -> StoreError {
     match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            StoreError::new(StoreErrorKind::Full, super::failure::FULL)
+        }
         ErrorKind::PermissionDenied => StoreError::new(StoreErrorKind::Denied, PERMISSION_DENIED),
         _ => StoreError::new(StoreErrorKind::Unavailable, error.to_string()),
     }

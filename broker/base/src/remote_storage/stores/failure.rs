@@ -16,6 +16,15 @@ pub const OTHER_REGION: &str = "the bucket is in another region";
 pub const NO_CREDENTIALS: &str = "the platform provides no credentials";
 pub const CREDENTIALS_REFUSED: &str = "the credentials are refused";
 pub const PERMISSION_DENIED: &str = "permission denied";
+pub const THROTTLED: &str = "the store throttles requests";
+pub const FULL: &str = "the store is full";
+pub const ARCHIVED: &str = "the object is archived, and must return to a readable storage class";
+
+/// Parts of the error codes with which the various stores refuse a request for its rate, or for a lack of space.
+const THROTTLING_CODES: [&str; 6] =
+    ["SlowDown", "Throttl", "TooMany", "RequestLimit", "RateLimit", "ServerBusy"];
+const FULL_CODES: [&str; 4] =
+    ["Quota", "StorageFull", "InsufficientStorage", "InsufficientCapacity"];
 
 /// The size limit of a read, far above that of any object that a broker writes.
 const READ_BYTES_MAX: u64 = 1 << 30;
@@ -39,7 +48,7 @@ pub(super) fn check_read_size(bytes: u64) -> Result<usize, StoreError> {
 
 /// Classifies a failed request. The client exposes a response's status and body only as text.
 pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> StoreError {
-    use StoreErrorKind::{Damaged, Denied, NotFound, Unavailable};
+    use StoreErrorKind::{Archived, Damaged, Denied, Full, NotFound, Throttled, Unavailable};
     let text = error.to_string();
     let code = word_after(&text, "<Code>").or_else(|| word_after(&text, "(code: "));
     // Azure gives the status of one deletion in a batch as its code.
@@ -47,6 +56,8 @@ pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> S
     let code = code.filter(|code| code.parse::<u16>().is_err());
     let transport = causes(error).find_map(|cause| cause.downcast_ref::<HttpError>());
     let is_missing = matches!(error, object_store::Error::NotFound { .. });
+    let has_any =
+        |parts: &[&str]| code.is_some_and(|code| parts.iter().any(|part| code.contains(part)));
     let (kind, summary) = match (status, code) {
         _ if text.contains("token request") || text.contains(" http://169.254.") => {
             (Unavailable, NO_CREDENTIALS)
@@ -54,6 +65,11 @@ pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> S
         (_, Some("NoSuchBucket" | "ContainerNotFound")) => (Unavailable, NO_BUCKET),
         (_, None | Some("NoSuchKey" | "BlobNotFound")) if is_missing => {
             (NotFound, "the object does not exist")
+        }
+        _ if status == Some(429) || has_any(&THROTTLING_CODES) => (Throttled, THROTTLED),
+        _ if status == Some(507) || has_any(&FULL_CODES) => (Full, FULL),
+        (_, Some("InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated")) => {
+            (Archived, ARCHIVED)
         }
         (Some(403), None)
         | (_, Some("AccessDenied" | "AuthorizationFailure" | "AuthorizationPermissionMismatch")) => {
@@ -97,7 +113,7 @@ fn innermost_cause(error: &object_store::Error) -> String {
     causes(error).last().map(ToString::to_string).unwrap_or_default()
 }
 
-fn causes(error: &object_store::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
+pub(super) fn causes(error: &object_store::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
     iter::successors(Some::<&(dyn Error + 'static)>(error), |&cause| cause.source())
 }
 

@@ -5,13 +5,13 @@ use std::{
     fs::{self, File},
     future::pending,
     path::Path,
-    time::SystemTime,
+    time::{Duration, SystemTime},
 };
 
 use bytes::Bytes;
 use tiering::{Listing, StoreErrorKind};
 use tokio::{
-    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpListener,
     sync::oneshot,
 };
@@ -185,7 +185,7 @@ async fn served(
 
 #[tokio::test]
 async fn errors_keep_only_the_status_and_the_code() {
-    use StoreErrorKind::{Damaged, Denied, NotFound, Unavailable};
+    use StoreErrorKind::{Archived, Damaged, Denied, Full, NotFound, Throttled, Unavailable};
     let cases = [
         (404, "NoSuchKey", NotFound, "the object does not exist"),
         (404, "NoSuchBucket", Unavailable, failure::NO_BUCKET),
@@ -193,7 +193,11 @@ async fn errors_keep_only_the_status_and_the_code() {
         (403, "AccessDenied", Denied, failure::PERMISSION_DENIED),
         (403, "SignatureDoesNotMatch", Denied, failure::CREDENTIALS_REFUSED),
         (416, "InvalidRange", Damaged, "the object ends before the range"),
-        (503, "SlowDown", Unavailable, "the request failed"),
+        (500, "InternalError", Unavailable, "the request failed"),
+        (503, "SlowDown", Throttled, failure::THROTTLED),
+        (403, "RequestLimitExceeded", Throttled, failure::THROTTLED),
+        (403, "QuotaExceeded", Full, failure::FULL),
+        (403, "InvalidObjectState", Archived, failure::ARCHIVED),
     ];
     for scheme in ["s3", "gs", "az"] {
         let body =
@@ -228,11 +232,36 @@ async fn listing_starts_after_a_key_even_if_the_store_does_not() {
         page(&["t/3", "t/4"], "third"),
         page(&["t/6", "t/5"], "unordered"),
     ];
+    // Ten ever shorter pages start with a key that the client refuses.
+    let pages = [pages, vec![page(&["u//1"], "next"); 10], vec![page(&["u/2"], "")]].concat();
     let (store, server) = served("s3", pages).await;
     let expected = Listing::new(vec!["t/4".to_owned()], true);
     assert_eq!(store.list("t/", Some("t/3")).await.unwrap(), expected);
     assert!(store.list("t/", Some("t/4")).await.unwrap_err().message.contains("ascending"));
+    assert_eq!(store.list("u/", None).await.unwrap().keys, ["u/2"]);
     let requests = server.await.unwrap();
+    assert!(requests[13].contains("start-after=p%2Fu%2F%2F1"), "{requests:?}");
     assert!(requests[0].contains("prefix=p%2Ft%2F&start-after=p%2Ft%2F3"), "{requests:?}");
     assert!(requests[1].contains("continuation-token=second"), "{requests:?}");
+}
+
+#[tokio::test]
+async fn upload_reports_progress_while_the_server_reads() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let options = format!(
+        "{S3_KEYS} endpoint=http://{} allow_http=true disable_system_certificates=true unsigned_payload=true",
+        listener.local_addr().unwrap()
+    );
+    let progress = tiering::Progress::default();
+    let store = open_with("s3://b/p", &options).unwrap().reporting_to(&progress).unwrap();
+    tokio::spawn(async move { store.put("key", vec![Bytes::from(vec![0; 1 << 20]); 256]).await });
+    let (mut stream, mut buffer) = (listener.accept().await.unwrap().0, vec![0; 1 << 20]);
+    for _ in 0..200 {
+        stream.read_exact(&mut buffer).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        if progress.take() {
+            return;
+        }
+    }
+    panic!("the upload reports no progress");
 }

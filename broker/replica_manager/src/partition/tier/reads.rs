@@ -4,7 +4,8 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use base::{
-    remote_storage::{LoadedChunk, RemoteLogReader},
+    cluster::ClusterView,
+    remote_storage::{LoadedBatches, RemoteLogReader},
     runtime::log::{debug, error},
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -40,9 +41,9 @@ pub struct PendingRead {
 }
 
 impl RemoteRead {
-    fn load(&self) -> BoxFuture<'static, Result<Option<LoadedChunk>, StoreError>> {
-        let (reader, offsets) = (self.reader.clone(), self.limits.offsets.start..self.local_start);
-        Box::pin(async move { reader.chunk_from(offsets).await })
+    fn load(&self) -> BoxFuture<'static, Result<Option<LoadedBatches>, StoreError>> {
+        let (reader, limits, until) = (self.reader.clone(), self.limits.clone(), self.local_start);
+        Box::pin(async move { reader.load(&limits, until).await })
     }
 
     fn wait_max(&self) -> Duration {
@@ -140,11 +141,11 @@ impl Partition {
     fn finish_remote_read(
         &self,
         read: &RemoteRead,
-        loaded: Result<Option<LoadedChunk>, StoreError>,
+        loaded: Result<Option<LoadedBatches>, StoreError>,
     ) -> Result<Records, ErrorCode> {
         let chunk = loaded.map_err(|error| self.handle_remote_error(&read.reader, &error))?;
         let (batches, mut aborted) =
-            chunk.map(|chunk| chunk.select(&read.limits)).unwrap_or_default();
+            chunk.map(|chunk| read.reader.select(chunk, &read.limits)).unwrap_or_default();
         sometimes!("a consumer reads from the bucket", !batches.is_empty());
         if !read.is_filtered {
             aborted.clear();
@@ -209,21 +210,20 @@ impl Partition {
     /// store may respond later.
     pub(crate) async fn read_bucket_for_repair(
         &self,
-        cluster_id: &str,
+        cluster: &ClusterView,
         offsets: Range<Offset>,
     ) -> Option<ReadReplicaResponse> {
         let (storage, prefix, loaded) = {
             let state = self.state();
             let tier = state.replica.tier()?;
-            let prefix = tier.log().prefix(cluster_id);
+            let prefix = tier.log().prefix(&cluster.cluster_id);
             (Arc::clone(state.remote_storage()?), prefix, tier.manifest().cloned())
         };
         let directory = Directory { prefix: &prefix, partition: self.name.partition };
         let manifest = match loaded {
             Some(manifest) => manifest,
             None => storage
-                .bucket
-                .latest_manifest(directory)
+                .in_store(cluster.store_identity(), storage.bucket.latest_manifest(directory))
                 .await
                 .ok()?
                 .map(Arc::new)
@@ -241,9 +241,10 @@ impl Partition {
             return Some(response);
         }
         let offsets = offsets.start..offsets.end.min(end);
-        let chunk = RemoteLogReader { storage, manifest }.chunk_from(offsets.clone()).await.ok()?;
+        let reader = RemoteLogReader { storage, manifest };
         let limits = BatchLimits { offsets, bytes_max: BYTES_MAX, first_batch: FirstBatch::Whole };
-        response.records = chunk.map(|chunk| chunk.select(&limits).0).unwrap_or_default();
+        let loaded = reader.load(&limits, limits.offsets.end).await.ok()?;
+        response.records = loaded.map(|it| reader.select(it, &limits).0).unwrap_or_default();
         let last = Batches::new(&response.records).map_while(Result::ok).last();
         response.next_offset = last.map_or(limits.offsets.end, |(header, _)| header.next_offset());
         Some(response)

@@ -13,11 +13,12 @@ use protocol::{
     sometimes,
 };
 use replica::{
-    AppendOrigin, DropReason, FetchPosition, Operation, Replica, Term, Tier, TransactionMarker,
+    AppendOrigin, DropReason, FetchPosition, Operation, Refusal, Replica, Term, Tier,
+    TransactionMarker,
 };
 use tiering::{FollowerLog, FollowerStart, LocalLog, TieredStart};
 
-use crate::partition::{FetchOutcome, Partition};
+use crate::partition::{FetchOutcome, Partition, PartitionState};
 
 impl Partition {
     /// As the leader: the start to send to a follower with OFFSET_MOVED_TO_TIERED_STORAGE.
@@ -105,6 +106,41 @@ impl Partition {
             LocalLog { offsets, last_epoch: log.last_epoch(), epoch_before_tiered_offset },
             is_held,
         ))
+    }
+
+    /// As a leader without followers: writes the [`storage::BootCheckpoint`]. It must precede each manifest.
+    pub(crate) async fn write_boot_checkpoint(self: &Arc<Self>) {
+        let prepare = |state: &PartitionState| {
+            let is_alone =
+                state.replica.leader().is_ok() && state.replica.assignment()?.replicas.len() == 1;
+            is_alone.then(|| (state.log.boot_checkpoint(), state.replica.high_watermark()))
+        };
+        if prepare(&self.state()).is_some() {
+            let written = self.job(
+                Operation::Maintain,
+                move |state| prepare(state).ok_or(Refusal::Obsolete),
+                |(file, offset)| file.write(offset),
+                |state, result| state.check(result),
+            );
+            let _logged = written.await;
+        }
+    }
+
+    /// Whether this is the only replica, waits to take its role, and has lost nothing since it last led.
+    pub(crate) async fn is_intact_since_it_led(self: &Arc<Self>) -> bool {
+        let intact = self.job(
+            Operation::Maintain,
+            |state| {
+                let is_alone = state.replica.pending().is_some_and(|it| it.replicas.len() == 1);
+                is_alone.then(|| state.log.boot_checkpoint()).ok_or(Refusal::Obsolete)
+            },
+            |file| file.read(),
+            |state, offset| {
+                Ok(offset.is_some_and(|it| it <= state.log.log_end_offset())
+                    && state.log.lost_tail().is_none())
+            },
+        );
+        intact.await == Ok(true)
     }
 
     /// The producers whose open transaction starts below `offset`. A mirror has none: it copies their markers.

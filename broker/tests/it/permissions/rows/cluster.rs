@@ -302,6 +302,14 @@ pub(super) fn manage_mirror() -> Vec<Row> {
     vec![case("to create a mirror", CREATE), case("any other action", PAUSE)]
 }
 
+pub(super) fn manage_remote_logs() -> Vec<Row> {
+    vec![
+        row("", api::manage_remote_logs::ManageRemoteLogsRequest::default())
+            .needs(Alter, Cluster)
+            .may_fail(),
+    ]
+}
+
 pub(super) fn describe_mirrors() -> Vec<Row> {
     let request = |is_local| new!(api::describe_mirrors::DescribeMirrorsRequest { is_local });
     vec![

@@ -114,6 +114,10 @@ fn remote_log(record: RemoteLogRecord) -> (String, Node) {
         ("is_since_creation", Node::value(record.is_since_creation)),
         ("source", Node::value(record.source)),
         ("owned", Node::value(record.owned)),
+        (
+            "store_id",
+            Node::value((record.store_id != Uuid::ZERO).then(|| record.store_id.to_string())),
+        ),
     ]);
     (format!("{}.{}", record.topic_id, record.generation), node.with_summary(state.to_owned()))
 }

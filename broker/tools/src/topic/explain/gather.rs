@@ -192,6 +192,7 @@ fn partition(described: &DescribeTopicPartitionsResponsePartition) -> Partition 
         (*id, Replica { is_offline: described.offline_replicas.contains(id), ..Replica::default() })
     };
     let state = metadata::Partition {
+        manifest: None,
         replicas: described.replica_nodes.clone(),
         directories: Vec::new(),
         adding_replicas: Vec::new(),

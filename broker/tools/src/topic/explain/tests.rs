@@ -33,6 +33,7 @@ impl Case {
     /// The first ISR member leads, and every log ends at offset 100.
     fn with_isr(isr: &[i32]) -> Self {
         let state = metadata::Partition {
+            manifest: None,
             replicas: ids(&[1, 2, 3]),
             directories: Vec::new(),
             adding_replicas: Vec::new(),

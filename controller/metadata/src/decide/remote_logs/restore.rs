@@ -1,5 +1,7 @@
 //! The restore of topics from the bucket, as an extension of CreateTopics.
 
+use std::collections::BTreeSet;
+
 use protocol::{ErrorCode, ProducerId, TopicId, api::create_topics::RestoreSource};
 
 use super::prefixes::PrefixUses;
@@ -47,10 +49,12 @@ impl<'a> Restorer<'a> {
         };
         let (image, cluster_id) = (self.image, self.cluster_id);
         let uses = self.uses.get_or_insert_with(|| PrefixUses::of(image, cluster_id));
-        check_numbers(restore)
+        check_numbers(restore, partitions.len())
             .and_then(|()| check_prefixes(restore, uses, image, cluster_id))
             .map_err(|message| Refusal::new(ErrorCode::InvalidRequest, message))?;
         log.source = Some(restore.source.clone());
+        log.source_partitions =
+            restore.source_partitions.clone().filter(|_| image.records_manifests());
         log.owned.clone_from(&restore.owned);
         log.owned.sort();
         log.owned.dedup();
@@ -69,7 +73,42 @@ impl<'a> Restorer<'a> {
     }
 }
 
-fn check_numbers(restore: &RestoreSource) -> Result<(), String> {
+impl ClusterImage {
+    /// Lets a restored topic delete its source's objects, once none of its leaders still needs the source's manifest.
+    pub(super) fn own_objects(
+        &self,
+        topic_id: TopicId,
+        prefixes: &[String],
+        cluster_id: &str,
+    ) -> Result<Vec<MetadataRecord>, String> {
+        let log = self
+            .remote_logs()
+            .active(topic_id)
+            .filter(|log| log.source.as_ref().is_some_and(|it| prefixes.contains(it)));
+        let (log, topic) = log
+            .zip(self.topics().by_id(topic_id))
+            .ok_or("The topic was not restored from these prefixes.")?;
+        let is_restored = |(index, _)| self.recorded_log_start((topic_id, index)).is_some();
+        if self.records_manifests() && !topic.partitions().all(is_restored) {
+            return Err(format!("The restore of topic {} is not complete.", topic.name));
+        }
+        let owned = Vec::from_iter(BTreeSet::from_iter(prefixes.iter().chain(&log.owned).cloned()));
+        let mut others = self.clone();
+        // The deleted topic of an earlier attempt needs none of the objects, unless a topic was restored from it.
+        let is_source = |it: &RemoteLogRecord| {
+            self.remote_logs().all_active().any(|log| log.source == Some(it.prefix(cluster_id)))
+        };
+        let attempts = self
+            .remote_logs()
+            .deleting()
+            .filter(|it| it.source == log.source && it.owned.is_empty() && !is_source(it));
+        attempts.chain([log]).for_each(|it| others.replay(&super::deleted(it).into()));
+        check_owned(&owned, &PrefixUses::of(&others, cluster_id), self, cluster_id)?;
+        Ok(vec![RemoteLogRecord { owned, ..RemoteLogRecord::clone(log) }.into()])
+    }
+}
+
+fn check_numbers(restore: &RestoreSource, partition_count: usize) -> Result<(), String> {
     let (epoch, floor) = (restore.leader_epoch, restore.next_producer_id);
     if epoch.0 < 1 || advanced_epoch(epoch.0, 1).is_none() {
         return Err(format!(
@@ -80,8 +119,12 @@ fn check_numbers(restore: &RestoreSource) -> Result<(), String> {
     if floor > PRODUCER_ID_FLOOR_MAX {
         return Err(format!("The next producer id {floor} exceeds {PRODUCER_ID_FLOOR_MAX}."));
     }
-    if restore.owned.len() > OWNED_PREFIXES_MAX {
-        return Err(format!("A restored topic can own at most {OWNED_PREFIXES_MAX} prefixes."));
+    let indexes = restore.source_partitions.iter().flatten().map(|it| i64::from(it.source_index.0));
+    let end = i64::try_from(partition_count).unwrap_or(i64::MAX);
+    if ![-1].into_iter().chain(indexes).chain([end]).is_sorted_by(|a, b| a < b) {
+        return Err(
+            "The source's partitions must be those of the topic, in ascending order.".to_owned()
+        );
     }
     Ok(())
 }
@@ -97,7 +140,19 @@ fn check_prefixes(
     if uses.get(source).is_some_and(|usage| usage.is_doomed) {
         return Err(format!("Cannot restore from {source}: this cluster is deleting its objects."));
     }
-    for prefix in &restore.owned {
+    check_owned(&restore.owned, uses, image, cluster_id)
+}
+
+fn check_owned(
+    owned: &[String],
+    uses: &PrefixUses,
+    image: &ClusterImage,
+    cluster_id: &str,
+) -> Result<(), String> {
+    if owned.len() > OWNED_PREFIXES_MAX {
+        return Err(format!("A restored topic can own at most {OWNED_PREFIXES_MAX} prefixes."));
+    }
+    for prefix in owned {
         let (cluster, topic_id) = parse_prefix(prefix)?;
         // An existing topic may come to use any of its prefixes.
         let is_of_topic = cluster == cluster_id && image.topics().by_id(topic_id).is_some();

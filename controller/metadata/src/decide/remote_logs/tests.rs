@@ -9,6 +9,7 @@ use protocol::{
         incremental_alter_configs::{
             AlterConfigsResource, AlterableConfig, DELETE, IncrementalAlterConfigsRequest, SET,
         },
+        report_manifests::{ManifestReport, ReportManifestsRequest},
     },
 };
 
@@ -301,6 +302,7 @@ fn restored_partitions_start_recovering_above_the_source() {
         topic_id: id,
         is_since_creation: true,
         source: Some(OLD.to_owned()),
+        has_recorded_manifests: true,
         owned: vec![OLD.to_owned(), OLDER.to_owned()],
         ..RemoteLogRecord::default()
     };
@@ -422,4 +424,58 @@ fn owned_prefixes_wait_while_another_topic_reads_one_of_them() {
     delete(&mut cluster, "reader");
     report(&mut cluster, reader, 0);
     assert_eq!(purges(&cluster), [(vec![prefix(owner), OLD.to_owned(), OLDER.to_owned()], true)]);
+}
+
+/// Reports the manifest of partition 0 of topic `t`, and returns its recorded log start offset.
+fn report_manifest(cluster: &mut TestCluster, broker: i32, store: u8, start: i64) -> Option<i64> {
+    let (topic_id, partition_index) =
+        (cluster.image.topics().get("t").unwrap().id, protocol::PartitionIndex(0));
+    let (leader_epoch, log_start_offset) =
+        (cluster.partition("t", 0).leader_epoch, protocol::Offset(start));
+    let partitions = vec![ManifestReport {
+        topic_id,
+        generation: 0,
+        partition_index,
+        leader_epoch,
+        log_start_offset,
+    }];
+    let request = ReportManifestsRequest {
+        broker_id: BrokerId(broker),
+        broker_epoch: cluster.epoch(broker),
+        store_id: Uuid([store; 16]),
+        partitions,
+    };
+    cluster.decide(|image, _| image.report_manifests(&request));
+    cluster.image.recorded_log_start((topic_id, partition_index)).map(|it| it.0)
+}
+
+#[test]
+fn only_the_leader_records_a_manifest_and_only_in_the_first_store() {
+    let mut cluster = cluster();
+    create(&mut cluster, "t", "remote.storage.enable=true");
+    let reports = [(2, 1, 0), (1, 2, 0), (1, 1, 9), (1, 2, 5), (1, 2, 3)];
+    let recorded =
+        reports.map(|(broker, store, start)| report_manifest(&mut cluster, broker, store, start));
+    assert_eq!(recorded, [None, Some(0), Some(0), Some(5), Some(5)]);
+    assert_eq!(logs(&cluster), [(0, RemoteLogState::Active)]);
+
+    assert!(cluster.image.forget_store(Uuid([1; 16])).is_err());
+    cluster.commit(cluster.image.forget_store(Uuid([2; 16])).unwrap());
+    assert_eq!((logs(&cluster), purges(&cluster)), (vec![(1, RemoteLogState::Active)], vec![]));
+    assert_eq!(report_manifest(&mut cluster, 1, 2, 0), None, "a late report is about the old log");
+    assert_eq!(cluster.image.remote_logs().store_id(), None);
+}
+
+#[test]
+fn source_is_owned_only_after_the_restore_and_by_its_only_reader() {
+    let mut cluster = cluster();
+    let id = restore(&mut cluster, "t", OLD, &[]);
+    let own = |cluster: &TestCluster| cluster.image.own_objects(id, &[OLD.to_owned()], CLUSTER_ID);
+    assert!(own(&cluster).unwrap_err().contains("not complete"));
+    report_manifest(&mut cluster, 1, 1, 0);
+    restore(&mut cluster, "other", OLD, &[]);
+    assert!(own(&cluster).unwrap_err().contains("another topic"));
+    delete(&mut cluster, "other");
+    cluster.commit(own(&cluster).unwrap());
+    assert_eq!(cluster.image.remote_logs().active(id).unwrap().owned, [OLD]);
 }

@@ -74,6 +74,7 @@ impl RemoteLog {
     /// The field of CreateTopics with which a topic continues this log.
     pub(super) fn source(&self) -> RestoreSource {
         RestoreSource {
+            source_partitions: None,
             source: self.manifest.prefix.clone(),
             owned: Vec::new(),
             leader_epoch: LeaderEpoch(EPOCH.0 + 1),

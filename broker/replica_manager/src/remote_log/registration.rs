@@ -1,0 +1,102 @@
+//! Has the controller record that a partition has a manifest, and in which store. The leaders of a broker share
+//! requests, because a new topic's partitions all report at once.
+
+use std::{collections::BTreeMap, iter, sync::Arc};
+
+use client::env::Entropy;
+use protocol::{
+    Offset, Uuid,
+    api::report_manifests::{ManifestReport, ReportManifestsRequest},
+    limit,
+    sync::Mutex,
+    variation::Limit,
+};
+use tiering::StoreIdentity;
+
+use super::{Context, Failure, RemoteLogManager};
+use crate::Key;
+
+const REPORTS_PER_REQUEST_MAX: Limit = limit!(1000, 1..=4);
+
+#[derive(Debug)]
+pub(super) struct Registrar {
+    entropy: Arc<dyn Entropy>,
+    pending: Mutex<BTreeMap<Key, ManifestReport>>,
+    /// The id that this broker proposes for a store without one. It is locked during a request.
+    proposed_id: tokio::sync::Mutex<Option<Uuid>>,
+}
+
+impl Registrar {
+    pub(super) fn new(entropy: Arc<dyn Entropy>) -> Self {
+        Self { entropy, pending: Mutex::default(), proposed_id: tokio::sync::Mutex::default() }
+    }
+}
+
+impl Context {
+    /// See [`metadata::ClusterImage::recorded_log_start`].
+    pub(super) fn recorded_start(&self) -> Option<Offset> {
+        self.manager.cluster.metadata.image().recorded_log_start(self.partition.key())
+    }
+
+    pub(super) fn needs_registration(&self, start: Offset) -> bool {
+        self.manager.cluster.metadata.image().records_manifests()
+            && self.recorded_start() < Some(start)
+    }
+
+    /// Returns once the metadata shows that the partition has a manifest, and starts at `log_start_offset` or later.
+    pub(super) async fn register(&self, log_start_offset: Offset) -> Result<(), Failure> {
+        let key @ (topic_id, partition_index) = self.partition.key();
+        if self.needs_registration(log_start_offset) {
+            let (generation, leader_epoch) = (self.term.log.generation, self.term.leader_epoch);
+            let report = ManifestReport {
+                topic_id,
+                generation,
+                partition_index,
+                leader_epoch,
+                log_start_offset,
+            };
+            self.manager.registrar.pending.lock().insert(key, report);
+            Box::pin(self.manager.send_reports(key)).await?;
+        }
+        (!self.needs_registration(log_start_offset)).then_some(()).ok_or(Failure::TRANSIENT)
+    }
+}
+
+impl RemoteLogManager {
+    /// Sends a partition's report with the other pending ones, unless an earlier caller has.
+    async fn send_reports(&self, key: Key) -> Result<(), Failure> {
+        let Self { cluster, storage, registrar, .. } = self;
+        let mut proposed_id = registrar.proposed_id.lock().await;
+        let partitions = {
+            let mut pending = registrar.pending.lock();
+            let Some(own) = pending.remove(&key) else { return Ok(()) };
+            iter::once(own)
+                .chain(iter::from_fn(|| Some(pending.pop_first()?.1)))
+                .take(REPORTS_PER_REQUEST_MAX.get())
+                .collect()
+        };
+        let recorded = cluster.store_identity();
+        // Each broker proposes its own id, so that one with another URL does not mark that store as the cluster's.
+        let identity = recorded.unwrap_or_else(|| StoreIdentity {
+            cluster_id: &cluster.cluster_id,
+            store_id: *proposed_id.get_or_insert_with(|| registrar.entropy.uuid()),
+        });
+        if recorded.is_none() {
+            let content =
+                "This object identifies the store of an Ottla cluster. Do not delete it.\n";
+            storage.bucket.put(&identity.key(), vec![content.into()]).await?;
+        }
+        storage.check_store(Some(identity)).await?;
+        let request = ReportManifestsRequest {
+            broker_id: cluster.node_id,
+            broker_epoch: cluster.broker_epoch(),
+            store_id: identity.store_id,
+            partitions,
+        };
+        let response = cluster.channel.call(&request, |it| it.error_code).await;
+        response.ok().filter(|it| it.error_code.is_none()).ok_or_else(Failure::no_controller)?;
+        self.catch_up_with_controller().await?;
+        proposed_id.take_if(|_| cluster.store_identity().is_some());
+        Ok(())
+    }
+}

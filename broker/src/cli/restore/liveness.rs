@@ -1,0 +1,75 @@
+//! The signs that the source of a restore still runs: any new heartbeat, manifest or upload of group offsets.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use base::remote_storage::Bucket;
+use client::env::{Clock as _, SystemClock};
+use tiering::{Heartbeat, OffsetsDirectory, StoreIdentity, restore::Survey, unseal};
+use tools::{RestoreTarget, TargetLogs};
+
+use super::{Error, store_failure, survey};
+
+pub(super) struct Source<'a> {
+    pub(super) bucket: &'a Bucket,
+    pub(super) cluster_id: &'a str,
+    pub(super) target: Option<&'a RestoreTarget>,
+}
+
+/// The source's latest writes.
+pub(super) struct Writes {
+    names: BTreeSet<String>,
+    heartbeats: Vec<Heartbeat>,
+}
+
+impl Writes {
+    /// The time within which a running source would write again. The `latest` manifest stands in for the heartbeat of
+    /// a source below `metadata.version` 6, which writes none.
+    pub(super) fn time_until_expiry(&self, latest: Option<Heartbeat>) -> Duration {
+        let latest = latest.filter(|_| self.heartbeats.is_empty());
+        self.heartbeats
+            .iter()
+            .chain(&latest)
+            .map(|it| it.time_until_expiry(SystemClock.now()))
+            .max()
+            .unwrap_or_default()
+    }
+}
+
+impl Source<'_> {
+    /// Leaves out the writes of the new cluster, which may have the same cluster id.
+    pub(super) async fn writes(&self, found: &Survey) -> Result<Writes, Error> {
+        let logs = match self.target {
+            Some(target) => target.remote_logs().await?,
+            None => TargetLogs::default(),
+        };
+        let manifests =
+            found.manifests().filter(|(it, _)| !logs.writes(it.prefix) && !logs.owns(it.prefix));
+        let uploads = found.uploads().filter(|key| {
+            OffsetsDirectory::parse(key).is_some_and(|(it, _)| !logs.has_topic(it.offsets_topic_id))
+        });
+        let names =
+            manifests.map(|(directory, id)| directory.manifest(id)).chain(uploads).collect();
+        let mut writes = Writes { names, heartbeats: Vec::new() };
+        for key in found.heartbeats() {
+            if StoreIdentity::parse(key).is_some_and(|it| !logs.has_store(it.store_id)) {
+                let heartbeat: Heartbeat = self
+                    .bucket
+                    .get(key, None, |bytes| unseal(&bytes))
+                    .await
+                    .map_err(store_failure)?;
+                writes.names.insert(format!("{key} at time {}", heartbeat.written_at));
+                writes.heartbeats.push(heartbeat);
+            }
+        }
+        Ok(writes)
+    }
+
+    pub(super) async fn check_unchanged(&self, before: &Writes) -> Result<(), Error> {
+        let now =
+            self.writes(&survey(self.bucket, Survey::of_cluster(self.cluster_id)).await?).await?;
+        let Some(name) = now.names.difference(&before.names).next() else { return Ok(()) };
+        let message = format!("cluster {} still runs: it has just written {name}", self.cluster_id);
+        Err(Error::Ended(message)
+            .with_tip("check --from; stop that cluster for good, or leave out --own-objects"))
+    }
+}

@@ -1,0 +1,41 @@
+//! While the cluster has tiered records, each broker periodically checks that it has the right object store. A few also
+//! write the heartbeat, which keeps `ottla restore --own-objects` away from a running cluster's objects.
+
+use std::sync::Arc;
+
+use base::remote_storage::RemoteStorage;
+use tiering::{Heartbeat, seal};
+use tokio::time::sleep;
+use tracing::debug;
+
+use crate::api::Broker;
+
+/// The number of active brokers that write the heartbeat. One may be unable to reach the store.
+const WRITERS_MAX: usize = 3;
+
+/// Never returns.
+pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
+    let heartbeat = || Heartbeat::new(remote.clock.now(), remote.config.task_interval);
+    loop {
+        let index = broker.cluster.metadata.index();
+        let Some(identity) = broker.cluster.store_identity() else {
+            broker.cluster.metadata.wait_beyond(index).await;
+            continue;
+        };
+        let preceding = broker
+            .image()
+            .brokers()
+            .iter()
+            .filter(|it| it.is_active() && it.id < broker.id())
+            .count();
+        let mut result = remote.check_store(Some(identity)).await;
+        if result.is_ok() && preceding < WRITERS_MAX {
+            result = remote.bucket.put(&identity.heartbeat_key(), vec![seal(&heartbeat())]).await;
+        }
+        // The metrics and `ottla cluster status` show the failure.
+        if let Err(error) = result {
+            debug!(%error, "heartbeat in the object store failed");
+        }
+        sleep(heartbeat().interval()).await;
+    }
+}

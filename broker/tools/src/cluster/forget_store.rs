@@ -1,0 +1,118 @@
+//! `ottla cluster forget-store`: gives up the records in an object store that is gone for good.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use client::{Connection, cluster::Pool};
+use futures_util::future::try_join_all;
+use metadata::{MetadataRecord, record::RemoteLogState};
+use protocol::{
+    Uuid,
+    api::manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest},
+};
+use serde::Serialize;
+
+use super::describe_metadata;
+use crate::{
+    Context, Error,
+    connect::Connect,
+    output::{Output, ignore_broken_pipe},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla cluster forget-store
+  ottla cluster forget-store --execute
+
+A mistyped URL needs only its correction, and a copy of the bucket works like the original. The command
+is refused while any broker can read the store. It deletes no object.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ForgetStore {
+    /// Give up the records that only the store had. Without this, the command only shows the topics.
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Debug, Serialize)]
+struct Forgotten {
+    executed: bool,
+    topics: Vec<String>,
+}
+
+impl ForgetStore {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        self.connect.announce(&mut context);
+        let cluster = self.connect.cluster(false).await?;
+        let (mut store_id, mut tiered, mut topics) = (Uuid::ZERO, BTreeSet::new(), Vec::new());
+        // The remote logs precede the topics.
+        for record in describe_metadata(&cluster, None).await?.records {
+            match record {
+                MetadataRecord::RemoteLog(log) => {
+                    store_id = store_id.max(log.store_id);
+                    tiered.extend((log.state == RemoteLogState::Active).then_some(log.topic_id));
+                }
+                MetadataRecord::Topic(topic) if tiered.contains(&topic.topic_id) => {
+                    topics.push(topic.name.to_string())
+                }
+                _ => {}
+            }
+        }
+        let request = |validate_only| ManageRemoteLogsRequest {
+            action: FORGET_STORE,
+            store_id,
+            validate_only,
+            ..Default::default()
+        };
+        // Each broker looks for the store at its own URL.
+        let pool = &Pool::new(cluster.clone());
+        let checks = cluster.brokers().into_iter().map(|broker| async move {
+            manage_remote_logs(&pool.connection(broker.id).await?, &request(true)).await
+        });
+        try_join_all(checks).await?;
+        if self.execute {
+            manage_remote_logs(&cluster.any().await?, &request(false)).await?;
+        }
+        let forgotten = Forgotten { executed: self.execute, topics };
+        ignore_broken_pipe(self.output.print_text(
+            &mut *context.output,
+            &forgotten,
+            Forgotten::text,
+        ))
+    }
+}
+
+impl Forgotten {
+    fn text(&self) -> String {
+        let (verb, last) = match self.executed {
+            true => {
+                ("has lost", "The brokers now copy their local segments to the store at their URL.")
+            }
+            false => (
+                "would lose",
+                "Nothing was changed. Add --execute only if the store will never return.",
+            ),
+        };
+        let lines = self
+            .topics
+            .iter()
+            .map(|name| format!("topic {name} {verb} the records below its local start\n"));
+        lines.chain([format!("{last}\n")]).collect()
+    }
+}
+
+pub(crate) async fn manage_remote_logs(
+    connection: &Connection,
+    request: &ManageRemoteLogsRequest,
+) -> Result<(), Error> {
+    let response = connection.call(request).await?;
+    let (code, message) = (response.error_code, response.error_message.map(Into::into));
+    code.is_none().then_some(()).ok_or_else(|| {
+        client::Error::Answer { subject: "ManageRemoteLogs".into(), code, message }.into()
+    })
+}

@@ -1,0 +1,31 @@
+//! ReportManifests (key 10065, an Ottla extension): the leaders of tiered partitions have the controller record
+//! their object store, and that it holds their manifests.
+
+use crate::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid};
+
+crate::api! {
+    key ReportManifests, versions 0..=0, flexible 0..;
+
+    /// One broker's reports. Those of a former leader, or about another store, are ignored.
+    request ReportManifestsRequest {
+        broker_id: BrokerId { 0.. },
+        broker_epoch: BrokerEpoch { 0.. },
+        store_id: Uuid { 0.. },
+        partitions: Vec<ManifestReport> { 0.. },
+    }
+
+    /// The metadata shows the result for each partition.
+    response ReportManifestsResponse {
+        error_code: ErrorCode { 0.. },
+    }
+
+    struct ManifestReport {
+        topic_id: TopicId { 0.. },
+        /// The generation of the topic's remote log.
+        generation: i32 { 0.. },
+        partition_index: PartitionIndex { 0.. },
+        leader_epoch: LeaderEpoch { 0.. },
+        /// A log start offset for which the full store takes no manifest, or 0.
+        log_start_offset: Offset { 0.. },
+    }
+}

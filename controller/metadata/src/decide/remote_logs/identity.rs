@@ -1,0 +1,105 @@
+//! The record of the cluster's object store, and of the partitions that have a manifest in it. With both, a leader tells
+//! a new remote log from one that its store lacks.
+
+use std::collections::BTreeMap;
+
+use protocol::{
+    Offset, PartitionIndex, TopicId, Uuid,
+    api::report_manifests::{ReportManifestsRequest, ReportManifestsResponse},
+};
+
+use super::deleted;
+use crate::{
+    ClusterImage, Decision, MetadataRecord, MetadataVersion,
+    record::{PartitionChangeRecord, RecordedManifest, RemoteLogRecord},
+};
+
+impl ClusterImage {
+    /// Whether `metadata.version` has these records.
+    #[must_use]
+    pub fn records_manifests(&self) -> bool {
+        self.metadata_version() >= MetadataVersion::STORE_IDENTITY
+    }
+
+    /// `None` unless a manifest of the partition's active remote log is recorded. Otherwise the lowest log start offset.
+    #[must_use]
+    pub fn recorded_log_start(
+        &self,
+        (topic_id, index): (TopicId, PartitionIndex),
+    ) -> Option<Offset> {
+        let recorded = self.topics().partition(topic_id, index)?.manifest?;
+        (self.remote_logs().active(topic_id)?.generation == recorded.generation)
+            .then_some(recorded.log_start_offset)
+    }
+
+    /// Decides a ReportManifests request. The first one determines the store.
+    pub fn report_manifests(
+        &self,
+        request: &ReportManifestsRequest,
+    ) -> Decision<ReportManifestsResponse> {
+        let &ReportManifestsRequest { broker_id, broker_epoch, store_id, .. } = request;
+        let error_code = self.check_broker_epoch(broker_id, broker_epoch).err().unwrap_or_default();
+        let mut decision = Decision::unchanged(ReportManifestsResponse { error_code });
+        let is_own_store =
+            store_id != Uuid::ZERO && self.remote_logs().store_id().is_none_or(|id| id == store_id);
+        if !error_code.is_none() || !is_own_store || !self.records_manifests() {
+            return decision;
+        }
+        let mut identified = BTreeMap::new();
+        for report in &request.partitions {
+            let (topic_id, partition) = (report.topic_id, report.partition_index);
+            let leads = self.topics().partition(topic_id, partition).is_some_and(|it| {
+                it.leader == Some(broker_id) && it.leader_epoch == report.leader_epoch
+            });
+            let log = self
+                .remote_logs()
+                .active(topic_id)
+                .filter(|it| leads && it.generation == report.generation);
+            let Some(log) = log else { continue };
+            if log.store_id != store_id {
+                identified.insert(topic_id, log);
+            }
+            if self.recorded_log_start((topic_id, partition)) < Some(report.log_start_offset) {
+                let manifest = Some(RecordedManifest {
+                    generation: log.generation,
+                    log_start_offset: report.log_start_offset,
+                });
+                decision.records.push(
+                    PartitionChangeRecord { topic_id, partition, manifest, ..Default::default() }
+                        .into(),
+                );
+            }
+        }
+        for log in identified.into_values() {
+            decision
+                .records
+                .push(RemoteLogRecord { store_id, ..RemoteLogRecord::clone(log) }.into());
+        }
+        decision
+    }
+
+    /// Ends all remote logs without a purge, and gives each tiered topic a new one.
+    pub(super) fn forget_store(&self, store_id: Uuid) -> Result<Vec<MetadataRecord>, String> {
+        let logs = self.remote_logs();
+        if !self.records_manifests() {
+            return Err(
+                "The cluster records no object store until `ottla cluster upgrade`.".to_owned()
+            );
+        }
+        if logs.store_id() != Some(store_id) && !logs.has_unidentified_store() {
+            return Err("The cluster has no tiered records in that object store.".to_owned());
+        }
+        let successors = logs.all_active().map(|log| RemoteLogRecord {
+            topic_id: log.topic_id,
+            generation: log.generation + 1,
+            has_recorded_manifests: true,
+            ..RemoteLogRecord::default()
+        });
+        Ok(logs
+            .iter()
+            .map(|log| deleted(log))
+            .chain(successors)
+            .map(MetadataRecord::from)
+            .collect())
+    }
+}
