@@ -1,6 +1,6 @@
 //! ReportManifests and ManageRemoteLogs (Ottla extensions): the changes to the metadata of tiered storage.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use base::{
     network::ListenerKind,
@@ -14,13 +14,14 @@ use protocol::{
         report_manifests::{ReportManifestsRequest, ReportManifestsResponse},
     },
 };
+use tiering::{StoreErrorKind, restore::Survey};
 use tokio::time::{Instant, timeout};
 
 use super::shared::active_controller::{controller_for_cluster_action, decide_or_forward};
 use crate::api::{Broker, RequestContext};
 
 /// How long a broker looks for a store that is said to be gone.
-const STORE_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
+const STORE_CHECK_TIME_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn report_manifests(
     broker: Arc<Broker>,
@@ -42,9 +43,8 @@ pub(super) async fn manage(
     if is_forwarded
         && request.action == FORGET_STORE
         && is_allowed()
-        && reaches_store(&broker).await
+        && let Some(message) = doubt_that_store_is_gone(&broker).await
     {
-        let message = format!("The object store is not gone: broker {} can read it.", broker.id());
         return ManageRemoteLogsResponse {
             error_code: ErrorCode::InvalidRequest,
             error_message: Some(message),
@@ -62,11 +62,36 @@ pub(super) async fn manage(
         .unwrap_or_else(|error_code| ManageRemoteLogsResponse { error_code, error_message: None })
 }
 
-async fn reaches_store(broker: &Broker) -> bool {
-    let (Some(remote), expected @ Some(_)) =
-        (&broker.replicas.remote, broker.cluster.store_identity())
-    else {
-        return false;
+/// Only another store at the broker's URL shows that the cluster's is gone. An outage does not.
+async fn doubt_that_store_is_gone(broker: &Broker) -> Option<String> {
+    let (remote, cluster, id) = (broker.replicas.remote.as_ref()?, &broker.cluster, broker.id());
+    let check = async {
+        if let expected @ Some(_) = cluster.store_identity() {
+            match remote.check_store(expected).await {
+                Err(error) if error.kind == StoreErrorKind::NotFound => {}
+                checked => {
+                    return checked.map(|()| {
+                        Some(format!("The object store is not gone: broker {id} can read it."))
+                    });
+                }
+            }
+        }
+        let found = remote.bucket.survey(Survey::of_cluster(&cluster.cluster_id)).await?;
+        let active = BTreeSet::from_iter(
+            broker.image().remote_logs().all_active().map(|it| it.prefix(&cluster.cluster_id)),
+        );
+        let prefix = found.manifests().map(|(it, _)| it.prefix).find(|it| active.contains(*it));
+        Ok(prefix.map(|prefix| format!(
+                "The store of broker {id} has manifests under {prefix}, so it may be the cluster's and only lack its id. \
+                 If so, create the object that `ottla cluster status` names. Otherwise use an empty store.")))
     };
-    timeout(STORE_CHECK_TIME_MAX, remote.check_store(expected)).await == Ok(Ok(()))
+    let unreachable = |error: String| {
+        Some(format!(
+            "Broker {id} cannot tell a lost store from an outage: {error}. Start it with the URL of a new store."
+        ))
+    };
+    match timeout(STORE_CHECK_TIME_MAX, Box::pin(check)).await {
+        Ok(checked) => checked.unwrap_or_else(|error| unreachable(error.message)),
+        Err(elapsed) => unreachable(elapsed.to_string()),
+    }
 }

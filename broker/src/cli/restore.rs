@@ -122,7 +122,7 @@ impl Restore {
             let own = survey(bucket, Survey::of_cluster(target.cluster_id())).await?;
             let logs = target.remote_logs().await?;
             let is_reused = own.manifests().any(|(it, _)| !logs.writes(it.prefix))
-                || logs.sources().any(|it| it.starts_with(target.cluster_id()));
+                || logs.sources().any(|(it, _)| it.starts_with(target.cluster_id()));
             clusters.retain(|id| is_reused || *id != target.cluster_id());
         }
         let id = self.flags.old_cluster(url, &clusters)?;
@@ -160,7 +160,7 @@ async fn read(
     {
         inventory.add_without_manifest(directory);
     }
-    logs.sources().for_each(|source| inventory.set_restored(source));
+    logs.sources().for_each(|(source, ranges)| inventory.set_restored(source, ranges));
     for key in old.uploads() {
         match unless_store_fails(bucket.get(&key, None, |bytes| tiering::unseal(&bytes)).await)? {
             Ok(upload) => inventory.add_offsets(upload),
@@ -185,12 +185,8 @@ async fn read(
     Ok((inventory, unread_uploads))
 }
 
-async fn survey(bucket: &Bucket, mut survey: Survey) -> Result<Survey, Error> {
-    while let Some((prefix, after)) = survey.next_listing() {
-        let listing = bucket.list(prefix, after).await.map_err(store_failure)?;
-        survey.add(&listing);
-    }
-    Ok(survey)
+async fn survey(bucket: &Bucket, survey: Survey) -> Result<Survey, Error> {
+    bucket.survey(survey).await.map_err(store_failure)
 }
 
 /// Passes the prefix and the highest manifest of each partition to `add`, with the result of its [`audit`].

@@ -74,6 +74,8 @@ pub struct TopicPlan {
     pub is_restored: bool,
     /// One message for each range of records that was tiered, and does not return.
     pub losses: Vec<String>,
+    /// Whether the source has records.
+    has_records: bool,
 }
 
 impl TopicPlan {
@@ -97,15 +99,17 @@ impl TopicPlan {
         }
     }
 
-    /// Whether the topic has records, and `retention.ms` would remove all of them at once.
+    /// Whether the source has records, and the topic's retention removes or has removed all of them.
     #[must_use]
     pub fn is_expired(&self, now: Timestamp) -> bool {
         let deletes = self.configs.get("cleanup.policy").is_some_and(|it| it.contains("delete"));
         let ms = self.configs.get("retention.ms").and_then(|it| it.trim().parse::<i64>().ok());
         let newest = self.partitions.iter().flatten().filter_map(|it| it.last_timestamp).max();
-        newest.zip(ms).is_some_and(|(newest, ms)| {
-            deletes && (0..now.0.saturating_sub(newest.0)).contains(&ms)
-        })
+        let is_empty = self.partitions.iter().flatten().all(|it| it.start_offset >= it.end_offset);
+        (self.has_records && is_empty)
+            || newest.zip(ms).is_some_and(|(newest, ms)| {
+                deletes && (0..now.0.saturating_sub(newest.0)).contains(&ms)
+            })
     }
 }
 
@@ -172,6 +176,10 @@ struct Log {
     is_restored: bool,
     losses: Vec<String>,
     without_manifest: Vec<PartitionIndex>,
+    /// Whether the restored ranges are known from the metadata, and were compared with the source.
+    is_compared: bool,
+    /// Whether its own manifests have records.
+    has_records: bool,
 }
 
 /// The cluster id in the output of [`log_prefix`](crate::log_prefix).
@@ -189,6 +197,7 @@ impl Inventory {
         self.producer_id_max = self.producer_id_max.max(manifest.producer_id_max);
         let log = self.logs.entry(manifest.prefix.clone()).or_default();
         log.add(manifest, manifest.topic.id, manifest.end_offset);
+        log.has_records |= manifest.start_offset < manifest.end_offset;
         let epochs = manifest.epochs.iter().map(|start| start.epoch);
         log.leader_epoch_max =
             epochs.fold(log.leader_epoch_max.max(manifest.id.leader_epoch), LeaderEpoch::max);
@@ -224,8 +233,18 @@ impl Inventory {
     }
 
     /// Records that a topic of the new cluster continues the log under `prefix`, even if it has written no manifest yet.
-    pub fn set_restored(&mut self, prefix: &str) {
-        self.logs.entry(prefix.to_owned()).and_modify(|log| log.is_restored = true);
+    /// The source may have gained records beyond the `restored` ones since, or got missing objects back.
+    pub fn set_restored(&mut self, prefix: &str, restored: Option<&[SourcePartition]>) {
+        let Some(log) = self.logs.get_mut(prefix) else { return };
+        log.is_restored = true;
+        let Some(restored) = restored else { return };
+        let restored = BTreeMap::from_iter(
+            restored.iter().map(|it| (it.source_index, it.start_offset..it.end_offset)),
+        );
+        for index in Vec::from_iter(log.partitions.keys().copied()) {
+            log.compare(index, restored.get(&index).cloned().unwrap_or(Offset(0)..Offset(0)));
+        }
+        log.is_compared = true;
     }
 
     /// The time of the latest manifest of a topic that is not restored yet.
@@ -250,7 +269,11 @@ impl Inventory {
         };
         let first_own = manifest.epochs.iter().find(|start| start.epoch > source.last_epoch);
         let log = self.logs.entry(source.prefix.clone()).or_default();
-        log.add(manifest, old_id, first_own.map_or(manifest.end_offset, |it| it.start_offset));
+        let end_offset = first_own.map_or(manifest.end_offset, |it| it.start_offset);
+        if !log.is_compared {
+            log.compare(manifest.partition, manifest.start_offset..end_offset);
+        }
+        log.add(manifest, old_id, end_offset);
         log.is_restored = true;
     }
 
@@ -295,6 +318,7 @@ impl Inventory {
                 next_producer_id,
                 partitions: (0..topic.partition_count).map(partition).collect(),
                 is_restored: log.is_restored,
+                has_records: log.has_records,
                 losses: log.losses.iter().cloned().chain(emptied).collect(),
             });
         }
@@ -366,6 +390,19 @@ impl Log {
             bytes: entries.fold(0, |sum, entry| entry.size.saturating_add(sum)),
         };
         self.partitions.insert(partition, plan);
+    }
+
+    /// Notes the records of a source's partition that lie outside the `restored` ones.
+    fn compare(&mut self, index: PartitionIndex, restored: Range<Offset>) {
+        let Some(&PartitionPlan { start_offset, end_offset, .. }) = self.partitions.get(&index)
+        else {
+            return;
+        };
+        if start_offset < end_offset && (start_offset < restored.start || restored.end < end_offset)
+        {
+            let Range { start, end } = restored;
+            self.losses.push(format!("partition {index} was restored with offsets {start} to {end}, but the source now has {start_offset} to {end_offset}"));
+        }
     }
 
     fn damaged(&self, source: &str) -> DamagedTopic {

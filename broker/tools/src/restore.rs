@@ -120,7 +120,7 @@ impl RestoreFlags {
         mut context: Context,
     ) -> Result<(), Error> {
         let mut plan = inventory.plan(self.own_objects, |name| self.is_wanted(name));
-        for topic in plan.topics.iter_mut().filter(|it| !it.is_restored) {
+        for topic in &mut plan.topics {
             topic
                 .configs
                 .extend(self.topic_configs.iter().map(|it| (it.key.clone(), it.value.clone())));
@@ -175,7 +175,7 @@ impl RestoreFlags {
         {
             let message = format!("topic {} does not own the old objects: {reason}", topic.name);
             return Err(Error::Cluster(printable(&message))
-                .with_tip("the topic can be used as it is, and deletes none of them"));
+                .with_tip("the topic deletes none of them; use it as it is, or delete it and restore it again"));
         }
         let Some(target) = target else { return Ok(()) };
         self.connect.within(target.own_objects(topic)).await
@@ -188,6 +188,9 @@ impl RestoreFlags {
         topic: &TopicPlan,
         factor: i16,
     ) -> Result<Offsets, Error> {
+        if topic.is_restored && !self.topic_configs.is_empty() {
+            self.connect.within(target.check_configs(&topic.name, &self.topic_configs)).await?;
+        }
         let (mut restoring, mut serving) =
             (pin!(target.restore_topic(topic, factor)), target.serving_at_start());
         loop {

@@ -78,7 +78,7 @@ mod tests {
     fn adding_and_removed_replicas_are_not_awaited() {
         let mut cluster = TestCluster::with_brokers(2);
         cluster.create_on("adding", &[&[2]]);
-        cluster.create_on("removed", &[&[2, 1]]);
+        cluster.create_with("removed", &[&[2, 1]], &[("min.insync.replicas", "2")]);
         cluster.reassign("adding", Some(&[1])).unwrap();
         cluster.fence(1);
         let mut rejoin = IsrRejoin::new(&cluster.image, BrokerId(1));

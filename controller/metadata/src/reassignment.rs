@@ -57,9 +57,13 @@ impl Reassignment<'_> {
     /// - a target that adds no replica keeps as many copies as a cancellation would have to;
     /// - as in Kafka, a smaller target is entirely in the ISR;
     /// - an ISR member of the target has no hole that a removed replica might fill;
-    /// - a replica that stays alone has verified its log, because only the others could repair it.
+    /// - a replica that stays alone has verified its log, because only the others could repair it. Below the
+    ///   minimum ISR that wait would prolong an outage.
     pub(crate) fn complete(&self) -> Option<PartitionChangeRecord> {
-        self.complete_verified().filter(|_| self.partition.replica_to_verify().is_none())
+        let is_below_min_isr =
+            || self.partition.isr.len() < self.partition.effective_min_insync_replicas(self.config);
+        self.complete_verified()
+            .filter(|_| self.partition.replica_to_verify().is_none() || is_below_min_isr())
     }
 
     /// Like [`Self::complete`], once [`Partition::replica_to_verify`] has reported its verification.

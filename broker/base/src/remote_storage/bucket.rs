@@ -14,7 +14,7 @@ use bytes::Bytes;
 use protocol::{BrokerEpoch, LeaderEpoch};
 use tiering::{
     DELETE_KEYS_MAX, Damaged, Directory, Kind, Listing, Manifest, ObjectId, ObjectKey, ObjectStore,
-    Progress, StoreError, StoreErrorKind, unseal,
+    Progress, StoreError, StoreErrorKind, restore::Survey, unseal,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -161,6 +161,15 @@ impl Bucket {
                 return Ok(());
             }
         }
+    }
+
+    /// Runs a survey to its end.
+    pub async fn survey(&self, mut survey: Survey) -> Result<Survey, StoreError> {
+        while let Some((prefix, after)) = survey.next_listing() {
+            let listing = self.list(prefix, after).await?;
+            survey.add(&listing);
+        }
+        Ok(survey)
     }
 
     /// The last key below `prefix` that a broker has written.

@@ -163,6 +163,9 @@ impl Leader {
         }
         let must_commit = self.commit_at.is_some_and(|at| !has_copied || at <= Instant::now());
         let has_committed = must_commit && self.attempt(Step::Commit, Self::commit).await;
+        if !self.is_confirmed {
+            self.context.lead_on_full_store();
+        }
         let has_expired =
             self.is_store_full() && self.attempt(Step::Expire, Self::expire_without_manifest).await;
         if self.is_confirmed && !self.lost_markers.is_empty() {

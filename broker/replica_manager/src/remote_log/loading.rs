@@ -6,7 +6,9 @@ use std::{
 };
 
 use base::remote_storage::RemoteLogReader;
-use protocol::{Offset, ProducerStateEntry, api::create_topics::SourcePartition, bug, sometimes};
+use protocol::{
+    Offset, ProducerStateEntry, TopicPartition, api::create_topics::SourcePartition, bug, sometimes,
+};
 use replica::TierUpdate;
 use tiering::{Directory, Entry, Kind, Lineage, Manifest, ObjectId, ObjectKey};
 use tokio::time::sleep;
@@ -15,9 +17,6 @@ use super::{Context, Failure, MANIFEST_REQUESTS_MAX};
 
 const REMEDY: &str = "check ottla.remote.storage.url and restore the bucket, or give up the remote log with \
     remote.storage.enable=false and remote.log.delete.on.disable=true";
-
-const NO_STORE_ID: &str = "the object store has no id, because no leader has found its manifest there since the upgrade; \
-                           correct ottla.remote.storage.url, or run `ottla cluster forget-store` if no store has records";
 
 /// The remote log as a new leader finds it.
 #[derive(Debug)]
@@ -41,6 +40,21 @@ impl Context {
             && !self.is_behind_bucket.load(Ordering::Relaxed)
         {
             sometimes!("an intact replica leads without the bucket");
+            self.take_role(TierUpdate::LogIsIntact);
+        }
+    }
+
+    /// A full store takes no manifest until a leader applies retention. So the only replica leads once it has compared
+    /// its log with the bucket: no other replica can have added to that since.
+    pub(super) fn lead_on_full_store(&self) {
+        let (image, (topic_id, index)) =
+            (self.manager.cluster.metadata.image(), self.partition.key());
+        let is_alone =
+            image.topics().partition(topic_id, index).is_some_and(|it| it.replicas.len() == 1);
+        if is_alone
+            && self.is_store_full.load(Ordering::Relaxed)
+            && !self.is_behind_bucket.load(Ordering::Relaxed)
+        {
             self.take_role(TierUpdate::LogIsIntact);
         }
     }
@@ -128,8 +142,8 @@ impl Context {
                 None => self.check_is_new(source, has_deleted || recorded.is_some()).await?,
             }
         }
-        if self.has_unidentified_store() {
-            return Err(Failure::Problem(NO_STORE_ID.to_owned()));
+        if local.offsets.start > Offset(0) && self.has_unidentified_store() {
+            return Err(no_store_id(self.partition.name()));
         }
         Ok(Manifest::new(directory, local.offsets))
     }
@@ -146,7 +160,7 @@ impl Context {
                 .bucket
                 .latest_manifest(directory)
                 .await?
-                .ok_or_else(|| Failure::Problem(NO_STORE_ID.to_owned()))?;
+                .ok_or_else(|| no_store_id(self.partition.name()))?;
         }
         Ok(())
     }
@@ -207,5 +221,11 @@ fn no_manifest(directory: Directory<'_>) -> Failure {
     Failure::Problem(format!(
         "the bucket has no manifest under {}; {REMEDY}",
         directory.of_kind(Kind::Manifest)
+    ))
+}
+
+pub(super) fn no_store_id(lacking: &TopicPartition) -> Failure {
+    Failure::Problem(format!(
+        "the object store has no id yet, and gets none without a manifest of {lacking}; {REMEDY}"
     ))
 }

@@ -1,19 +1,23 @@
 //! Has the controller record that a partition has a manifest, and in which store. The leaders of a broker share
 //! requests, because a new topic's partitions all report at once.
 
-use std::{collections::BTreeMap, iter, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter,
+    sync::Arc,
+};
 
 use client::env::Entropy;
 use protocol::{
-    Offset, Uuid,
+    Offset, TopicPartition, Uuid,
     api::report_manifests::{ManifestReport, ReportManifestsRequest},
     limit,
     sync::Mutex,
     variation::Limit,
 };
-use tiering::StoreIdentity;
+use tiering::{StoreIdentity, restore::Survey};
 
-use super::{Context, Failure, RemoteLogManager};
+use super::{Context, Failure, RemoteLogManager, loading::no_store_id};
 use crate::Key;
 
 const REPORTS_PER_REQUEST_MAX: Limit = limit!(1000, 1..=4);
@@ -63,6 +67,29 @@ impl Context {
 }
 
 impl RemoteLogManager {
+    /// A store from before the upgrade gains an id only if it has every partition's manifest. One proves nothing: under a
+    /// wrong URL, a leader that had deleted no local record has written its own there.
+    async fn check_has_all_manifests(&self) -> Result<(), Failure> {
+        let (image, cluster_id) = (self.cluster.metadata.owned_image(), &self.cluster.cluster_id);
+        if !image.remote_logs().has_unidentified_store() {
+            return Ok(());
+        }
+        let found = self.storage.bucket.survey(Survey::of_cluster(cluster_id)).await?;
+        let found = BTreeSet::from_iter(found.manifests().map(|(it, _)| (it.prefix, it.partition)));
+        let missing = image
+            .remote_logs()
+            .all_active()
+            .filter(|it| !it.has_recorded_manifests)
+            .find_map(|log| {
+                let (topic, prefix) = (image.topics().by_id(log.topic_id)?, log.prefix(cluster_id));
+                let (partition, _) = topic
+                    .partitions()
+                    .find(|(index, _)| !found.contains(&(prefix.as_str(), *index)))?;
+                Some(TopicPartition { topic: topic.name.clone(), partition })
+            });
+        missing.map_or(Ok(()), |it| Err(no_store_id(&it)))
+    }
+
     /// Sends a partition's report with the other pending ones, unless an earlier caller has.
     async fn send_reports(&self, key: Key) -> Result<(), Failure> {
         let Self { cluster, storage, registrar, .. } = self;
@@ -82,6 +109,7 @@ impl RemoteLogManager {
             store_id: *proposed_id.get_or_insert_with(|| registrar.entropy.uuid()),
         });
         if recorded.is_none() {
+            self.check_has_all_manifests().await?;
             let content =
                 "This object identifies the store of an Ottla cluster. Do not delete it.\n";
             storage.bucket.put(&identity.key(), vec![content.into()]).await?;

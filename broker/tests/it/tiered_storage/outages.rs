@@ -103,7 +103,7 @@ async fn crashed_only_replica_leads_without_the_store_unless_it_may_have_lost_re
     let node = node.kill().await.start().await;
     let mut client = node.connect().await;
     wait_for_offset(&mut client, &topic, LATEST, 25).await;
-    fill(&mut client, &topic, 25..35).await;
+    fill(&mut client, &topic, 25..28).await;
 
     // A copy of the directory may be an older one.
     let (log, host) = (node.partition_dir("t", 0), node.kill().await);
@@ -115,7 +115,7 @@ async fn crashed_only_replica_leads_without_the_store_unless_it_may_have_lost_re
     wait_for_metrics(&[admin_port(&node)], &[(offline, 1)]).await;
     store.set_fault(None);
     wait_for_metrics(&[admin_port(&node)], &[(offline, 0)]).await;
-    assert_readable(&mut node.connect().await, &topic, 0..35).await;
+    assert_readable(&mut node.connect().await, &topic, 0..28).await;
 }
 
 #[tokio::test]

@@ -198,7 +198,7 @@ async fn fetch_at_every_offset_equals_that_of_an_untiered_topic() {
 
     // The log start offset moves into a batch of the long transaction.
     twins.delete_records(4).await;
-    assert_eq!(twins.compare_fetch(4, 1, 1 << 20).await, 1);
+    assert_eq!(twins.compare_fetch(4, 1, 250).await, 1);
     for offset in [3, end + 1] {
         let refused = fetch(&mut twins.client, &twins.tiered, offset).await;
         assert_eq!(refused.error_code, ErrorCode::OffsetOutOfRange, "at offset {offset}");

@@ -228,3 +228,25 @@ fn missing_objects_and_manifests_are_named_and_the_rest_returns() {
         [false, true]
     );
 }
+
+#[test]
+fn second_run_compares_the_restored_records_with_the_source() {
+    let second_run = |restored: Range<i64>, start| {
+        let (mut inventory, mut own) =
+            (inventory(&[orders(1, 0, 3, 5)]), orders(1, 0, 3, 9).inherited_by("new/t", &[]));
+        let (start_offset, end_offset) = (Offset(restored.start), Offset(restored.end));
+        inventory.set_restored(
+            &prefix(1),
+            Some(&[SourcePartition { source_index: PartitionIndex(0), start_offset, end_offset }]),
+        );
+        own.advance_start(Offset(start), None);
+        inventory.add_existing(&own, "old");
+        let topic = only_topic(&inventory, true);
+        (topic.losses.len(), topic.is_expired(Timestamp(0)))
+    };
+    assert_eq!(second_run(0..30, 10), (0, false), "ordinary retention");
+    assert_eq!(
+        [second_run(10..30, 10), second_run(0..20, 0), second_run(0..30, 30)],
+        [(1, false), (1, false), (0, true)]
+    );
+}

@@ -25,7 +25,7 @@ Examples:
   ottla cluster forget-store --execute
 
 A mistyped URL needs only its correction, and a copy of the bucket works like the original. The command
-is refused while any broker can read the store. It deletes no object.";
+is refused unless every broker finds another store at its URL. It deletes no object.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -15,7 +15,10 @@ use metadata::{
 };
 use protocol::{
     BrokerId, ErrorCode, GroupId, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
-    api::manage_remote_logs::{ManageRemoteLogsRequest, OWN_OBJECTS},
+    api::{
+        create_topics::SourcePartition,
+        manage_remote_logs::{ManageRemoteLogsRequest, OWN_OBJECTS},
+    },
 };
 use tiering::restore::{OffsetPlan, TopicPlan};
 use tokio::time::sleep;
@@ -25,6 +28,7 @@ use crate::{
     cluster::{describe_metadata, manage_remote_logs},
     connect::Connect,
     offset_lookup::{OffsetLookup, Offsets},
+    setting::Setting,
 };
 
 const ENABLE_KEY: &str = "remote.log.storage.system.enable";
@@ -73,9 +77,10 @@ impl TargetLogs {
         self.owned.contains(prefix)
     }
 
-    /// The prefixes that existing topics were restored from.
-    pub fn sources(&self) -> impl Iterator<Item = &str> {
-        self.active().filter_map(|log| log.source.as_deref())
+    /// The prefixes that existing topics were restored from, each with the restored ranges.
+    pub fn sources(&self) -> impl Iterator<Item = (&str, Option<&[SourcePartition]>)> {
+        self.active()
+            .filter_map(|log| Some((log.source.as_deref()?, log.source_partitions.as_deref())))
     }
 
     /// Whether the new cluster has a topic.
@@ -165,6 +170,21 @@ impl RestoreTarget {
 
     pub(super) fn serving_at_start(&self) -> usize {
         self.serving_at_start
+    }
+
+    /// A second run applies no config: the records that the first one has let expire would not return.
+    pub(super) async fn check_configs(
+        &self,
+        name: &TopicName,
+        wanted: &[Setting],
+    ) -> Result<(), Error> {
+        let configs = self.admin.describe_configs(&ConfigResource::Topic(name.clone())).await?;
+        let differs = |wanted: &&Setting| {
+            !configs.iter().any(|it| (it.name.as_str(), it.value.as_deref()) == wanted.as_pair())
+        };
+        let Some(Setting { key, .. }) = wanted.iter().find(differs) else { return Ok(()) };
+        let error = Error::Cluster(format!("topic {name} is already restored, with another {key}"));
+        Err(error.with_tip("change it with `ottla topic alter`; if it does not own the old objects, you can also delete it and restore it again"))
     }
 
     pub(super) async fn own_objects(&self, topic: &TopicPlan) -> Result<(), Error> {

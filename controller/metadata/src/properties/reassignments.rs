@@ -59,7 +59,8 @@ pub(super) fn check(older: &ClusterImage, cluster: &TestCluster) {
             assert!(!has_min_isr || after.elr.is_empty(), "commits without the ELR: {context}");
             assert!(after.last_known_elr.iter().all(|id| after.replicas.contains(id)), "{context}");
             assert_eq!(after.is_reassigning(), !after.previous_replicas.is_empty(), "{context}");
-            let is_due = after.target_replicas().all(|id| after.isr.contains(&id));
+            let is_due = after.target_replicas().all(|id| after.isr.contains(&id))
+                && after.replica_to_verify().is_none();
             assert!(!(after.is_reassigning() && is_due), "not completed: {context}");
         }
     }

@@ -7,10 +7,12 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use client::{Admin, ConfigResource, Endpoint};
-use controller::join::join_all;
-use controller::{blocking, events::ClusterEventsRequest};
+use controller::{blocking, events::ClusterEventsRequest, join::join_all};
 use futures_util::future::join;
-use metadata::{MetadataRecord, MetadataVersion, record::FenceReason};
+use metadata::{
+    MetadataRecord, MetadataVersion,
+    record::{FenceReason, LeaderRecoveryState},
+};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicName,
     api::{
@@ -169,6 +171,12 @@ async fn from_metadata(
             state.empty_replicas.clone_from(&record.empty_replicas);
             state.former_elr.clone_from(&record.former_elr);
             state.damage.clone_from(&record.damage);
+            // Clients are not told of a leader that waits for the bucket.
+            if record.leader_recovery_state == LeaderRecoveryState::Recovering
+                && record.leader_epoch == state.leader_epoch
+            {
+                state.leader = Some(record.leader).filter(|id| id.0 >= 0);
+            }
         }
         if let MetadataRecord::FeatureLevel(record) = &record
             && record.name == MetadataVersion::FEATURE

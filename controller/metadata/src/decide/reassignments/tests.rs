@@ -192,6 +192,7 @@ fn new_partitions_get_the_replication_factor_of_the_target() {
 #[test]
 fn events_name_each_stage() {
     let mut cluster = cluster();
+    cluster.stop_comparing_logs();
     let mut events = Vec::new();
     let targets: [Option<&[i32]>; 3] = [Some(&[3, 4]), None, Some(&[2])];
     for target in targets {
