@@ -15,7 +15,7 @@ use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use protocol::Offset;
 use tiering::{
-    Heartbeat, Kind, Manifest, Page, SegmentIndex, SnapshotLocation, StoreError, StoreErrorKind,
+    Heartbeat, Kind, Manifest, Page, SegmentIndex, StoreError, StoreErrorKind,
     restore::{Audit, Inventory, Survey},
 };
 use tokio::time::sleep;
@@ -26,6 +26,9 @@ use super::{Error, Process, configuration::Configuration};
 
 /// The most manifests that are being read at once.
 const READS_MAX: usize = 32;
+
+/// The same for the indexes of one partition.
+const INDEX_READS_MAX: usize = 8;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -230,20 +233,35 @@ async fn audit(bucket: &Bucket, manifest: &Manifest) -> Result<Vec<Range<Offset>
     for prefix in
         BTreeSet::from_iter(segments.iter().map(|it| manifest.directory_of(it).of_kind(Kind::Data)))
     {
-        bucket.visit_keys(&prefix, |key| audit.add(key)).await?;
+        bucket.visit_keys(&prefix, |key| audit.add_key(key)).await?;
     }
-    let missing = audit.missing(&segments);
-    let is_empty = missing
+    let reads = segments.into_iter().map(|segment| async move {
+        let key = manifest.directory_of(&segment).aux(segment.start_offset, segment.id);
+        (
+            segment,
+            bucket
+                .get(&key, Some(0..segment.index_size.max(1)), |bytes| {
+                    tiering::unseal::<SegmentIndex>(&bytes)
+                })
+                .await,
+        )
+    });
+    let (mut reads, mut last_error) = (stream::iter(reads).buffered(INDEX_READS_MAX), None);
+    while let Some((segment, index)) = reads.next().await {
+        audit.add_segment(&segment, index.as_ref().ok());
+        last_error = index.err();
+        if let Some(error) = last_error
+            .take_if(|it| !matches!(it.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged))
+        {
+            return Err(error);
+        }
+    }
+    // A leader starts from the producer snapshot beside the last index, unless no segment returns.
+    let is_empty = audit
+        .missing
         .first()
         .is_some_and(|it| it.start <= manifest.start_offset && it.end >= manifest.end_offset);
-    if let Some(SnapshotLocation { key, position, .. }) =
-        manifest.tiered_start().snapshot.filter(|_| !is_empty)
-    {
-        bucket
-            .get(&key, Some(0..position), |bytes| tiering::unseal::<SegmentIndex>(&bytes))
-            .await?;
-    }
-    Ok(missing)
+    last_error.filter(|_| !is_empty).map_or(Ok(audit.missing), Err)
 }
 
 /// A failure of the store ends the command. The inner error is about one object, and names its key.

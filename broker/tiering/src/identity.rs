@@ -66,6 +66,12 @@ impl Heartbeat {
         Duration::from_millis(self.interval_ms)
     }
 
+    /// Whether the next one should have been written before `time`.
+    #[must_use]
+    pub fn is_missed_at(&self, time: Timestamp) -> bool {
+        self.time_until_expiry(time) < self.interval() + HEARTBEAT_DELAY_MAX / 2
+    }
+
     /// The time until two further ones are overdue.
     #[must_use]
     pub fn time_until_expiry(&self, now: Timestamp) -> Duration {

@@ -217,6 +217,13 @@ impl Manifest {
         Directory { prefix: &self.prefix, partition: self.partition }
     }
 
+    /// The directory that this manifest was read from or written to. `None` for a new one.
+    #[must_use]
+    pub fn stored_in(&self) -> Option<Directory<'_>> {
+        (self.id != ObjectId::default())
+            .then(|| self.directory_of(&Entry { id: self.id, ..Entry::default() }))
+    }
+
     /// The directory that holds an entry's objects.
     #[must_use]
     pub fn directory_of(&self, entry: &Entry) -> Directory<'_> {

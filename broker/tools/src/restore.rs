@@ -125,6 +125,9 @@ impl RestoreFlags {
                 .configs
                 .extend(self.topic_configs.iter().map(|it| (it.key.clone(), it.value.clone())));
         }
+        if target.is_some_and(|it| it.needs_upgrade) {
+            context.warn("run `ottla cluster upgrade`: a broker of 0.2.0 can show a restored transaction in part");
+        }
         let mut report = Report::new(old_cluster_id, self.dry_run, self.own_objects);
         let mut failures = Vec::new();
         let restored = self.restore_topics(&plan, target, &mut report, &mut failures).await;
@@ -192,7 +195,7 @@ impl RestoreFlags {
             self.connect.within(target.check_configs(&topic.name, &self.topic_configs)).await?;
         }
         let (mut restoring, mut serving) =
-            (pin!(target.restore_topic(topic, factor)), target.serving_at_start());
+            (pin!(target.restore_topic(topic, factor)), target.serving_at_start);
         loop {
             let timeout = match self.connect.within(async { Ok((&mut restoring).await) }).await {
                 Ok(result) => return result,

@@ -183,7 +183,7 @@ impl Leader {
     fn is_store_full(&self) -> bool {
         self.commit_at.is_some()
             && self.context.is_store_full.load(Ordering::Relaxed)
-            && self.context.recorded_start().is_some()
+            && self.published.stored_in() == Some(self.published.directory())
             && self.context.partition.is_leader()
     }
 
@@ -401,7 +401,9 @@ impl Leader {
     async fn expire_without_manifest(&mut self) -> Result<bool, Failure> {
         let (context @ Context { partition, term, .. }, start) =
             (&*self.context, self.manifest.start_offset);
-        context.register(start).await?;
+        if start > Offset(0) {
+            context.register(start).await?;
+        }
         if context.recorded_start() < Some(start) {
             return Ok(false);
         }

@@ -10,7 +10,7 @@ use protocol::{
     Offset, ProducerStateEntry, TopicPartition, api::create_topics::SourcePartition, bug, sometimes,
 };
 use replica::TierUpdate;
-use tiering::{Directory, Entry, Kind, Lineage, Manifest, ObjectId, ObjectKey};
+use tiering::{Directory, Kind, Lineage, Manifest, ObjectKey};
 use tokio::time::sleep;
 
 use super::{Context, Failure, MANIFEST_REQUESTS_MAX};
@@ -153,9 +153,7 @@ impl Context {
         &self,
         manifest: &Manifest,
     ) -> Result<(), Failure> {
-        let is_stored = manifest.id != ObjectId::default();
-        if is_stored && self.has_unidentified_store() {
-            let directory = manifest.directory_of(&Entry { id: manifest.id, ..Entry::default() });
+        if let Some(directory) = manifest.stored_in().filter(|_| self.has_unidentified_store()) {
             self.storage()
                 .bucket
                 .latest_manifest(directory)

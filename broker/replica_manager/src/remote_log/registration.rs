@@ -15,7 +15,7 @@ use protocol::{
     sync::Mutex,
     variation::Limit,
 };
-use tiering::{StoreIdentity, restore::Survey};
+use tiering::{StoreErrorKind, StoreIdentity, restore::Survey};
 
 use super::{Context, Failure, RemoteLogManager, loading::no_store_id};
 use crate::Key;
@@ -42,9 +42,15 @@ impl Context {
         self.manager.cluster.metadata.image().recorded_log_start(self.partition.key())
     }
 
+    /// A report without a log start offset also has to record the store.
     pub(super) fn needs_registration(&self, start: Offset) -> bool {
-        self.manager.cluster.metadata.image().records_manifests()
-            && self.recorded_start() < Some(start)
+        let image = self.manager.cluster.metadata.image();
+        let lacks_store = image
+            .remote_logs()
+            .active(self.term.log.topic_id)
+            .is_some_and(|it| it.store_id == Uuid::ZERO);
+        image.records_manifests()
+            && (self.recorded_start() < Some(start) || (lacks_store && start == Offset(0)))
     }
 
     /// Returns once the metadata shows that the partition has a manifest, and starts at `log_start_offset` or later.
@@ -94,7 +100,7 @@ impl RemoteLogManager {
     async fn send_reports(&self, key: Key) -> Result<(), Failure> {
         let Self { cluster, storage, registrar, .. } = self;
         let mut proposed_id = registrar.proposed_id.lock().await;
-        let partitions = {
+        let partitions: Vec<_> = {
             let mut pending = registrar.pending.lock();
             let Some(own) = pending.remove(&key) else { return Ok(()) };
             iter::once(own)
@@ -108,17 +114,27 @@ impl RemoteLogManager {
             cluster_id: &cluster.cluster_id,
             store_id: *proposed_id.get_or_insert_with(|| registrar.entropy.uuid()),
         });
-        if recorded.is_none() {
+        let mut identity = Some(identity);
+        if let (None, Some(proposed)) = (recorded, identity) {
             self.check_has_all_manifests().await?;
             let content =
                 "This object identifies the store of an Ottla cluster. Do not delete it.\n";
-            storage.bucket.put(&identity.key(), vec![content.into()]).await?;
+            match storage.bucket.put(&proposed.key(), vec![content.into()]).await {
+                // Retention has to free space first.
+                Err(error)
+                    if error.kind == StoreErrorKind::Full
+                        && partitions[0].log_start_offset > Offset(0) =>
+                {
+                    identity = None
+                }
+                written => written?,
+            }
         }
-        storage.check_store(Some(identity)).await?;
+        storage.check_store(identity).await?;
         let request = ReportManifestsRequest {
             broker_id: cluster.node_id,
             broker_epoch: cluster.broker_epoch(),
-            store_id: identity.store_id,
+            store_id: identity.map_or(Uuid::ZERO, |it| it.store_id),
             partitions,
         };
         let response = cluster.channel.call(&request, |it| it.error_code).await;

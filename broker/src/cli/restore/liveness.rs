@@ -4,7 +4,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use base::remote_storage::Bucket;
 use client::env::{Clock as _, SystemClock};
-use tiering::{Heartbeat, OffsetsDirectory, StoreIdentity, restore::Survey, unseal};
+use tiering::{
+    Heartbeat, OffsetsDirectory, StoreErrorKind, StoreIdentity, restore::Survey, unseal,
+};
 use tools::{RestoreTarget, TargetLogs};
 
 use super::{Error, store_failure, survey};
@@ -51,7 +53,7 @@ impl Source<'_> {
             manifests.map(|(directory, id)| directory.manifest(id)).chain(uploads).collect();
         let mut writes = Writes { names, heartbeats: Vec::new() };
         for key in found.heartbeats() {
-            if StoreIdentity::parse(key).is_some_and(|it| !logs.has_store(it.store_id)) {
+            if StoreIdentity::parse(key).is_some_and(|it| Some(it.store_id) != logs.store_id()) {
                 let heartbeat: Heartbeat = self
                     .bucket
                     .get(key, None, |bytes| unseal(&bytes))
@@ -67,9 +69,32 @@ impl Source<'_> {
     pub(super) async fn check_unchanged(&self, before: &Writes) -> Result<(), Error> {
         let now =
             self.writes(&survey(self.bucket, Survey::of_cluster(self.cluster_id)).await?).await?;
-        let Some(name) = now.names.difference(&before.names).next() else { return Ok(()) };
+        let Some(name) = now.names.difference(&before.names).next() else {
+            return self.check_store_took_writes(&now).await;
+        };
         let message = format!("cluster {} still runs: it has just written {name}", self.cluster_id);
         Err(Error::Ended(message)
             .with_tip("check --from; stop that cluster for good, or leave out --own-objects"))
+    }
+
+    /// A missing heartbeat shows nothing while the store refuses the new cluster's too, as when it is full.
+    async fn check_store_took_writes(&self, source: &Writes) -> Result<(), Error> {
+        let Some(target) = self.target else { return Ok(()) };
+        let Some(store_id) = target.remote_logs().await?.store_id() else { return Ok(()) };
+        let key = StoreIdentity { cluster_id: target.cluster_id(), store_id }.heartbeat_key();
+        let own: Heartbeat = match self.bucket.get(&key, None, |bytes| unseal(&bytes)).await {
+            // The store has only just taken the id.
+            Err(error) if error.kind == StoreErrorKind::NotFound => return Ok(()),
+            read => read.map_err(store_failure)?,
+        };
+        if source.heartbeats.iter().all(|it| it.is_missed_at(own.written_at)) {
+            return Ok(());
+        }
+        let message = format!(
+            "cluster {} may still run: the store has taken no heartbeat of the new cluster either",
+            self.cluster_id
+        );
+        Err(Error::Ended(message)
+            .with_tip("run the command again once `ottla cluster status` shows a working store"))
     }
 }

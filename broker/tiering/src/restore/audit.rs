@@ -1,72 +1,59 @@
-//! Compares a manifest with a listing of its segments' objects.
+//! Compares a partition's segments with a listing of their objects.
 
 use std::{collections::BTreeMap, ops::Range};
 
 use protocol::Offset;
 
-use crate::{Entry, ObjectId, ObjectKey};
+use crate::{CHUNKS_PER_PART, Entry, ObjectId, ObjectKey, SegmentIndex};
 
-/// The objects of one partition's segments, as far as they are listed.
+/// The audit of one partition. It takes all keys, and then all segments, both in ascending order.
 #[derive(Debug, Default)]
-pub struct Audit(BTreeMap<ObjectId, Objects>);
-
-#[derive(Debug, Default)]
-struct Objects {
-    has_index: bool,
-    parts: usize,
-    has_gap: bool,
+pub struct Audit {
+    /// The number of each segment's parts before the first missing one.
+    parts: BTreeMap<ObjectId, usize>,
+    /// The offsets of the segments that lack an object.
+    pub missing: Vec<Range<Offset>>,
 }
 
 impl Audit {
-    /// Adds a key. They must ascend.
-    pub fn add(&mut self, key: &str) {
-        let Some(ObjectKey { directory, start_offset, id, .. }) = ObjectKey::parse(key) else {
-            return;
-        };
-        let objects = self.0.entry(id).or_default();
-        if key == directory.aux(start_offset, id) {
-            objects.has_index = true;
-        } else if key.rsplit('.').next() == Some("log") {
-            objects.has_gap |= key != directory.part(start_offset, id, objects.parts);
-            objects.parts += 1;
+    /// Adds a key of the listing.
+    pub fn add_key(&mut self, key: &str) {
+        if let Some(ObjectKey { directory, start_offset, id, .. }) = ObjectKey::parse(key) {
+            let parts = self.parts.entry(id).or_default();
+            *parts += usize::from(key == directory.part(start_offset, id, *parts));
         }
     }
 
-    /// The offsets of the segments that lack an object. Only its index would show that a segment's last part is missing.
-    #[must_use]
-    pub fn missing(&self, segments: &[Entry]) -> Vec<Range<Offset>> {
-        let is_whole = |segment: &Entry| {
-            self.0.get(&segment.id).is_some_and(|it| {
-                it.has_index && !it.has_gap && (it.parts > 0 || segment.size == 0)
-            })
-        };
-        let runs =
-            segments.chunk_by(|a, b| is_whole(a) == is_whole(b)).filter(|run| !is_whole(&run[0]));
-        runs.map(|run| run[0].start_offset..run[run.len() - 1].end_offset).collect()
+    /// Adds a segment, with its index if that exists.
+    pub fn add_segment(&mut self, segment: &Entry, index: Option<&SegmentIndex>) {
+        let parts = self.parts.get(&segment.id).copied().unwrap_or(0);
+        match self.missing.last_mut() {
+            _ if index.is_some_and(|it| it.chunks.len() <= parts * CHUNKS_PER_PART) => {}
+            Some(last) if last.end >= segment.start_offset => last.end = segment.end_offset,
+            _ => self.missing.push(segment.start_offset..segment.end_offset),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_data::manifest;
+    use crate::{Chunk, test_data::manifest};
 
     #[test]
-    fn segment_needs_its_index_and_consecutive_parts() {
+    fn segment_needs_its_index_and_all_parts() {
         let (manifest, mut audit) = (manifest(5), Audit::default());
-        let found =
-            [(&[0][..], false), (&[], true), (&[0, 1], true), (&[0, 2], true), (&[0], true)];
-        for (Entry { start_offset, id, .. }, (parts, has_index)) in
-            manifest.segments.iter().copied().zip(found)
-        {
-            let parts = parts.iter().map(|part| manifest.directory().part(start_offset, id, *part));
-            parts
-                .chain(has_index.then(|| manifest.directory().aux(start_offset, id)))
-                .for_each(|key| audit.add(&key));
+        let index = SegmentIndex {
+            chunks: vec![Chunk::default(); CHUNKS_PER_PART + 1],
+            ..Default::default()
+        };
+        let found = [(0..2, false), (1..2, true), (0..2, true), (0..1, true), (0..2, true)];
+        for (segment, (parts, has_index)) in manifest.segments.iter().zip(found) {
+            parts.for_each(|part| {
+                audit.add_key(&manifest.directory().part(segment.start_offset, segment.id, part))
+            });
+            audit.add_segment(segment, has_index.then_some(&index));
         }
-        assert_eq!(
-            audit.missing(&manifest.segments),
-            [Offset(0)..Offset(20), Offset(30)..Offset(40)]
-        );
+        assert_eq!(audit.missing, [Offset(0)..Offset(20), Offset(30)..Offset(40)]);
     }
 }

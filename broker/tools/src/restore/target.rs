@@ -45,7 +45,8 @@ const COMMIT_OFFSETS_MAX: usize = 200;
 pub struct RestoreTarget {
     connect: Connect,
     cluster: Cluster,
-    serving_at_start: usize,
+    pub(super) serving_at_start: usize,
+    pub(super) needs_upgrade: bool,
     admin: Admin,
     cluster_id: String,
     broker_count: usize,
@@ -89,10 +90,10 @@ impl TargetLogs {
         self.topic_ids.contains(&id)
     }
 
-    /// Whether the new cluster knows its store by this id.
+    /// The id by which the new cluster knows its store.
     #[must_use]
-    pub fn has_store(&self, id: Uuid) -> bool {
-        self.logs.values().any(|log| log.store_id == id)
+    pub fn store_id(&self) -> Option<Uuid> {
+        self.logs.values().map(|log| log.store_id).find(|id| *id != Uuid::ZERO)
     }
 
     fn active(&self) -> impl Iterator<Item = &RemoteLogRecord> {
@@ -116,12 +117,13 @@ impl RestoreTarget {
         for broker in &brokers {
             check_store(&admin, broker.id, url).await?;
         }
-        check_metadata_version(&cluster).await?;
+        let level = check_metadata_version(&cluster).await?;
         let topics = admin.list_topics().await?;
         let mut target = Self {
             connect: connect.clone(),
             cluster,
             serving_at_start: 0,
+            needs_upgrade: level < MetadataVersion::STORE_IDENTITY.level(),
             cluster_id: admin.describe_cluster().await?.cluster_id,
             admin,
             broker_count: brokers.len(),
@@ -166,10 +168,6 @@ impl RestoreTarget {
             }
         }
         Ok(found)
-    }
-
-    pub(super) fn serving_at_start(&self) -> usize {
-        self.serving_at_start
     }
 
     /// A second run applies no config: the records that the first one has let expire would not return.
@@ -250,6 +248,9 @@ impl RestoreTarget {
         self.admin.restore_topic(&new, topic.restore_source()).await.map_err(|error| {
             match error.code() {
                 Some(ErrorCode::TopicAlreadyExists) => exists(),
+                Some(ErrorCode::InvalidConfig) => {
+                    Error::from(error).with_tip("--topic-config KEY=VALUE replaces a config")
+                }
                 _ => error.into(),
             }
         })
@@ -309,12 +310,12 @@ async fn check_store(admin: &Admin, broker: BrokerId, url: &str) -> Result<(), E
         .with_tip(format!("start every broker with {ENABLE_KEY}=true and {URL_KEY}={url}")))
 }
 
-async fn check_metadata_version(cluster: &Cluster) -> Result<(), Error> {
+async fn check_metadata_version(cluster: &Cluster) -> Result<i16, Error> {
     let features = cluster.any().await?.call(&api_versions_request()).await?.finalized_features;
     let (name, needed) = (MetadataVersion::FEATURE, MetadataVersion::TIERED_STORAGE.level());
     let level = features.iter().find(|it| it.name == name).map_or(0, |it| it.max_version_level);
     if level >= needed {
-        return Ok(());
+        return Ok(level);
     }
     Err(Error::Cluster(format!("the cluster has {name} {level}, and a restore needs {needed}"))
         .with_tip("`ottla cluster upgrade` raises it"))

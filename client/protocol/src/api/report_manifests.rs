@@ -10,6 +10,7 @@ crate::api! {
     request ReportManifestsRequest {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },
+        /// Zero if the store has no id yet, and is too full to take one.
         store_id: Uuid { 0.. },
         partitions: Vec<ManifestReport> { 0.. },
     }

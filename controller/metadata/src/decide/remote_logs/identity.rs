@@ -40,8 +40,7 @@ impl ClusterImage {
         let &ReportManifestsRequest { broker_id, broker_epoch, store_id, .. } = request;
         let error_code = self.check_broker_epoch(broker_id, broker_epoch).err().unwrap_or_default();
         let mut decision = Decision::unchanged(ReportManifestsResponse { error_code });
-        let is_own_store =
-            store_id != Uuid::ZERO && self.remote_logs().store_id().is_none_or(|id| id == store_id);
+        let is_own_store = self.remote_logs().store_id().is_none_or(|id| id == store_id);
         if !error_code.is_none() || !is_own_store || !self.records_manifests() {
             return decision;
         }
