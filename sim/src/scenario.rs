@@ -377,6 +377,7 @@ scenarios! {
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
         tiered_storage::leader_loses_power_after_each_step_of_an_upload,
         tiered_storage::leaders_outlast_a_foreign_full_or_narrow_store,
+        tiered_storage::page_in_a_foreign_store_is_written_again,
         tiered_storage::only_replica_waits_for_the_store_only_after_a_loss,
         tiered_storage::backfill_and_slow_replay_have_bounded_costs,
     }

@@ -63,6 +63,7 @@ pub struct RemoteStorage {
     /// The checks of the store's identity so far.
     checks: Mutex<identity::Checks>,
     readers: Slots,
+    metadata_readers: Slots,
     fetch_pace: Pace,
 }
 
@@ -83,6 +84,7 @@ impl RemoteStorage {
             cursors: cursors::Cursors::new(),
             checks: Mutex::default(),
             readers: Slots::default(),
+            metadata_readers: Slots::default(),
             fetch_pace: Pace::default(),
             config,
             clock,

@@ -406,6 +406,19 @@ pub(super) async fn leaders_outlast_a_foreign_full_or_narrow_store(world: World)
     probed(&world, scenario).await
 }
 
+/// The store is replaced between a segment and the page that takes its predecessors.
+pub(super) async fn page_in_a_foreign_store_is_written_again(world: World) -> Result<()> {
+    let (mut fixture, bucket) = (start(&world, tiered_topic(&world)).await?, world.bucket()?);
+    let no_pages = bucket.inject(Fault { kind: Some(Kind::Page), ..Fault::new(Effect::ReadOnly) });
+    fixture.write(3 * RECORDS).await?;
+    sleep(TASK_TIME).await;
+    let foreign = bucket.inject(Fault::new(Effect::Foreign));
+    sleep(TASK_TIME).await;
+    drop((no_pages, foreign));
+    write_and_tier(&mut fixture).await?;
+    fixture.expect_acked_records().await
+}
+
 /// The only replica is killed again and again during an outage of the store, and goes on. With a new disk it waits.
 pub(super) async fn only_replica_waits_for_the_store_only_after_a_loss(world: World) -> Result<()> {
     let mut fixture = start(&world, tiered_topic(&world).replication_factor(1)).await?;

@@ -166,7 +166,7 @@ impl RemoteStorage {
 
     /// The whole batches in about `range`, which lies within a chunk. They are not verified.
     async fn download_prefix(
-        self: &Arc<Self>,
+        &self,
         place: &Place,
         range: Range<u64>,
         turn: Option<Turn>,
@@ -187,8 +187,9 @@ impl RemoteStorage {
             .take_turn(range.end - range.start, self.settings().fetch_bytes_per_second_max)
     }
 
+    /// Reads within the fetch quota and `remote.log.reader.threads`.
     async fn read_paced(
-        self: &Arc<Self>,
+        &self,
         place: &Place,
         range: Range<u64>,
         turn: Option<Turn>,
@@ -198,6 +199,7 @@ impl RemoteStorage {
         while let Some(pause) = turn.pause(self.settings().fetch_bytes_per_second_max) {
             sleep(pause).await;
         }
-        Arc::clone(self).read(place.object.clone(), Some(range), verify).await
+        let _slot = self.readers.acquire(self.settings().reader_threads).await;
+        self.bucket.get(&place.object, Some(range), verify).await
     }
 }

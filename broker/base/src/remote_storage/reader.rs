@@ -24,6 +24,8 @@ use crate::metrics::count;
 /// A fetch's own size limit counts up to this fraction of the free cache, so that downloads shrink as it fills.
 const FREE_CACHE_DIVISOR: u64 = 128;
 
+const METADATA_READS_MAX: usize = 32;
+
 /// A response below this size is filled up from the next downloads, which takes a copy.
 const JOINED_BYTES_MAX: usize = 512 << 10;
 
@@ -187,7 +189,10 @@ impl RemoteLogReader {
         ));
         let (loads, load_bytes) = match storage.settings().fetch_bytes_per_second_max {
             Some(_) => (THROTTLED_PREFETCH_LOADS_MAX, 0),
-            None => (PREFETCH_LOADS_MAX.get(), bytes / PARALLEL_LOADS_MIN),
+            None => (
+                PREFETCH_LOADS_MAX.get(),
+                bytes / count(storage.settings().reader_threads).clamp(2, PARALLEL_LOADS_MIN),
+            ),
         };
         let (mut offset, mut left) = (offsets.start, bytes);
         for _ in 0..loads {
@@ -291,14 +296,14 @@ impl RemoteStorage {
         Ok(producers)
     }
 
-    /// Reads within the limit of `remote.log.reader.threads`.
-    pub(super) async fn read<T>(
+    /// Reads a page, an index or a snapshot. They are small, and do not queue behind the downloads of batches.
+    async fn read<T>(
         self: Arc<Self>,
         key: String,
         range: Option<Range<u64>>,
         decode: impl Fn(Bytes) -> Result<T, Damaged>,
     ) -> Result<T, StoreError> {
-        let _slot = self.readers.acquire(self.settings().reader_threads).await;
+        let _slot = self.metadata_readers.acquire(METADATA_READS_MAX).await;
         self.bucket.get(&key, range, decode).await
     }
 }

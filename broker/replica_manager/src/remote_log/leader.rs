@@ -365,7 +365,7 @@ impl Leader {
         }
         let slot = context.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
         context.check_unidentified_store(&self.published).await?;
-        let written = context.in_store(self.write_manifest()).await;
+        let written = self.write_manifest().await;
         drop(slot);
         if !bug!(FailedManifestWriteIsConfirmed) {
             written?;
@@ -425,11 +425,15 @@ impl Leader {
         while let Some(page) = manifest.next_page(storage.config.page_segments, context.next_id()?)
         {
             let key = manifest.directory().page(page.segments[0].start_offset, page.id);
-            context.put(&key, vec![seal(&page)]).await?;
+            context.in_store(context.put(&key, vec![seal(&page)])).await?;
             manifest.add_page(&page);
         }
         (manifest.id, manifest.written_at) = (context.next_id()?, storage.clock.now());
-        Ok(context.put(&manifest.directory().manifest(manifest.id), vec![seal(manifest)]).await?)
+        Ok(context
+            .in_store(
+                context.put(&manifest.directory().manifest(manifest.id), vec![seal(manifest)]),
+            )
+            .await?)
     }
 
     async fn sweep(&mut self) -> Result<bool, Failure> {
