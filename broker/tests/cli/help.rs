@@ -71,6 +71,7 @@ fn every_command_shows_examples() {
         "cluster quorum",
         "cluster can-stop",
         "cluster unregister",
+        "cluster forget-store",
         "cluster upgrade",
         "cluster backup",
         "cluster recovery",

@@ -238,7 +238,11 @@ impl Log {
         else {
             return confirmed;
         };
-        let epochs_start = self.epochs.earliest().map_or(claimed, |earliest| earliest.start_offset);
+        // An earlier recovery may have refused the claim, and then dropped the epochs of an empty log.
+        let without_epochs =
+            if self.all_segments().any(|it| it.size > 0) { claimed } else { confirmed };
+        let epochs_start =
+            self.epochs.earliest().map_or(without_epochs, |earliest| earliest.start_offset);
         let start = claimed.min(epochs_start).max(confirmed);
         self.dir.set_log_start_offset(&self.topic_partition, start);
         start
