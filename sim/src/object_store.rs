@@ -23,7 +23,6 @@ use tokio::{sync::mpsc, time::sleep};
 use crate::{
     cluster_spec::SHORT_ORPHAN_GRACE,
     entity::{Rng, Stream},
-    format::CLUSTER_ID,
     observer::Observer,
     trace::now,
 };
@@ -186,7 +185,7 @@ impl SimBucket {
         let mut stream = Stream::named("bucket");
         let latency = Duration::from_micros(stream.gen_range(500..8_000));
         let objects = NEIGHBOURS
-            .map(|key| (key.replace("CLUSTER", CLUSTER_ID), Bytes::from("foreign")))
+            .map(|key| (key.replace("CLUSTER", observer.cluster_id()), Bytes::from("foreign")))
             .into();
         Self {
             node: Handle::current().create_node().name("object store").build(),
@@ -330,7 +329,7 @@ impl Client {
     async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
         let Self { bucket, broker, .. } = self;
         assert!(
-            key.strip_prefix(CLUSTER_ID).is_some_and(|it| it.starts_with('/')),
+            key.strip_prefix(bucket.observer.cluster_id()).is_some_and(|it| it.starts_with('/')),
             "{verb:?} of a neighbour's {key}"
         );
         bucket.state.lock().requests += 1;

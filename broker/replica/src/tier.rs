@@ -40,6 +40,8 @@ struct Leadership {
     leader_epoch: LeaderEpoch,
     /// With whether it is this leader's own, and confirmed.
     manifest: Option<(Arc<Manifest>, bool)>,
+    /// The log start offset in the bucket, from which a restore would start.
+    confirmed_start: Option<Offset>,
     /// The highest offset of a DeleteRecords request.
     requested_start: Offset,
     has_lost_markers: bool,
@@ -64,6 +66,8 @@ pub enum TierUpdate {
     Loaded(Arc<Manifest>),
     /// A manifest of this term, which every later leader will find.
     Confirmed(Arc<Manifest>),
+    /// The same manifest, with a log start offset that only the controller has recorded.
+    Expired(Arc<Manifest>),
     /// The elected replica has lost nothing since it last led, so it need not wait for the bucket.
     LogIsIntact,
     /// Whether the bucket has the outcome of transactions whose markers the local log lacks.
@@ -139,7 +143,11 @@ impl Tier {
                     manifest.id.leader_epoch, term.leader_epoch,
                     "another leader's manifest"
                 );
+                state.confirmed_start = Some(manifest.start_offset);
                 state.manifest = Some((manifest, true));
+            }
+            TierUpdate::Expired(manifest) => {
+                state.manifest = Some((manifest, state.confirmed_start.is_some()))
             }
             TierUpdate::LogIsIntact => state.is_log_intact = true,
             TierUpdate::LostMarkers(has_any) => state.has_lost_markers = has_any,
@@ -178,8 +186,9 @@ impl Tier {
 
     /// The bucket's part in the low watermark: DeleteRecords completes only with a confirmed manifest.
     pub(crate) fn low_watermark(&self) -> Option<Offset> {
-        (!bug!(DeleteRecordsSkipsManifest))
-            .then(|| self.confirmed().map_or(Offset(-1), |it| it.start_offset))
+        (!bug!(DeleteRecordsSkipsManifest)).then(|| {
+            self.leadership.as_ref().and_then(|it| it.confirmed_start).unwrap_or(Offset(-1))
+        })
     }
 
     /// The offset to which the leader's task must move the manifest's start.
@@ -266,9 +275,11 @@ pub(crate) mod tests {
         let (mut tier, term) = leading();
         assert_eq!([8, 7].map(|it| tier.request_start(Offset(it))), [true, false]);
         assert_eq!((tier.low_watermark(), tier.requested_start()), (Some(Offset(5)), Offset(8)));
+        tier.update(&term, TierUpdate::Expired(manifest(&term, 6)));
+        assert_eq!(tier.low_watermark(), Some(Offset(5)), "a restore would still return offset 5");
         tier.set_leader_epoch(Some(LeaderEpoch(2)));
         tier.update(&term, TierUpdate::Confirmed(manifest(&term, 8)));
-        assert_eq!((tier.low_watermark(), tier.log_start_offset()), (Some(Offset(-1)), Offset(5)));
+        assert_eq!((tier.low_watermark(), tier.log_start_offset()), (Some(Offset(-1)), Offset(6)));
         assert!(tier.requested_start() <= Offset(0));
     }
 

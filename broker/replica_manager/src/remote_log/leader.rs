@@ -410,8 +410,8 @@ impl Leader {
         if start > self.published.start_offset {
             sometimes!("retention goes on in a full store");
             Arc::make_mut(&mut self.published).advance_start(start, partition.epoch_before(start));
-            let update = if self.is_confirmed { TierUpdate::Confirmed } else { TierUpdate::Loaded };
-            partition.update_tier(term, update(Arc::clone(&self.published)));
+
+            partition.update_tier(term, TierUpdate::Expired(Arc::clone(&self.published)));
         }
         partition.advance_local_start(term, start)?;
         let next = RemoteLogReader { manifest: Arc::new(self.manifest.clone()), ..self.reader() };
