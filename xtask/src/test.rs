@@ -103,7 +103,7 @@ const STEPS: &[Step] = &[
     Step { name: "tiered storage: S3", level: Standard, run: tiered_storage::round_trip },
     Step { name: "tiered storage: MinIO", level: Full, run: long_retention::check },
     Step { name: "tiered storage: Azurite", level: Full, run: stores::azurite },
-    Step { name: "tiered storage: versioned bucket", level: Full, run: stores::versioned_minio },
+    Step { name: "tiered storage: versioning", level: Full, run: stores::versioned_minio },
     Step { name: "fixtures: pytest", level: Standard, run: fixtures::pytest },
     Step { name: "fixtures: JUnit", level: Standard, run: fixtures::junit },
     Step { name: "fixtures: Rust", level: Standard, run: fixtures::rust },
