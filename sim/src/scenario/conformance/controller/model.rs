@@ -218,6 +218,8 @@ impl Model {
             target.iter().any(|id| !original.contains(id))
                 || self.copies_on(target) >= self.copies_on(replicas).min(self.min_isr_of(target)),
             in_sync(target) == target.len() || target.len() >= original.len(),
+            // A replica that stays alone first verifies its log, which these brokers never do.
+            !matches!(target[..], [only] if original.contains(&only) && accepts_writes && self.before.is_protected()),
         ];
         let mut completed = self.clone();
         completed.end_with(target.clone());
