@@ -190,7 +190,7 @@ impl Model {
     }
 
     /// Applies the log start offsets that the controller records for a full store, like those of new manifests.
-    pub(crate) fn apply_recorded_starts(&mut self, now: Timestamp) -> CheckResult {
+    pub(crate) fn apply_recorded_starts(&mut self, now: fn() -> Timestamp) -> CheckResult {
         let is_behind = |id: &PartitionId, log: &RemoteLog| {
             self.quorum.image.recorded_log_start((id.topic, id.partition))
                 > Some(log.manifest.start_offset)
@@ -200,7 +200,7 @@ impl Model {
         });
         Vec::from_iter(behind)
             .into_iter()
-            .try_for_each(|(id, log)| self.set_remote_log(id, log, now))
+            .try_for_each(|(id, log)| self.set_remote_log(id, log, now()))
     }
 
     fn set_remote_log(

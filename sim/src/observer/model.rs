@@ -435,7 +435,7 @@ impl Model {
             self.decided(step);
         }
         steps.iter().try_for_each(|step| self.check_partition(step.partition_id))?;
-        self.apply_recorded_starts(true_time())?;
+        self.apply_recorded_starts(true_time)?;
         // A registration makes the broker's replicas leader candidates again.
         let registers = |record: &_| matches!(record, MetadataRecord::RegisterBroker(_));
         if records.iter().any(registers) {
@@ -463,7 +463,7 @@ impl Model {
             self.quorum.record(index, Outcome { term: None, digest }, image);
             self.adopt(image);
         }
-        self.apply_recorded_starts(true_time())
+        self.apply_recorded_starts(true_time)
     }
 
     pub(crate) fn active(&mut self, node: BrokerId, term: u64) -> CheckResult {
