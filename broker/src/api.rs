@@ -106,4 +106,4 @@ pub(crate) use self::metadata::is_internal;
 pub(crate) use broker::Broker;
 pub(crate) use dispatch::RequestHandler;
 use request_context::RequestContext;
-pub(crate) use shared::auto_creation::create_offsets_topic_for_mirrors;
+pub(crate) use shared::auto_creation::create_topics_for_mirrors;

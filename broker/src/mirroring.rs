@@ -6,19 +6,29 @@
 //! broker can take over.
 
 mod acls;
+mod comparison;
 mod coordinator;
 mod fetcher;
+mod findings;
+mod key_check;
+mod login;
 mod offsets;
 mod partition_copy;
 mod promotion;
 mod response;
 mod router;
 mod source;
+mod source_ends;
 mod status;
 mod topic_configs;
 mod topics;
+mod visibility;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
@@ -31,11 +41,12 @@ use metadata::{
     config::MirrorConfig,
     record::{MirrorRecord, MirrorTopicRecord},
 };
+use partition_copy::PartitionCopy;
 use protocol::{
-    ErrorCode, TopicId, Uuid,
+    ErrorCode, TopicId, TopicName, Uuid,
     api::{
         copy_mirror_offsets::{CopyMirrorOffsetsRequest, CopyMirrorOffsetsResponse},
-        describe_mirrors::MirrorProblem,
+        describe_mirrors::{DescribedMirror, MirrorProblem},
     },
     sync::Mutex,
 };
@@ -43,16 +54,15 @@ use replica_manager::{
     Key, Partitions,
     throttle::{Side, Throttle, ThrottleKind},
 };
+use source::Source;
 use tokio::{
     sync::Notify,
     task::JoinHandle,
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tracing::error;
 
 use crate::coordinators::group::GroupCoordinator;
-use partition_copy::PartitionCopy;
-use source::Source;
 
 /// How soon the manager looks again at a partition that is not open yet, or could not abort a transaction, and for
 /// tasks that have panicked.
@@ -60,6 +70,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A failure, for the operator.
 type Problem = MirrorProblem;
+
+/// The wait for a source to say whether it has a topic that a client wants created.
+const LOOKUP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The longest cause. It may quote the source.
 const CAUSE_CHARS_MAX: usize = 1000;
@@ -79,7 +92,9 @@ struct Context {
     partitions: Arc<Partitions>,
     groups: Arc<GroupCoordinator>,
     channel: BrokerChannel,
-    offsets_topic_needed: Notify,
+    /// The internal topics that a copy of offsets lacks.
+    needed_topics: Mutex<BTreeSet<&'static str>>,
+    topic_needed: Notify,
     /// The mirrors that are neither paused nor stopped, by name.
     running: Mutex<BTreeMap<String, Arc<Mirror>>>,
     /// The partitions of mirror topics that this broker leads.
@@ -97,7 +112,9 @@ struct Mirror {
     /// Wakes the router: a partition has arrived, or a fetcher has returned one.
     routing_needed: Notify,
     offsets: offsets::OffsetCopier,
-    findings: Mutex<coordinator::Findings>,
+    coordination: Mutex<coordinator::Results>,
+    /// The lasting failure of a comparison of keys.
+    key_check_problem: Mutex<Option<Problem>>,
     totals: Arc<Mutex<Totals>>,
 }
 
@@ -136,7 +153,7 @@ impl Drop for Task {
 /// The tasks of a running mirror. Dropping them also removes it from [`Context::running`].
 struct Running {
     mirror: Arc<Mirror>,
-    tasks: [Task; 3],
+    tasks: [Task; 4],
 }
 
 impl Drop for Running {
@@ -158,7 +175,8 @@ impl Mirrors {
         let context = Context {
             channel: BrokerChannel::new(&config, Arc::clone(&cluster), brokers, "mirror"),
             read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
-            offsets_topic_needed: Notify::new(),
+            needed_topics: Mutex::default(),
+            topic_needed: Notify::new(),
             running: Mutex::default(),
             copies: Mutex::default(),
             config,
@@ -217,7 +235,8 @@ impl Mirrors {
             ),
             routing_needed: Notify::new(),
             offsets: offsets::OffsetCopier::default(),
-            findings: Mutex::default(),
+            coordination: Mutex::default(),
+            key_check_problem: Mutex::default(),
             totals: Arc::clone(self.totals.lock().entry(record.id).or_default()),
             config,
         });
@@ -225,6 +244,7 @@ impl Mirrors {
         let tasks = [
             Task::spawn(router::run(Arc::clone(&mirror))),
             Task::spawn(offsets::run(Arc::clone(&mirror))),
+            Task::spawn(key_check::run(Arc::clone(&mirror))),
             Task::spawn(coordinator::run(Arc::clone(&mirror))),
         ];
         Running { mirror, tasks }
@@ -279,9 +299,77 @@ impl Mirrors {
         })
     }
 
-    /// Completes when a mirror has group offsets to store, and `__consumer_offsets` is missing.
-    pub(crate) async fn offsets_topic_needed(&self) {
-        self.context.offsets_topic_needed.notified().await;
+    /// Completes with the missing internal topics in which a mirror has offsets to store.
+    pub(crate) async fn needed_topics(&self) -> BTreeSet<&'static str> {
+        self.context.topic_needed.notified().await;
+        std::mem::take(&mut self.context.needed_topics.lock())
+    }
+
+    /// Those of `names` that a mirror may be about to create. A topic that is created automatically would take the place
+    /// of the copy, so a selected name is free only if the source says that it has no such topic to copy.
+    pub(crate) async fn reserved(&self, names: &[TopicName]) -> BTreeSet<TopicName> {
+        let (image, mut reserved) = (self.context.cluster.metadata.owned_image(), BTreeSet::new());
+        for record in image.mirrors().iter().filter(|it| !it.is_stopped() && !names.is_empty()) {
+            let (config, stopped, mut selected) =
+                (record.config(), record.stopped_patterns(), names.to_vec());
+            selected.retain(|it| {
+                config.selects_topic(it.as_str())
+                    && !stopped.iter().any(|of| of.matches(it.as_str()))
+            });
+            let running = self.context.running.lock().get(&record.name).cloned();
+            let mut free = BTreeSet::new();
+            if let Some(mirror) = running.filter(|_| !selected.is_empty())
+                && let Ok(Ok(response)) =
+                    timeout(LOOKUP_TIME_MAX, Box::pin(mirror.source.metadata(Some(&selected))))
+                        .await
+            {
+                let absent =
+                    [ErrorCode::UnknownTopicOrPartition, ErrorCode::TopicAuthorizationFailed];
+                free.extend(
+                    response
+                        .topics
+                        .into_iter()
+                        .filter(|it| absent.contains(&it.error_code))
+                        .filter_map(|it| it.name),
+                );
+            }
+            reserved.extend(selected.into_iter().filter(|name| !free.contains(name)));
+        }
+        reserved
+    }
+
+    /// Makes every check of a promotion, and puts the results into the mirror's description.
+    pub(crate) async fn dry_run(
+        &self,
+        described: &mut DescribedMirror,
+        pattern: &str,
+        accepted: &[String],
+    ) {
+        // The manager may not have started the mirror's latest epoch yet.
+        let current = || {
+            let (image, running) =
+                (self.context.cluster.metadata.image(), self.context.running.lock());
+            running
+                .get(&described.name)
+                .filter(|it| {
+                    image
+                        .mirrors()
+                        .get(&described.name)
+                        .is_some_and(|latest| latest.epoch == it.record.epoch)
+                })
+                .cloned()
+        };
+        if current().is_none() {
+            sleep(RETRY_INTERVAL).await;
+        }
+        match current() {
+            Some(mirror) => {
+                let accepted = [accepted, &mirror.record.accepted].concat();
+                (described.promotion_waits, described.comparison) =
+                    promotion::dry_run(&mirror, pattern, &accepted).await;
+            }
+            None => described.promotion_waits = vec!["the mirror is not running".to_owned()],
+        }
     }
 
     /// Handles CopyMirrorOffsets.
@@ -292,7 +380,7 @@ impl Mirrors {
         let _stale = self.context.read_barrier.wait(Instant::now()).await;
         let mirror = self.context.running.lock().get(&request.name).cloned();
         match mirror.filter(|mirror| mirror.record.id == request.mirror_id) {
-            Some(mirror) => offsets::copy_for_promotion(&mirror, &request.topics).await,
+            Some(mirror) => offsets::copy_for_promotion(&mirror, request).await,
             None => CopyMirrorOffsetsResponse {
                 error_code: ErrorCode::ResourceNotFound,
                 ..CopyMirrorOffsetsResponse::default()

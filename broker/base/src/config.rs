@@ -80,6 +80,7 @@ pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
 pub use peers::PeerSettings;
 pub(crate) use peers::{NodeLogin, PeerListener};
+pub use providers::Providers;
 pub use quorum::{Quorum, Voter};
 pub use quotas::{QuotaSettings, QuotaWindow};
 pub use replica_selector::ReplicaSelector;
@@ -142,6 +143,8 @@ pub struct BrokerConfig {
     pub peers: PeerSettings,
     /// The authorizer's settings. `None` if everything is allowed.
     pub authorizer: Option<AuthorizerSettings>,
+    /// `ottla.mirror.config.providers`.
+    pub mirror_providers: Providers,
     /// The configured voters or bootstrap servers.
     pub quorum: Quorum,
     /// Whether this node is configured as the quorum's only voter.
@@ -403,6 +406,7 @@ impl BrokerConfig {
             sasl,
             peers,
             authorizer,
+            mirror_providers: settings.mirror_providers.clone(),
             quorum,
             is_quorum_of_one,
             quorum_auto_join: settings.boolean("controller.quorum.auto.join.enable"),

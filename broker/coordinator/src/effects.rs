@@ -44,7 +44,7 @@ pub enum Response {
     StreamsGroupHeartbeat(StreamsHeartbeat),
     TopologyDescription(StreamsGroupTopologyDescriptionUpdateResponse),
     OffsetCommit(OffsetCommitResponse),
-    OffsetCopy(ErrorCode),
+    OffsetCopy(Result<Option<crate::CopyConflict>, ErrorCode>),
     OffsetDelete(OffsetDeleteResponse),
     DeleteGroups(DeleteGroupsResponse),
     TxnOffsetCommit(TxnOffsetCommitResponse),
@@ -79,7 +79,8 @@ impl Response {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
             }
-            Self::WriteTxnMarker(error_code) | Self::OffsetCopy(error_code) => *error_code = error,
+            Self::WriteTxnMarker(error_code) => *error_code = error,
+            Self::OffsetCopy(result) => *result = Err(error),
             Self::OffsetDelete(response) => {
                 response.error_code = error;
                 response.topics.clear();

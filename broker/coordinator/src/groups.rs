@@ -38,7 +38,7 @@ mod txn_offset_commit;
 mod wakeups;
 
 use expiry::ExpiryRound;
-pub use offset_copy::SourceOffset;
+pub use offset_copy::{CopyConflict, SourceOffset};
 pub use share::{ShareStateChanges, ShareStateStep};
 use wakeups::Wakeups;
 

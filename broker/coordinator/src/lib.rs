@@ -27,7 +27,9 @@ pub use config::{GroupConfig, GroupConfigs, ShareGroupConfig, StreamsGroupConfig
 pub use consumer_group::{Assignor, MigrationPolicy};
 pub use effects::{AddressedResponse, Effects, RequestId, Response, Write};
 pub use events::{Cause, GroupEvent};
-pub use groups::{Groups, ShareStateChanges, ShareStateStep, SourceOffset, coordinator_error};
+pub use groups::{
+    CopyConflict, Groups, ShareStateChanges, ShareStateStep, SourceOffset, coordinator_error,
+};
 pub use now::Now;
 pub use pending_offsets::{PendingOffsets, ResolvedOffset};
 pub use share_group::StateChange;

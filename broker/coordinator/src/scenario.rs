@@ -455,7 +455,8 @@ impl Scenario {
         request: OffsetCommitRequest,
     ) -> RequestId {
         let request_id = self.next_request_id();
-        let effects = self.groups.offset_commit(request_id, api_version, request, self.now);
+        let effects =
+            self.groups.offset_commit(request_id, api_version, request, &self.offsets, self.now);
         self.apply(effects);
         request_id
     }
@@ -466,7 +467,13 @@ impl Scenario {
         request: TxnOffsetCommitRequest,
     ) -> RequestId {
         let (request_id, producer_id) = (self.next_request_id(), request.producer_id);
-        let effects = self.groups.txn_offset_commit(request_id, api_version, request, self.now);
+        let effects = self.groups.txn_offset_commit(
+            request_id,
+            api_version,
+            request,
+            &self.offsets,
+            self.now,
+        );
         self.apply_in_transaction(effects, Some(producer_id));
         request_id
     }

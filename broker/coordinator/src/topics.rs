@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use protocol::{TopicId, TopicName};
+use protocol::{GroupId, TopicId, TopicName};
 
 /// A topic of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,16 @@ pub trait Topics: fmt::Debug + Send + Sync {
 
     /// The names of all topics.
     fn names(&self) -> Box<dyn Iterator<Item = &TopicName> + '_>;
+
+    /// Whether a mirror still copies the topic.
+    fn is_mirrored(&self, _id: TopicId) -> bool {
+        false
+    }
+
+    /// Whether that mirror also copies this group's offsets. It may be slow.
+    fn mirrors_group(&self, _id: TopicId, _group_id: &GroupId) -> bool {
+        false
+    }
 }
 
 /// The rights of a request's sender on topics.

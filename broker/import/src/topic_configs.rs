@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 
+pub(crate) use metadata::config::{SourceConfigs as Entries, SourceValue as Entry};
 use metadata::validate_topic_name;
 use protocol::TopicName;
 use storage::properties::decode;
@@ -26,17 +27,6 @@ const NOISE: [&str; 7] =
 /// The configs of each described topic.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TopicConfigs(pub(crate) BTreeMap<TopicName, Entries>);
-
-/// The configs of one topic, by key.
-pub(crate) type Entries = BTreeMap<String, Entry>;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
-    /// `None` if it is null or sensitive.
-    pub(crate) value: Option<String>,
-    /// Whether it is set on the topic, and not inherited from the broker.
-    pub(crate) is_override: bool,
-}
 
 /// A line that is not the tool's output.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

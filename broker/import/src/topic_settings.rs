@@ -7,16 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::config::{
-    ConfigDef, Effect, Layers, Overrides, TopicConfig, describe_topic, topic_key, validate_topic,
+    ConfigDef, Effect, Layers, Overrides, TopicConfig, describe_topic, topic_key,
+    translate_configs, validate_topic,
 };
 use protocol::{Timestamp, TopicName, TopicPartition};
 
 use crate::{
-    Problem,
-    error::Findings,
-    log_summary::Segment,
-    replica_choice::ChosenLog,
-    topic_configs::{Entries, Entry},
+    Problem, error::Findings, log_summary::Segment, replica_choice::ChosenLog,
+    topic_configs::Entries,
 };
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -38,11 +36,6 @@ const TIERING_KEYS: [&str; 2] = ["remote.storage.enable", "confluent.tier.enable
 
 /// The starts of the keys that only a tiered topic reads.
 const TIERED_KEY_STARTS: [&str; 2] = ["local.retention.", "remote."];
-
-/// The limit on a record's timestamp before Kafka 3.6, and the two keys that replace it (KIP-937).
-const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
-const TIMESTAMP_LIMITS: [&str; 2] =
-    ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
 
 /// The topic defaults of the new brokers.
 #[derive(Debug)]
@@ -80,7 +73,7 @@ impl<'a> BrokerDefaults<'a> {
     ) -> Overrides {
         let invalid = |reason| Problem::InvalidConfig { topic: topic.clone(), reason };
         let mut overrides = Overrides::new();
-        for (key, entry) in &with_current_keys(described) {
+        for (key, entry) in &translate_configs(described.clone()) {
             let mut drop_key = |reason: &str| {
                 if entry.is_override {
                     findings.notes.push(format!("topic {topic}: {key} is not imported: {reason}"));
@@ -196,21 +189,6 @@ impl<'a> BrokerDefaults<'a> {
             }
         }
     }
-}
-
-/// Replaces the key that Kafka 4 has removed. As in Kafka 3.6 to 3.9, it applies where one of the newer
-/// keys has no limit.
-fn with_current_keys(described: &Entries) -> Entries {
-    let mut current = described.clone();
-    if let Some(older) = current.remove(TIMESTAMP_DIFFERENCE) {
-        let is_unlimited = |entry: &Entry| entry.value == Some(i64::MAX.to_string());
-        for key in TIMESTAMP_LIMITS {
-            if current.get(key).is_none_or(|newer| is_unlimited(newer) && !is_unlimited(&older)) {
-                current.insert(key.to_owned(), older.clone());
-            }
-        }
-    }
-    current
 }
 
 /// Whether the description lacks a value that the topic inherits, and that deletes records.

@@ -34,6 +34,7 @@ fn explain(error: ErrorCode) -> Option<&'static str> {
             "The group is not empty. Stop its members, and wait until the sessions of those that \
              did not leave have expired.",
         ),
+        ErrorCode::PolicyViolation => Some(group_access::MIRRORED),
         ErrorCode::GroupIdNotFound => Some("The group id does not exist."),
         _ => None,
     }

@@ -132,7 +132,9 @@ async fn commit(
         context,
         &group,
         Operation::Read,
-        |groups, request_id, _, now| groups.offset_commit(request_id, version, request, now),
+        |groups, request_id, offsets, now| {
+            groups.offset_commit(request_id, version, request, offsets, now)
+        },
     );
     match result.await? {
         Response::OffsetCommit(response) => Ok(response),

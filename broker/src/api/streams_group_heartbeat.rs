@@ -144,6 +144,10 @@ async fn create(
     context: &RequestContext,
     topics: &[TopicInfo],
 ) -> Result<(), String> {
+    let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
+    if let Some(name) = Box::pin(broker.mirrors.reserved(&names)).await.first() {
+        return Err(format!("A mirror may be about to copy {name}: see `ottla mirror status`."));
+    }
     let mut first_error = None;
     for chunk in topics.chunks(TOPICS_PER_REQUEST_MAX) {
         let topics = chunk.iter().map(|topic| creatable(broker, topic)).collect();

@@ -1,56 +1,167 @@
-//! Copies the source's ACLs for the mirror's topics, and for groups and transactional ids. Those for the cluster stay
-//! behind: they would make the source's administrators this cluster's.
+//! Copies the source's ACLs for the mirror's topics, and for groups and transactional ids, and compares the access that
+//! both clusters give. The ACLs for the cluster stay behind: they would make the source's administrators this cluster's.
 
 use std::collections::BTreeSet;
 
+use metadata::{ClusterImage, MirrorAclPlan};
 use protocol::{
-    acl::{Acl, AclFilter, PatternType, ResourceType, WILDCARD},
+    ErrorCode,
+    acl::{Acl, AclFilter},
     api::{
         describe_acls::{DescribeAclsRequest, DescribeAclsResource},
+        describe_configs::RESOURCE_BROKER,
         update_mirror::UpdateMirrorRequest,
     },
 };
 
-use super::{Mirror, Problem, problem, source};
+use super::{
+    Mirror, Problem,
+    comparison::{Comparison, Kind, listed},
+    problem, source,
+};
 
-pub(super) async fn copy(mirror: &Mirror) -> Result<(), Problem> {
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+
+pub(super) enum SourceAcls {
+    All(BTreeSet<Acl>),
+    /// The source has no authorizer.
+    Disabled,
+    Unreadable(Problem),
+}
+
+pub(super) async fn read(mirror: &Mirror) -> Result<SourceAcls, Problem> {
     let request = DescribeAclsRequest::from(AclFilter::default());
-    let response = mirror.source.any().await?.call(&request).await;
-    let response = response.map_err(|error| source::failed(&error))?;
-    if !response.error_code.is_none() {
-        return Err(source::refused("DescribeAcls", response.error_code));
-    }
-    let image = mirror.context.cluster.metadata.owned_image();
-    // A Deny that fences the source's copy of a promoted topic must not reach this one.
-    let topics = image.mirrors().topics_of(mirror.record.id).filter(|it| !it.is_stopped);
-    let topics = topics.filter_map(|it| Some(image.topics().by_id(it.topic_id)?.name.as_str()));
-    let topics: BTreeSet<_> = topics.collect();
-    let is_copied = |acl: &Acl| {
-        let name = acl.resource_name.as_str();
-        let is_one = acl.pattern_type == PatternType::Literal && name != WILDCARD;
-        match acl.resource_type {
-            ResourceType::Topic if is_one => topics.contains(name),
-            ResourceType::Topic => {
-                topics.iter().any(|it| acl.covers_resource(ResourceType::Topic, it))
-            }
-            ResourceType::Group => !is_one || mirror.config.selects_group(name),
-            ResourceType::TransactionalId => true,
-            _ => false,
-        }
+    let response = match mirror.source.any().await?.call(&request).await {
+        Ok(response) => response,
+        Err(error) => return Ok(SourceAcls::Unreadable(source::failed(&error))),
     };
-    // An ACL that is not understood may be a Deny, so none is copied.
-    let acls = response.resources.into_iter().flat_map(DescribeAclsResource::into_acls);
-    let mut acls = acls.collect::<Result<BTreeSet<_>, _>>().map_err(|error| {
-        problem(
+    let acls = response.resources.into_iter().flat_map(DescribeAclsResource::into_acls).collect();
+    Ok(match (response.error_code, acls) {
+        (ErrorCode::None, Ok(acls)) => SourceAcls::All(acls),
+        // An ACL that is not understood may be a Deny, so none is copied.
+        (ErrorCode::None, Err(error)) => SourceAcls::Unreadable(problem(
             format!("the source has an ACL that this cluster does not know: {error}"),
             "copy the ACLs by hand, and run `ottla mirror alter NAME --config mirror.acls.enable=false`",
+        )),
+        (ErrorCode::SecurityDisabled, _) => SourceAcls::Disabled,
+        (error, _) => SourceAcls::Unreadable(source::refused("DescribeAcls", error)),
+    })
+}
+
+pub(super) async fn copy(
+    mirror: &Mirror,
+    source: SourceAcls,
+    comparison: &mut Comparison,
+) -> Result<(), Problem> {
+    let (id, is_enabled) = (mirror.record.id, mirror.config.copies_acls);
+    let acls = match source {
+        SourceAcls::All(acls) => acls,
+        SourceAcls::Disabled if is_enabled => {
+            return Err(problem(
+                "the source has no authorizer, and so no ACLs to copy",
+                "run `ottla mirror alter NAME --config mirror.acls.enable=false`",
+            ));
+        }
+        SourceAcls::Disabled => BTreeSet::new(),
+        SourceAcls::Unreadable(problem) => return if is_enabled { Err(problem) } else { Ok(()) },
+    };
+    let mut image = mirror.context.cluster.metadata.owned_image();
+    if is_enabled {
+        let mut plan = image.plan_mirror_acls(&mirror.record, &acls);
+        let has_removed = image.mirrors().copied_acls(id).any(|it| !plan.wanted.contains(it));
+        if has_removed || plan.wanted.iter().any(|acl| image.mirror_lacks_acl(id, acl)) {
+            let wanted = Some(plan.wanted.into_iter().map(Into::into).collect());
+            mirror
+                .update(UpdateMirrorRequest { acls: wanted, ..UpdateMirrorRequest::default() })
+                .await?;
+            image = mirror.context.cluster.metadata.owned_image();
+            plan = image.plan_mirror_acls(&mirror.record, &acls);
+        }
+        compare(&image, &acls, &plan, comparison);
+        compare_default_access(mirror, comparison).await?;
+    }
+    let copied = acls.iter().filter(|acl| image.acls().contains(acl)).count();
+    comparison.count(Kind::Acls, copied, acls.len() - copied);
+    comparison.exclude(Kind::Acls, (!is_enabled && copied < acls.len()).then_some("the ACLs"));
+    Ok(())
+}
+
+fn compare(
+    image: &ClusterImage,
+    source: &BTreeSet<Acl>,
+    plan: &MirrorAclPlan,
+    comparison: &mut Comparison,
+) {
+    const ADD: &str = "if they are needed here, create them with `ottla acl add`";
+    if let Some(acls) = listed(&plan.missing_denies) {
+        let cause = format!(
+            "these Denies are not in force as a whole, since they would lock out moved applications: {acls}"
+        );
+        comparison.block("missing-denies", problem(cause, ADD));
+    }
+    if let Some(acls) = listed(&plan.withheld) {
+        let cause = format!(
+            "these ACLs are newer than a promotion, and apply only to the read-only topics: {acls}"
+        );
+        comparison.warn("later-acls", problem(cause, ADD));
+    }
+    let withheld: BTreeSet<_> = plan.withheld.iter().collect();
+    if let Some(acls) =
+        listed(source.iter().filter(|acl| !image.acls().contains(acl) && !withheld.contains(acl)))
+    {
+        comparison.warn(
+            "other-acls",
+            problem(format!("these ACLs are for resources that are not copied: {acls}"), ADD),
+        );
+    }
+    if let Some(acls) = listed(&plan.extra_allows) {
+        let cause = format!(
+            "this cluster has ACLs of its own, or for moved applications, that the source lacks: {acls}"
+        );
+        comparison.warn(
+            "local-acls",
+            problem(cause, "if they allow too much, delete them with `ottla acl remove`"),
+        );
+    }
+}
+
+/// The same ACLs give other rights if the clusters differ on resources that have none.
+async fn compare_default_access(
+    mirror: &Mirror,
+    comparison: &mut Comparison,
+) -> Result<(), Problem> {
+    let ours = mirror.context.config.authorizer.as_ref().is_none_or(|it| it.allows_without_acls);
+    let mut theirs = None;
+    for broker in &mirror.source.metadata(Some(&[])).await?.brokers {
+        if let Ok(connection) = mirror.source.connection(&source::endpoint(broker)).await {
+            theirs = source::config(
+                &connection,
+                (RESOURCE_BROKER, broker.node_id.to_string()),
+                ALLOW_EVERYONE,
+            )
+            .await;
+            break;
+        }
+    }
+    let differs = |detail| {
+        problem(
+            format!("this cluster has {ALLOW_EVERYONE}={ours}, {detail}"),
+            "give both clusters the same value, or add ACLs here",
         )
-    })?;
-    acls.retain(is_copied);
-    let has_removed = image.mirrors().copied_acls(mirror.record.id).any(|it| !acls.contains(it));
-    if has_removed || acls.iter().any(|acl| image.mirror_lacks_acl(mirror.record.id, acl)) {
-        let acls = Some(acls.into_iter().map(Into::into).collect());
-        mirror.update(UpdateMirrorRequest { acls, ..UpdateMirrorRequest::default() }).await?;
+    };
+    match (ours, theirs.map(|it| it.trim().eq_ignore_ascii_case("true"))) {
+        (true, Some(false)) => comparison.block(
+            "default-access",
+            differs("unlike the source, so a resource without ACLs is open"),
+        ),
+        (true, None) => {
+            comparison.warn("default-access", differs("and the source hides its value"))
+        }
+        (false, Some(true)) => comparison.warn(
+            "default-access",
+            differs("unlike the source, so a resource without ACLs is closed"),
+        ),
+        _ => {}
     }
     Ok(())
 }

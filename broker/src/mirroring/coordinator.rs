@@ -9,13 +9,19 @@ use std::{sync::Arc, time::Duration};
 use client::warnings::Warnings;
 use metadata::ClusterImage;
 use protocol::{
-    api::update_mirror::{UpdateMirrorRequest, UpdateMirrorResponse},
+    api::{
+        describe_mirrors::{MirrorComparison, MirrorDifference},
+        update_mirror::{UpdateMirrorRequest, UpdateMirrorResponse},
+    },
     records::crc32c,
 };
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{Mirror, Problem, acls, problem, promotion, topics};
+use super::{
+    Mirror, Problem, acls, comparison::Comparison, problem, promotion, source_ends, topics,
+    visibility,
+};
 
 /// How often a broker checks whether it has become the coordinator, and the pause after a failed refresh.
 const ELECTION_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,9 +31,13 @@ const PROBLEMS_MAX: usize = 1000;
 
 /// The coordinator's results, for the status.
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(super) struct Results {
     pub(super) problems: Vec<Problem>,
     pub(super) promotion_waits: Vec<String>,
+    /// Of topics, configs and ACLs, as of the last complete refresh.
+    pub(super) comparison: MirrorComparison,
+    /// The differences that the promotion's last attempt has found.
+    pub(super) promotion_differences: Vec<MirrorDifference>,
 }
 
 /// Runs until it is aborted.
@@ -44,11 +54,13 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
             }
             if let Some(pattern) = &mirror.record.promotion {
                 let attempt = Box::pin(promotion::attempt(&mirror, pattern)).await;
-                (mirror.findings.lock().promotion_waits, pause) = (attempt.waits, attempt.pause);
+                let results = &mut *mirror.coordination.lock();
+                (results.promotion_waits, results.promotion_differences, pause) =
+                    (attempt.waits, attempt.differences, attempt.pause);
             }
             pause = pause.min(refresh_at.saturating_duration_since(Instant::now()));
         } else {
-            *mirror.findings.lock() = Findings::default();
+            *mirror.coordination.lock() = Results::default();
         }
         sleep(pause).await;
     }
@@ -64,29 +76,40 @@ impl Mirror {
 
     /// Copies the source's metadata. Returns false if the source or the controller was out of reach.
     async fn refresh(&self, warnings: &mut Warnings) -> bool {
-        let copied = self.copy_metadata().await;
+        let mut comparison = Comparison::accepting(&self.record.accepted);
+        let copied = self.copy_metadata(&|_| true, &mut comparison).await;
+        if let Ok(copied) = &copied {
+            source_ends::find_uncommitted(self, &copied.under_replicated, &mut comparison).await;
+        }
         let is_complete = copied.is_ok();
-        let mut problems = copied.unwrap_or_else(|problem| vec![problem]);
+        let mut problems = copied.map_or_else(|problem| vec![problem], |it| it.problems);
         problems.truncate(PROBLEMS_MAX);
-        let mut findings = self.findings.lock();
+        let mut results = self.coordination.lock();
         let is_due = !is_complete && warnings.are_due();
         for Problem { topic, cause, remedy } in
-            problems.iter().filter(|it| is_due || (is_complete && !findings.problems.contains(it)))
+            problems.iter().filter(|it| is_due || (is_complete && !results.problems.contains(it)))
         {
             let (mirror, topic) = (&self.record.name, topic.as_ref().map(|it| it.as_str()));
             warn!(mirror, topic, cause, remedy, "cannot copy the source's metadata; retrying");
         }
-        findings.problems = problems;
+        results.problems = problems;
+        if is_complete {
+            results.comparison = comparison.to_wire();
+        }
         is_complete
     }
 
-    /// Copies topics, partitions, configs and ACLs. Returns the problems of single topics, and that of the ACLs.
-    pub(super) async fn copy_metadata(&self) -> Result<Vec<Problem>, Problem> {
-        let mut problems = topics::copy(self).await?;
-        if self.config.copies_acls {
-            problems.extend(acls::copy(self).await.err());
-        }
-        Ok(problems)
+    /// Copies topics, partitions, configs and ACLs, and compares the topics that are `in_scope`.
+    pub(super) async fn copy_metadata(
+        &self,
+        in_scope: topics::Scope<'_>,
+        comparison: &mut Comparison,
+    ) -> Result<topics::Copied, Problem> {
+        let mut copied = topics::copy(self, in_scope, comparison).await?;
+        let acls = acls::read(self).await?;
+        visibility::check(self, &acls, in_scope, comparison).await?;
+        copied.problems.extend(acls::copy(self, acls, comparison).await.err());
+        Ok(copied)
     }
 
     /// Has the controller apply `changes`, and waits until this broker's metadata has them.
@@ -100,21 +123,19 @@ impl Mirror {
             mirror_epoch: self.record.epoch,
             ..changes
         };
-        let failed = |cause: String| {
-            let cause = format!("this cluster's controller has not applied a change: {cause}");
-            problem(
-                cause,
-                "the mirror retries by itself; if this lasts, see `ottla cluster status`",
-            )
-        };
         let response = self.context.cluster.channel.call(&request, |it| it.error_code).await;
-        let response = response.map_err(|error| failed(error.to_string()))?;
+        let response = response.map_err(|error| not_applied(&error.to_string()))?;
         if !response.error_code.is_none() {
             let code = response.error_code;
-            return Err(failed(response.error_message.unwrap_or_else(|| code.to_string())));
+            return Err(not_applied(&response.error_message.unwrap_or_else(|| code.to_string())));
         }
         let applied = self.context.read_barrier.wait(Instant::now()).await;
-        applied.map_err(|_| failed("this broker's metadata lags".to_owned()))?;
+        applied.map_err(|_| not_applied("this broker's metadata lags"))?;
         Ok(response)
     }
+}
+
+pub(super) fn not_applied(cause: &str) -> Problem {
+    let cause = format!("this cluster's controller has not applied a change: {cause}");
+    problem(cause, "the mirror retries by itself; if this lasts, see `ottla cluster status`")
 }

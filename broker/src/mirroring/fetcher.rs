@@ -16,8 +16,8 @@ use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, Message as _, Offset, TopicId, TopicName,
     api::{
+        describe_mirrors::MirrorFindings,
         fetch::{FetchRequest, FetchResponse, FetchTopic, PartitionData},
-        list_offsets::EARLIEST,
     },
     limit,
     records::gap_batches,
@@ -37,19 +37,19 @@ use tokio::{
 use tracing::{info, warn};
 
 use super::{
-    Mirror, Problem, Task,
+    Mirror, Problem, Task, coordinator, key_check,
     partition_copy::{Link, PartitionCopy},
     problem,
     response::{self, Appends, Cursor},
     router::Route,
-    source::{self, failed},
+    source::{self, Bound, failed},
 };
 
 /// The first Fetch version that returns the log start offset.
-const FETCH_VERSION_MIN: i16 = 5;
+pub(super) const FETCH_VERSION_MIN: i16 = 5;
 
 /// The last Fetch version that names topics.
-const FETCH_VERSION_BY_NAME: i16 = 12;
+pub(super) const FETCH_VERSION_BY_NAME: i16 = 12;
 
 /// A partition is left out of fetches while this much of it is not committed here. The followers then set the pace,
 /// and stay in the ISR.
@@ -66,6 +66,9 @@ const DISK_WAITS_MAX: Limit = limit!(16, 1..=2);
 
 /// A leader change in the source is no problem until this many routes have failed in a row.
 const LEADER_CHANGES_MAX: u32 = 4;
+
+/// How long the fetcher's other partitions wait while one stores a finding. Its retry sees a late success.
+const FINDING_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The router's end of a fetcher, which stops when this is dropped.
 pub(super) struct FetcherHandle {
@@ -326,7 +329,7 @@ impl Fetcher {
         let out_of_range = out_of_range.filter_map(|(key, ..)| self.entries.get(key));
         let queries =
             out_of_range.map(|it| (it.route.copy.partition.name().clone(), it.route.leader_epoch));
-        let starts = source::list_offsets(connection, EARLIEST, &queries.collect()).await?;
+        let starts = source::list_offsets(connection, Bound::Start, &queries.collect()).await?;
         let starts = &starts;
         let mut work = Vec::with_capacity(responses.len());
         for (key, _, data) in responses {
@@ -399,24 +402,30 @@ impl Entry {
         if !data.error_code.is_none() {
             return Err(self.refused(data.error_code));
         }
-        let (copy, now) = (Arc::clone(&self.route.copy), self.mirror.context.env.clock.now());
+        let copy = Arc::clone(&self.route.copy);
         let end = self.log.end_offset;
         // A new leader's high watermark lags for a moment.
         if data.high_watermark < end && self.may_be_leader_change() {
             return Err(None);
         }
-        let behind = copy.behind(now);
-        let Appends { gap, batches, headers } = self.cursor.on_response(&self.log, data, behind)?;
+        let Appends { gap, batches, headers, may_lack_tombstones } =
+            self.cursor.on_response(&self.log, data)?;
         if !self.cursor.is_verified() {
             return Ok(());
         }
         // This comes first too, so that a full disk can free space.
         copy.partition.source_start_moved(self.log.leader_epoch, data.log_start_offset);
         if !gap.is_empty() {
-            self.append(gap_batches(gap.clone(), self.log.last_epoch)).await?;
-            self.report_skipped(gap);
+            self.skip(gap).await?;
         }
         if let Some(last) = headers.last() {
+            if may_lack_tombstones {
+                Box::pin(key_check::check_markers(&self.mirror, &copy, &self.log)).await?;
+                let suspect = |it: &mut _| {
+                    key_check::suspect(it, &self.log, last.next_offset(), data.high_watermark)
+                };
+                self.change_findings(suspect).await?;
+            }
             self.append(batches.clone()).await?;
             copy.set_last_timestamp(last.max_timestamp);
             let records = headers.iter().filter(|it| !it.attributes.is_control());
@@ -429,8 +438,7 @@ impl Entry {
         if self.route.has_ended() {
             return Err(None);
         }
-        let source_end = (data.high_watermark, self.route.leader_epoch);
-        copy.responded(source_end, self.log.end_offset, sent_at, &self.link);
+        copy.responded((data, self.route.leader_epoch), self.log.end_offset, sent_at, &self.link);
         // A response with only the batch to compare does not show that the next one can be copied.
         if self.log.end_offset > end || end >= data.high_watermark {
             self.route.failures.store(0, Ordering::Relaxed);
@@ -464,14 +472,24 @@ impl Entry {
     }
 
     /// The first copy starts at the source's log start offset, and misses nothing.
-    fn report_skipped(&self, offsets: std::ops::Range<Offset>) {
+    async fn skip(&mut self, offsets: std::ops::Range<Offset>) -> Result<(), Option<Problem>> {
+        let is_first = offsets.start == Offset(0) && !self.route.copy.has_had_contact();
+        if !is_first {
+            let add = |it: &mut MirrorFindings| {
+                it.skipped_offsets += (offsets.end.0 - offsets.start.max(it.skipped_end).0).max(0);
+                it.skipped_end = it.skipped_end.max(offsets.end);
+            };
+            self.change_findings(add).await?;
+        }
+        self.append(gap_batches(offsets.clone(), self.log.last_epoch)).await?;
         let (mirror, partition) = (&self.mirror.record.name, self.route.copy.partition.name());
-        if offsets.start == Offset(0) && !self.route.copy.has_had_contact() {
-            return info!(mirror, %partition, offset = %offsets.end, "the copy starts at the source's log start offset");
+        if is_first {
+            info!(mirror, %partition, offset = %offsets.end, "the copy starts at the source's log start offset");
+            return Ok(());
         }
         sometimes!("the source's retention overtakes a mirror");
         let skipped = offsets.end.0 - offsets.start.0;
-        self.route.copy.skipped(skipped);
+
         let total = &mut self.mirror.totals.lock().skipped_offsets;
         *total = total.saturating_add(skipped.unsigned_abs());
         warn!(
@@ -481,6 +499,16 @@ impl Entry {
             to = %offsets.end,
             "the source has deleted records before the mirror could copy them; continuing at its log start offset"
         );
+        Ok(())
+    }
+
+    async fn change_findings(
+        &self,
+        change: impl FnOnce(&mut MirrorFindings),
+    ) -> Result<(), Problem> {
+        let stored =
+            timeout(FINDING_WAIT_MAX, self.mirror.change_findings(&self.route.copy, change)).await;
+        stored.unwrap_or_else(|_| Err(coordinator::not_applied("it has not responded")))
     }
 
     /// Reports a failure, unless the partition has another route by now, whose status it would overwrite.
@@ -502,7 +530,7 @@ impl Entry {
     }
 }
 
-fn storage_failure() -> Problem {
+pub(super) fn storage_failure() -> Problem {
     problem(
         "this cluster's leader cannot read or write the partition's log",
         "see that broker's log, and `ottla topic explain`",

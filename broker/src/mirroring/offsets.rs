@@ -3,19 +3,26 @@
 
 mod members;
 mod round;
+mod share_groups;
 mod source_groups;
+mod write;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use client::warnings::Warnings;
 use protocol::{
-    GroupId, TopicId, api::copy_mirror_offsets::CopyMirrorOffsetsResponse, sync::Mutex,
+    GroupId,
+    api::{
+        copy_mirror_offsets::{CopyMirrorOffsetsRequest, CopyMirrorOffsetsResponse},
+        describe_mirrors::MirrorComparison,
+    },
+    sync::Mutex,
 };
+use round::Round;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{Mirror, Problem};
-use round::Round;
 
 /// The longest pause after a failed round, unless the mirror's interval is shorter.
 const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -23,24 +30,25 @@ const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// The state of the copying, for one epoch of a mirror.
 #[derive(Debug, Default)]
 pub(super) struct OffsetCopier {
-    /// The groups that earlier rounds have listed. A round holds the lock from its first read to its
+    /// The groups of earlier rounds, and whether each is a share group.
+    /// A round holds the lock from its first read to its
     /// last commit, so that older offsets never overtake newer ones.
-    seen: tokio::sync::Mutex<BTreeSet<GroupId>>,
+    seen: tokio::sync::Mutex<BTreeMap<GroupId, bool>>,
     status: Mutex<Status>,
 }
 
-#[derive(Debug, Default)]
-struct Status {
+#[derive(Clone, Debug, Default)]
+pub(super) struct Status {
     /// The start of the last complete round.
-    copied_at: Option<Instant>,
-    problem: Option<Problem>,
+    pub(super) copied_at: Option<Instant>,
+    /// The failure that persists since then, or else a group that it could not copy.
+    pub(super) problem: Option<Problem>,
+    pub(super) comparison: MirrorComparison,
 }
 
 impl OffsetCopier {
-    /// The age of the last complete copy, and the failure that persists since then.
-    pub(super) fn status(&self) -> (Option<Duration>, Option<Problem>) {
-        let status = self.status.lock();
-        (status.copied_at.map(|at| at.elapsed()), status.problem.clone())
+    pub(super) fn status(&self) -> Status {
+        self.status.lock().clone()
     }
 }
 
@@ -49,9 +57,14 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
     let (interval, mut warnings) = (mirror.config.offsets_interval, Warnings::default());
     loop {
         let started_at = Instant::now();
-        let Some(problem) = Box::pin(Round::run(&mirror, None)).await.failure else {
+        let outcome = Box::pin(Round::run(&mirror, None, &mirror.record.accepted)).await;
+        let Some(problem) = outcome.failure else {
             warnings.end();
-            *mirror.offsets.status.lock() = Status { copied_at: Some(started_at), problem: None };
+            *mirror.offsets.status.lock() = Status {
+                copied_at: Some(started_at),
+                problem: outcome.uncopied,
+                comparison: outcome.comparison.to_wire(),
+            };
             sleep(interval).await;
             continue;
         };
@@ -67,12 +80,19 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
     }
 }
 
-/// Copies the offsets for `topics` once more. They are final for the response's shards if it has no waits.
+/// Copies the offsets for some topics once more. They are final for the response's shards if it has no waits.
 pub(super) async fn copy_for_promotion(
     mirror: &Mirror,
-    topics: &[TopicId],
+    request: &CopyMirrorOffsetsRequest,
 ) -> CopyMirrorOffsetsResponse {
-    let outcome = Box::pin(Round::run(mirror, Some(topics))).await;
+    let outcome = Box::pin(Round::run(mirror, Some(&request.topics), &request.accepted)).await;
     let (shards, waits) = (outcome.shards.into_iter().collect(), outcome.waits);
-    CopyMirrorOffsetsResponse { shards, waits, ..CopyMirrorOffsetsResponse::default() }
+    // A coordinator of 0.2.0 reads only the waits.
+    let waits = waits.into_iter().chain(outcome.comparison.waits()).collect();
+    CopyMirrorOffsetsResponse {
+        shards,
+        waits,
+        comparison: outcome.comparison.to_wire(),
+        ..CopyMirrorOffsetsResponse::default()
+    }
 }

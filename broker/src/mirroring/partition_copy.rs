@@ -2,17 +2,22 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::cluster::ClusterView;
 use client::warnings::Warnings;
 use metadata::record::MirrorTopicRecord;
 use protocol::{
-    BrokerId, LeaderEpoch, Offset, Timestamp, TopicId, api::describe_mirrors::MirrorPartition,
+    LeaderEpoch, Offset, Timestamp, TopicId,
+    api::{
+        describe_mirrors::{MirrorFindings, MirrorPartition},
+        fetch::PartitionData,
+    },
     sync::Mutex,
 };
-use replica_manager::partition::{MirrorLog, Partition};
+use replica_manager::partition::{FetchIsolation, MirrorLog, Partition};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use super::{Problem, problem};
+use super::{Problem, key_check, problem};
 
 /// A partition that has all records counts as current for this long after the last response. An idle fetch takes
 /// `replica.fetch.wait.max.ms`.
@@ -27,6 +32,7 @@ pub(super) struct PartitionCopy {
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) source_topic_id: TopicId,
     created_at: Timestamp,
+    pub(super) unstored_findings: Mutex<MirrorFindings>,
     progress: Mutex<Progress>,
 }
 
@@ -42,14 +48,24 @@ struct Progress {
     is_complete: bool,
     /// The last time at which it did, before `contact`.
     complete_at: Option<Instant>,
+    /// The source's log when the copy was last complete.
+    complete_with: SourceLog,
     /// The timestamp of the last copied batch.
     last_timestamp: Timestamp,
-    skipped_offsets: i64,
+
     aborted_transactions: i32,
     problem: Option<Problem>,
     warnings: Warnings,
     /// The cause that was logged last.
     logged: Option<String>,
+}
+
+/// The bounds of the source's log in one response.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SourceLog {
+    pub(super) start: Offset,
+    pub(super) stable_end: Offset,
+    pub(super) end: Offset,
 }
 
 impl Progress {
@@ -80,9 +96,15 @@ impl PartitionCopy {
         leader_epoch: LeaderEpoch,
         record: &MirrorTopicRecord,
     ) -> Self {
-        let MirrorTopicRecord { source_topic_id, created_at, .. } = *record;
-        let progress = Mutex::default();
-        Self { partition, leader_epoch, source_topic_id, created_at, progress }
+        let (progress, unstored_findings) = Default::default();
+        Self {
+            partition,
+            leader_epoch,
+            source_topic_id: record.source_topic_id,
+            created_at: record.created_at,
+            unstored_findings,
+            progress,
+        }
     }
 
     /// The log, while this broker leads it in this epoch.
@@ -90,10 +112,25 @@ impl PartitionCopy {
         self.partition.mirror_log().filter(|log| log.leader_epoch == self.leader_epoch)
     }
 
-    /// An upper bound on the time for which the source may have had a tombstone of a copied key that the copy lacks.
+    /// The last time at which the log had all of the source's records, and the source's log then.
+    pub(super) fn last_complete(&self) -> Option<(Instant, SourceLog)> {
+        let progress = self.progress.lock();
+        Some((progress.complete_at()?, progress.complete_with))
+    }
+
+    /// The time since the copy was complete, or has begun. A new leader can only estimate it from its last record.
     pub(super) fn behind(&self, now: Timestamp) -> Duration {
-        let age = since(self.created_at, now);
-        self.progress.lock().behind(now).map_or(age, |behind| behind.min(age))
+        let (age, progress) = (since(self.created_at, now), self.progress.lock());
+        progress
+            .complete_at()
+            .map(|at| at.elapsed())
+            .or_else(|| progress.behind(now))
+            .map_or(age, |behind| behind.min(age))
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        let progress = self.progress.lock();
+        progress.is_complete && progress.problem.is_none()
     }
 
     pub(super) fn has_had_contact(&self) -> bool {
@@ -107,12 +144,12 @@ impl PartitionCopy {
     /// Records a response that was applied. The fetcher's later responses count too, until [`Self::detach`].
     pub(super) fn responded(
         &self,
-        (source_end, source_leader_epoch): (Offset, LeaderEpoch),
+        (data, source_leader_epoch): (&PartitionData, LeaderEpoch),
         log_end: Offset,
         sent_at: Instant,
         link: &Link,
     ) {
-        let mut progress = self.progress.lock();
+        let (mut progress, source_end) = (self.progress.lock(), data.high_watermark);
         progress.detach();
         if progress.source_end.is_none_or(|(known, _)| known != source_end) {
             progress.source_end = Some((source_end, Instant::now()));
@@ -120,6 +157,13 @@ impl PartitionCopy {
         (progress.contact, progress.link) = (Some(sent_at), Some(Arc::clone(link)));
         (progress.source_leader_epoch, progress.is_complete) =
             (source_leader_epoch, log_end >= source_end);
+        if progress.is_complete {
+            progress.complete_with = SourceLog {
+                start: data.log_start_offset,
+                stable_end: data.last_stable_offset,
+                end: source_end,
+            };
+        }
     }
 
     /// Clears the problem.
@@ -138,11 +182,6 @@ impl PartitionCopy {
         if progress.link.as_ref().is_some_and(|own| Arc::ptr_eq(own, link)) {
             progress.detach();
         }
-    }
-
-    pub(super) fn skipped(&self, offsets: i64) {
-        let mut progress = self.progress.lock();
-        progress.skipped_offsets = progress.skipped_offsets.saturating_add(offsets);
     }
 
     /// Records a failure. One that lasts is logged, unless `is_shared`: then its fetcher or router logs it once.
@@ -172,11 +211,13 @@ impl PartitionCopy {
     /// The status; `None` unless this broker leads the partition.
     pub(super) fn describe(
         &self,
-        leader_id: BrokerId,
+        cluster: &ClusterView,
         is_stopped: bool,
         now: Timestamp,
     ) -> Option<MirrorPartition> {
         let log = self.log()?;
+        // In this order, the findings cover all of that log.
+        let findings = self.findings(&cluster.metadata.image());
         let progress = self.progress.lock();
         let (contact, source_end) = (progress.contact(), progress.source_end.map(|(end, _)| end));
         let copied = if is_stopped { log.copied_end } else { log.high_watermark };
@@ -193,9 +234,10 @@ impl PartitionCopy {
                 )
             })
         };
+        let unmarked = || findings.lacks_marker.then(key_check::missed_marker);
         Some(MirrorPartition {
             partition_index: self.partition.key().1,
-            leader_id,
+            leader_id: cluster.node_id,
             leader_epoch: log.leader_epoch,
             high_watermark: log.high_watermark.unwrap_or(Offset(-1)),
             copied_end_offset: log.copied_end.unwrap_or(Offset(-1)),
@@ -208,8 +250,19 @@ impl PartitionCopy {
                 .map_or(0, |(at, (_, since))| millis(at.saturating_duration_since(since))),
             open_transactions: i32::try_from(log.open_transactions).unwrap_or(i32::MAX),
             aborted_transactions: progress.aborted_transactions,
-            skipped_offsets: progress.skipped_offsets,
-            problem: progress.problem.clone().or_else(uncommitted).filter(|_| !is_stopped),
+            skipped_offsets: findings.skipped_offsets,
+            problem: progress
+                .problem
+                .clone()
+                .or_else(uncommitted)
+                .or_else(unmarked)
+                .filter(|_| !is_stopped),
+            log_start_offset: self
+                .partition
+                .readable_offsets(self.leader_epoch, FetchIsolation::ReadUncommitted)
+                .map_or(log.start_offset, |it| it.start),
+            awaits_key_check: !is_stopped && key_check::is_due(&findings, &log),
+            findings,
         })
     }
 }

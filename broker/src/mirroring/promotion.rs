@@ -6,26 +6,30 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
-use client::Endpoint;
 use controller::join::join_all;
-use futures_util::future::try_join_all;
 use metadata::{ClusterImage, Topic, config::NamePattern};
 use protocol::{
-    LeaderEpoch, Offset, TopicPartition,
+    Offset, TopicPartition,
     api::{
         copy_mirror_offsets::CopyMirrorOffsetsRequest,
-        describe_mirrors::MirrorPartition,
-        list_offsets::LATEST,
+        describe_mirrors::{MirrorComparison, MirrorDifference, MirrorPartition},
         update_mirror::{PromotedTopic, UpdateMirrorRequest},
     },
     bug, sometimes,
 };
+use tokio::time::timeout;
 use tracing::info;
 
-use super::{Mirror, Problem, partition_copy::millis, router::Leaders, source};
+use super::{
+    Mirror, Problem,
+    comparison::{Comparison, Kind, listed},
+    partition_copy::millis,
+    source_ends,
+};
 use crate::coordinators::group::OFFSETS_TOPIC;
 
 /// The pause after an attempt that only had to look at this cluster.
@@ -37,55 +41,186 @@ const SOURCE_PAUSE: Duration = Duration::from_secs(1);
 /// The most conditions that the status shows.
 const WAITS_MAX: usize = 20;
 
+/// The time limit of a dry run. It is below that of a client's request.
+const DRY_RUN_TIME_MAX: Duration = Duration::from_secs(20);
+
 /// The conditions that an attempt found unmet, and the time until the next.
 pub(super) struct Attempt {
     pub(super) waits: Vec<String>,
+    pub(super) differences: Vec<MirrorDifference>,
     pub(super) pause: Duration,
 }
 
-pub(super) async fn attempt(mirror: &Mirror, pattern: &str) -> Attempt {
-    let (mut waits, pause) = match NamePattern::new(pattern) {
-        Err(error) => (vec![error], SOURCE_PAUSE),
-        Ok(pattern) => {
-            let image = mirror.context.cluster.metadata.owned_image();
-            match check_partitions(mirror, &selected(mirror, &image, &pattern)).await {
-                Ok(_) => (complete(mirror, &pattern).await.err().unwrap_or_default(), SOURCE_PAUSE),
-                Err(waits) => (waits, LOCAL_PAUSE),
-            }
-        }
-    };
-    waits.truncate(WAITS_MAX);
-    Attempt { waits, pause }
+/// The checks of one attempt, or of a dry run.
+struct Checks<'a> {
+    mirror: &'a Mirror,
+    pattern: NamePattern,
+    accepted: &'a [String],
+    comparison: Comparison,
+    /// The unmet conditions, other than the comparison's.
+    waits: Vec<String>,
 }
 
-async fn complete(mirror: &Mirror, pattern: &NamePattern) -> Result<(), Vec<String>> {
-    let mut problems = mirror.copy_metadata().await.unwrap_or_else(|problem| vec![problem]);
-    problems.retain(|it| it.topic.as_ref().is_none_or(|topic| pattern.matches(topic.as_str())));
-    unless_any(problems.into_iter().map(describe).collect())?;
-    let image = mirror.context.cluster.metadata.owned_image();
-    let topics = selected(mirror, &image, pattern);
-    let ends = check_partitions(mirror, &topics).await?;
-    if !bug!(PromotionSkipsOffsetCopy) && !topics.is_empty() {
-        sometimes!("a promotion copies the last offsets");
-        copy_offsets(mirror, &image, &topics).await?;
+pub(super) async fn attempt(mirror: &Mirror, pattern: &str) -> Attempt {
+    let new = || Checks::new(mirror, pattern, &mirror.record.accepted);
+    let (mut checks, mut pause) = (new(), LOCAL_PAUSE);
+    checks.check_partitions(&mirror.context.cluster.metadata.owned_image()).await;
+    if checks.waits.is_empty() {
+        (checks, pause) = (new(), SOURCE_PAUSE);
+        if let Some(image) = checks.run().await
+            && checks.all_waits().is_empty()
+        {
+            checks.complete(&image).await;
+        }
     }
-    if !bug!(PromotionIgnoresLag) {
-        let waits = check_source(mirror, &image, &topics, &ends).await;
-        unless_any(waits.unwrap_or_else(|problem| vec![describe(problem)]))?;
+    Attempt {
+        waits: checks.all_waits(),
+        differences: checks.comparison.to_wire().differences,
+        pause,
     }
-    let promoted = topics.iter().map(|topic| PromotedTopic {
-        topic_id: topic.id,
-        partition_count: i32::try_from(topic.partition_count()).unwrap_or(i32::MAX),
-    });
-    let (name, promoted) = (&mirror.record.name, Some(promoted.collect()));
-    info!(
-        mirror = name,
-        topics = topics.len(),
-        "the source is quiet and copied; completing the promotion"
-    );
-    sometimes!("a promotion is about to complete");
-    let request = UpdateMirrorRequest { promoted, ..UpdateMirrorRequest::default() };
-    mirror.update(request).await.map(drop).map_err(|problem| vec![describe(problem)])
+}
+
+/// Makes the checks of an attempt. Returns the unmet conditions, and the comparison.
+pub(super) async fn dry_run(
+    mirror: &Mirror,
+    pattern: &str,
+    accepted: &[String],
+) -> (Vec<String>, MirrorComparison) {
+    let mut checks = Checks::new(mirror, pattern, accepted);
+    if timeout(DRY_RUN_TIME_MAX, Box::pin(checks.run())).await.is_err() {
+        checks
+            .waits
+            .push(format!("the checks have not ended within {} s", DRY_RUN_TIME_MAX.as_secs()));
+    }
+    (checks.all_waits(), checks.comparison.to_wire())
+}
+
+impl<'a> Checks<'a> {
+    fn new(mirror: &'a Mirror, pattern: &str, accepted: &'a [String]) -> Self {
+        let (pattern, comparison) = (NamePattern::new(pattern), Comparison::accepting(accepted));
+        let waits = pattern.as_ref().err().into_iter().cloned().collect();
+        Self { mirror, pattern: pattern.unwrap_or_default(), accepted, comparison, waits }
+    }
+
+    fn all_waits(&self) -> Vec<String> {
+        let blocking: BTreeSet<_> = self.comparison.waits().collect();
+        let others: BTreeSet<_> = self.waits.iter().filter(|it| !blocking.contains(*it)).collect();
+        others.into_iter().chain(&blocking).take(WAITS_MAX).cloned().collect()
+    }
+
+    /// Returns the image whose topics were checked. The source confirms their ends last, after the offsets were read.
+    async fn run(&mut self) -> Option<Arc<ClusterImage>> {
+        let mirror = self.mirror;
+        let copied =
+            mirror.copy_metadata(&|name| self.pattern.matches(name), &mut self.comparison).await;
+        let problems = copied.map_err(|problem| self.waits.push(describe(problem))).ok()?.problems;
+        // Those of single topics are differences.
+        self.waits.extend(problems.into_iter().filter(|it| it.topic.is_none()).map(describe));
+        let image = mirror.context.cluster.metadata.owned_image();
+        let (topics, ends) = self.check_partitions(&image).await;
+        let are_ready = self.waits.is_empty();
+        if !bug!(PromotionSkipsOffsetCopy) && !topics.is_empty() {
+            sometimes!("a promotion copies the last offsets");
+            self.copy_offsets(&image, &topics).await;
+        }
+        if !bug!(PromotionIgnoresLag) {
+            match source_ends::confirm(mirror, &image, &topics, &ends, &mut self.comparison).await {
+                Ok(unconfirmed) => {
+                    let names = listed(
+                        unconfirmed.iter().filter(|name| are_ready || ends.contains_key(name)),
+                    );
+                    self.waits.extend(names.map(|it| {
+                        format!("{it}: the source has not confirmed the end of the copy")
+                    }));
+                }
+                Err(problem) => self.waits.push(describe(problem)),
+            }
+        }
+        Some(image)
+    }
+
+    /// Returns the topics that are not accepted as they are, and the committed end of each partition that is ready.
+    async fn check_partitions<'i>(
+        &mut self,
+        image: &'i ClusterImage,
+    ) -> (Vec<&'i Topic>, BTreeMap<TopicPartition, Offset>) {
+        let (reports, quiet_ms) =
+            (self.mirror.partitions().await, millis(self.mirror.config.quiet_period));
+        let (mut ends, mut obstacles) = (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new());
+        let mut topics = selected(self.mirror, image, &self.pattern);
+        topics.retain(|topic| {
+            let own = topic.partitions().filter_map(|(index, _)| reports.get(&(topic.id, index)));
+            self.comparison.add_topic(&topic.name, &Vec::from_iter(own))
+        });
+        for topic in &topics {
+            for (partition, _) in topic.partitions() {
+                let name = TopicPartition { topic: topic.name.clone(), partition };
+                match committed_end(reports.get(&(topic.id, partition)), quiet_ms) {
+                    Ok(end) => _ = ends.insert(name, end),
+                    Err(obstacle) => _ = obstacles.entry(obstacle).or_default().insert(name),
+                }
+            }
+        }
+        self.waits.extend(
+            obstacles
+                .into_iter()
+                .filter_map(|(obstacle, names)| Some(format!("{}: {obstacle}", listed(names)?))),
+        );
+        (topics, ends)
+    }
+
+    /// Has every group coordinator copy the offsets for these topics once more.
+    async fn copy_offsets(&mut self, image: &ClusterImage, topics: &[&Topic]) {
+        let Mirror { record, context, .. } = self.mirror;
+        let request = &CopyMirrorOffsetsRequest {
+            name: record.name.clone(),
+            mirror_id: record.id,
+            topics: topics.iter().map(|topic| topic.id).collect(),
+            accepted: self.accepted.to_vec(),
+        };
+        let responses: Vec<_> =
+            image.brokers().unfenced().map(|it| context.channel.call(it.id, request)).collect();
+        let (mut shards, mut waits) = (BTreeSet::new(), Vec::new());
+        for response in join_all(responses).await.into_iter().flatten() {
+            shards.extend(response.shards);
+            waits.extend(response.waits);
+            self.comparison.add(&response.comparison);
+        }
+        let offsets_topic = image.topics().get(OFFSETS_TOPIC);
+        if !offsets_topic
+            .is_some_and(|it| it.partitions().all(|(index, _)| shards.contains(&index)))
+        {
+            self.comparison.forget(Kind::Groups);
+            if waits.is_empty() {
+                waits.push(
+                    "not every group coordinator of this cluster has copied its offsets".to_owned(),
+                );
+            }
+        }
+        self.waits.extend(waits);
+    }
+
+    async fn complete(&mut self, image: &ClusterImage) {
+        let topics = selected(self.mirror, image, &self.pattern);
+        let promoted = topics.iter().map(|topic| PromotedTopic {
+            topic_id: topic.id,
+            partition_count: i32::try_from(topic.partition_count()).unwrap_or(i32::MAX),
+        });
+        let (mirror, topics, accepted) = (&self.mirror.record.name, topics.len(), self.accepted);
+        info!(
+            mirror,
+            topics,
+            ?accepted,
+            "the source is quiet and copied; completing the promotion"
+        );
+        sometimes!("a promotion is about to complete");
+        let request = UpdateMirrorRequest {
+            promoted: Some(promoted.collect()),
+            comparison: self.comparison.to_wire(),
+            ..Default::default()
+        };
+        self.waits.extend(self.mirror.update(request).await.err().map(describe));
+    }
 }
 
 fn selected<'a>(mirror: &Mirror, image: &'a ClusterImage, pattern: &NamePattern) -> Vec<&'a Topic> {
@@ -94,38 +229,8 @@ fn selected<'a>(mirror: &Mirror, image: &'a ClusterImage, pattern: &NamePattern)
     topics.filter(|topic| pattern.matches(topic.name.as_str())).collect()
 }
 
-fn unless_any(waits: Vec<String>) -> Result<(), Vec<String>> {
-    if waits.is_empty() { Ok(()) } else { Err(waits) }
-}
-
 fn describe(Problem { topic, cause, .. }: Problem) -> String {
     topic.map_or_else(|| cause.clone(), |topic| format!("topic {topic}: {cause}"))
-}
-
-/// Returns the committed end of each partition, if all of them are ready.
-async fn check_partitions(
-    mirror: &Mirror,
-    topics: &[&Topic],
-) -> Result<BTreeMap<TopicPartition, Offset>, Vec<String>> {
-    let (reports, quiet_ms) = (mirror.partitions().await, millis(mirror.config.quiet_period));
-    let (mut ends, mut obstacles) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-    for topic in topics {
-        for (partition, _) in topic.partitions() {
-            let name = TopicPartition { topic: topic.name.clone(), partition };
-            match committed_end(reports.get(&(topic.id, partition)), quiet_ms) {
-                Ok(end) => drop(ends.insert(name, end)),
-                Err(obstacle) => obstacles.entry(obstacle).or_default().push(name),
-            }
-        }
-    }
-    let wait = |(obstacle, mut names): (String, Vec<TopicPartition>)| {
-        names.sort();
-        match names.len() - 1 {
-            0 => format!("{}: {obstacle}", names[0]),
-            others => format!("{} and {others} more: {obstacle}", names[0]),
-        }
-    };
-    unless_any(obstacles.into_iter().map(wait).collect()).map(|()| ends)
 }
 
 fn committed_end(report: Option<&MirrorPartition>, quiet_ms: i64) -> Result<Offset, String> {
@@ -143,87 +248,7 @@ fn committed_end(report: Option<&MirrorPartition>, quiet_ms: i64) -> Result<Offs
             sometimes!("a promotion waits for an open transaction");
             "a transaction is open in the source; end it, or wait for its timeout".into()
         }
+        None if report.awaits_key_check => "the keys are being compared with the source's".into(),
         None => return Ok(report.high_watermark),
     })
-}
-
-/// Has every group coordinator copy the offsets for these topics once more.
-async fn copy_offsets(
-    mirror: &Mirror,
-    image: &ClusterImage,
-    topics: &[&Topic],
-) -> Result<(), Vec<String>> {
-    let request = &CopyMirrorOffsetsRequest {
-        name: mirror.record.name.clone(),
-        mirror_id: mirror.record.id,
-        topics: topics.iter().map(|topic| topic.id).collect(),
-    };
-    let brokers: Vec<_> = image.brokers().iter().filter(|it| !it.fenced).map(|it| it.id).collect();
-    let responses = brokers.iter().map(|broker| mirror.context.channel.call(*broker, request));
-    let (mut shards, mut waits) = (BTreeSet::new(), Vec::new());
-    for response in join_all(responses.collect::<Vec<_>>()).await.into_iter().flatten() {
-        shards.extend(response.shards);
-        waits.extend(response.waits);
-    }
-    let offsets_topic = image.topics().get(OFFSETS_TOPIC);
-    let is_complete =
-        offsets_topic.is_some_and(|it| it.partitions().all(|(index, _)| shards.contains(&index)));
-    if waits.is_empty() && !is_complete {
-        waits.push("not every group coordinator of this cluster has copied its offsets".to_owned());
-    }
-    waits.sort();
-    waits.dedup();
-    unless_any(waits)
-}
-
-/// Compares the copies with the source once more, after the offsets were read. A deposed leader of the source may
-/// have looked quiet, so every broker's metadata counts, and the highest leader epoch wins.
-async fn check_source(
-    mirror: &Mirror,
-    image: &ClusterImage,
-    topics: &[&Topic],
-    ends: &BTreeMap<TopicPartition, Offset>,
-) -> Result<Vec<String>, Problem> {
-    let source = &mirror.source;
-    let names: &Vec<_> = &topics.iter().map(|topic| topic.name.clone()).collect();
-    let brokers: Vec<_> =
-        source.metadata(Some(&[])).await?.brokers.iter().map(source::endpoint).collect();
-    let responses = brokers.iter().map(|broker| async move {
-        source.metadata_from(&source.connection(broker).await?, Some(names)).await
-    });
-    let mut leaders: BTreeMap<TopicPartition, (LeaderEpoch, Option<Endpoint>)> = BTreeMap::new();
-    for response in &try_join_all(responses.collect::<Vec<_>>()).await? {
-        let view = Leaders::new(response);
-        for topic in topics {
-            let id =
-                image.mirrors().topic(topic.id).map(|it| it.source_topic_id).unwrap_or_default();
-            let of_topic = |problem| Problem { topic: Some(topic.name.clone()), ..problem };
-            for partition in &view.topic(&topic.name, id).map_err(of_topic)?.partitions {
-                let name = TopicPartition {
-                    topic: topic.name.clone(),
-                    partition: partition.partition_index,
-                };
-                let leader =
-                    (partition.leader_epoch, view.brokers.get(&partition.leader_id).cloned());
-                let known = leaders.entry(name).or_insert_with(|| leader.clone());
-                *known = leader.max(known.clone());
-            }
-        }
-    }
-    let (mut queries, mut source_ends) = (BTreeMap::<_, BTreeMap<_, _>>::new(), BTreeMap::new());
-    for (name, (epoch, leader)) in &leaders {
-        queries.entry(leader).or_default().insert(name.clone(), *epoch);
-    }
-    for (leader, partitions) in &queries {
-        let Some(leader) = leader else { continue };
-        source_ends.extend(
-            source::list_offsets(&source.connection(leader).await?, LATEST, partitions).await?,
-        );
-    }
-    let names: BTreeSet<_> = leaders.keys().chain(ends.keys()).collect();
-    let differs = |name: &&TopicPartition| {
-        ends.get(*name).is_none_or(|end| source_ends.get(*name) != Some(&Ok(*end)))
-    };
-    let wait = |name| format!("{name}: the source has not confirmed the end of the copy");
-    Ok(names.into_iter().filter(differs).map(wait).collect())
 }

@@ -4,7 +4,7 @@
 //! A mirror never truncates committed records. If the source has lost records that the mirror has, the partition
 //! stops. The evidence is found again on each retry and by each leader, so no failure has to be stored.
 
-use std::{ops::Range, time::Duration};
+use std::ops::Range;
 
 use bytes::Bytes;
 use protocol::{
@@ -52,6 +52,8 @@ pub(super) struct Appends {
     pub(super) gap: Range<Offset>,
     pub(super) batches: Bytes,
     pub(super) headers: Vec<BatchHeader>,
+    /// Whether the source's cleaner has overtaken the copy, and may have removed the tombstone of a copied key.
+    pub(super) may_lack_tombstones: bool,
 }
 
 impl Cursor {
@@ -100,12 +102,11 @@ impl Cursor {
         Ok(())
     }
 
-    /// Handles a response without an error. `behind` is the time since the log was last complete.
+    /// Handles a response without an error.
     pub(super) fn on_response(
         &mut self,
         log: &MirrorLog,
         data: &PartitionData,
-        behind: Duration,
     ) -> Result<Appends, Problem> {
         let (requested, end) = (self.position(log).0, log.end_offset);
         if data.diverging_epoch != EpochEndOffset::default() {
@@ -148,12 +149,11 @@ impl Cursor {
         }
         let first = headers.first().map(|first| first.base_offset);
         let gap = end..gap_end(log, first, requested, data.high_watermark)?;
-        if gap.is_empty() {
-            check_tombstones(log, &headers, behind)?;
-        }
+        let may_lack_tombstones =
+            gap.is_empty() && log.has_records && has_compacted_offsets(end, &headers);
         let batches = with_valid_epochs(log, batches, &mut headers)?;
         self.checks_epoch &= headers.is_empty();
-        Ok(Appends { gap, batches, headers })
+        Ok(Appends { gap, batches, headers, may_lack_tombstones })
     }
 }
 
@@ -233,31 +233,10 @@ fn gap_end(
     Ok(gap_end.max(end))
 }
 
-/// The source removes a tombstone or a marker `delete.retention.ms` after its write at the earliest. A mirror that is
-/// further behind, and finds records compacted away, may keep a deleted key or an aborted record for ever.
-fn check_tombstones(
-    log: &MirrorLog,
-    headers: &[BatchHeader],
-    behind: Duration,
-) -> Result<(), Problem> {
-    let Some(retention_ms) = log.tombstone_retention_ms else { return Ok(()) };
-    let Some(last) = headers.last() else { return Ok(()) };
+/// Whether compaction has removed any record from `start` to the end of these batches.
+fn has_compacted_offsets(start: Offset, headers: &[BatchHeader]) -> bool {
     let records: i64 = headers.iter().map(|header| i64::from(header.record_count)).sum();
-    let is_compacted = records < last.next_offset().0 - log.end_offset.0;
-    let is_late = behind.as_millis() > u128::try_from(retention_ms).unwrap_or(0);
-    if !is_compacted || !is_late || !log.has_records {
-        return Ok(());
-    }
-    sometimes!("a mirror may have missed a tombstone");
-    Err(problem(
-        format!(
-            "the copy may have missed tombstones after offset {}: the source has compacted them while the mirror \
-             was more than delete.retention.ms={retention_ms} behind",
-            log.end_offset
-        ),
-        "raise delete.retention.ms in the source, and delete the topic in this cluster so that the mirror copies it \
-         again; or accept the risk with a higher `ottla mirror alter NAME --topic-config delete.retention.ms=MS`",
-    ))
+    headers.last().is_some_and(|last| records < last.next_offset().0 - start.0)
 }
 
 /// Checks that the leader epochs rise and stay below the local ones. A batch without an epoch gets the previous one,

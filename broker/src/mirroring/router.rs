@@ -32,6 +32,9 @@ use super::{
 
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(5) };
 
+pub(super) const DELETE_OR_KEEP: &str =
+    "delete it in this cluster too, or keep it with `ottla mirror failover NAME --topics TOPIC`";
+
 /// One partition's assignment to a fetcher.
 #[derive(Debug)]
 pub(super) struct Route {
@@ -217,10 +220,7 @@ impl<'a> Leaders<'a> {
         let topic = self.topics.get(name);
         let Some(topic) = topic.filter(|it| it.error_code != ErrorCode::UnknownTopicOrPartition)
         else {
-            return Err(problem(
-                "the topic no longer exists in the source",
-                "delete it in this cluster too, or keep it with `ottla mirror failover NAME --topics TOPIC`",
-            ));
+            return Err(problem("the topic no longer exists in the source", DELETE_OR_KEEP));
         };
         if !topic.error_code.is_none() {
             return Err(source::refused(format_args!("Metadata of {name}"), topic.error_code));
@@ -233,7 +233,10 @@ impl<'a> Leaders<'a> {
         }
     }
 
-    fn find(&self, copy: &PartitionCopy) -> Result<(Endpoint, BrokerId, LeaderEpoch), Problem> {
+    pub(super) fn find(
+        &self,
+        copy: &PartitionCopy,
+    ) -> Result<(Endpoint, BrokerId, LeaderEpoch), Problem> {
         let name = copy.partition.name();
         let partitions = &self.topic(&name.topic, copy.source_topic_id)?.partitions;
         let partition = partitions.iter().find(|it| it.partition_index == name.partition);

@@ -6,18 +6,18 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
-use client::{Connection, ConnectionOptions, Endpoint, Security, net::Net};
+use client::{Connection, ConnectionOptions, Endpoint, net::Net};
 use metadata::config::MirrorConfig;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, TopicName, TopicPartition,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition,
     api::{
-        list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        list_offsets::{
+            EARLIEST, LATEST, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+        },
         metadata::{
             MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
         },
@@ -26,20 +26,20 @@ use protocol::{
 };
 use tokio::time::timeout;
 
-use super::{Context, Problem, problem};
+use super::{Context, Problem, login::Login, problem};
 
 /// The most brokers of a source.
 const BROKERS_MAX: usize = 1000;
 
-const RIGHTS: &str = "grant the mirror's user Read, Describe and DescribeConfigs on the source's topics, Describe on \
+pub(super) const RIGHTS: &str = "grant the mirror's user Read, Describe and DescribeConfigs on the source's topics, Describe on \
     its groups, and, to copy ACLs, Describe on its cluster";
 
 const SETTINGS: &str =
     "correct the connection settings with `ottla mirror alter NAME --source-config FILE`";
 
 pub(super) struct Source {
-    /// The network with the source's TLS and login, and the bootstrap servers.
-    access: Result<(Arc<dyn Net>, Vec<Endpoint>), Problem>,
+    bootstrap: Result<Vec<Endpoint>, Problem>,
+    login: Login,
     options: ConnectionOptions,
     /// `None` only while a new mirror finds it out.
     cluster_id: Option<String>,
@@ -62,13 +62,6 @@ impl Source {
         config: &MirrorConfig,
         cluster_id: Option<String>,
     ) -> Self {
-        let access = || {
-            let bootstrap = Endpoint::parse_list(&config.bootstrap_servers);
-            let bootstrap = bootstrap.map_err(|error| error.to_string())?;
-            let security = Security::from_properties(config.security.iter().cloned());
-            let security = security.map_err(|error| error.to_string())?;
-            Ok((context.env.for_client().with_security(security).net, bootstrap))
-        };
         let options = ConnectionOptions {
             client_id: Some(format!("ottla-mirror-{}", context.cluster.node_id)),
             connect_timeout: context.config.connection_setup_timeout,
@@ -76,7 +69,9 @@ impl Source {
             ..ConnectionOptions::default()
         };
         Self {
-            access: access().map_err(|cause: String| problem(cause, SETTINGS)),
+            bootstrap: Endpoint::parse_list(&config.bootstrap_servers)
+                .map_err(|it| problem(it.to_string(), SETTINGS)),
+            login: Login::new(context, config),
             options,
             cluster_id,
             brokers: Mutex::default(),
@@ -86,9 +81,14 @@ impl Source {
 
     /// Opens a connection of its own, for fetches, which the broker holds.
     pub(super) async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, Problem> {
-        let (net, _) = self.access.as_ref().map_err(Clone::clone)?;
-        let opened = Connection::open(&**net, &endpoint.host, endpoint.port, &self.options).await;
-        let connection = opened.map_err(|error| failed(&error))?;
+        let net = self.login.net().await.map_err(|cause| problem(cause, SETTINGS))?;
+        let opened = Connection::open(&*net, &endpoint.host, endpoint.port, &self.options).await;
+        let connection = opened.map_err(|error| {
+            match self.login.hint().filter(|_| error.is_security_failure()) {
+                Some(hint) => problem(failed(&error).cause, hint),
+                None => failed(&error),
+            }
+        })?;
         self.metadata_from(&connection, Some(&[])).await?;
         Ok(connection)
     }
@@ -123,7 +123,7 @@ impl Source {
         &self,
         topics: Option<&[TopicName]>,
     ) -> Result<(Connection, MetadataResponse), Problem> {
-        let (_, bootstrap) = self.access.as_ref().map_err(Clone::clone)?;
+        let bootstrap = self.bootstrap.as_ref().map_err(Clone::clone)?;
         let mut candidates: Vec<_> = self.brokers.lock().keys().cloned().collect();
         let first = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(candidates.len());
         candidates.rotate_left(first.unwrap_or(0));
@@ -200,12 +200,26 @@ pub(super) fn endpoint(broker: &MetadataResponseBroker) -> Endpoint {
     Endpoint { host: broker.host.clone(), port: u16::try_from(broker.port).unwrap_or(0) }
 }
 
-/// The earliest or latest offset of each partition, from its leader in the given epoch.
+/// A bound of a partition's log.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Bound {
+    Start,
+    HighWatermark,
+    LogEnd,
+}
+
+/// A bound of each partition, from its leader in the given epoch.
 pub(super) async fn list_offsets(
     connection: &Connection,
-    timestamp: Timestamp,
+    bound: Bound,
     partitions: &BTreeMap<TopicPartition, LeaderEpoch>,
 ) -> Result<BTreeMap<TopicPartition, Result<Offset, ErrorCode>>, Problem> {
+    let (timestamp, replica_id) = match bound {
+        Bound::Start => (EARLIEST, BrokerId(-1)),
+        Bound::HighWatermark => (LATEST, BrokerId(-1)),
+        // Kafka's debugging replica sees the whole log, and needs only Describe.
+        Bound::LogEnd => (LATEST, BrokerId(-2)),
+    };
     let mut topics: Vec<ListOffsetsTopic> = Vec::new();
     for (TopicPartition { topic, partition }, epoch) in partitions {
         let (partition_index, current_leader_epoch) = (*partition, *epoch);
@@ -221,7 +235,8 @@ pub(super) async fn list_offsets(
         return Ok(offsets);
     }
     let timeout_ms = i32::try_from(connection.request_timeout().as_millis()).unwrap_or(i32::MAX);
-    let request = ListOffsetsRequest { topics, timeout_ms, ..ListOffsetsRequest::default() };
+    let request =
+        ListOffsetsRequest { replica_id, topics, timeout_ms, ..ListOffsetsRequest::default() };
     for topic in connection.call(&request).await.map_err(|error| failed(&error))?.topics {
         for listed in topic.partitions {
             let name =
@@ -235,6 +250,26 @@ pub(super) async fn list_offsets(
         }
     }
     Ok(offsets)
+}
+
+/// One config of a resource, from that connection's broker. Empty if it is not set; `None` if it is hidden.
+pub(super) async fn config(
+    connection: &Connection,
+    (resource_type, resource_name): (i8, String),
+    key: &str,
+) -> Option<String> {
+    let resources = vec![DescribeConfigsResource {
+        resource_type,
+        resource_name,
+        configuration_keys: Some(vec![key.to_owned()]),
+    }];
+    let mut response =
+        connection.call(&DescribeConfigsRequest { resources, ..Default::default() }).await.ok()?;
+    let configs = response.results.pop().filter(|it| it.error_code.is_none())?.configs;
+    configs
+        .into_iter()
+        .find(|it| it.name == key)
+        .map_or_else(|| Some(String::new()), |entry| entry.value)
 }
 
 /// The problem of a failed request to the source.

@@ -5,12 +5,17 @@ use std::{collections::BTreeMap, time::Duration};
 use controller::join::join_all;
 use metadata::{ClusterImage, record::MirrorRecord};
 use protocol::api::describe_mirrors::{
-    DescribeMirrorsRequest, DescribedMirror, MirrorPartition, MirrorTopic,
+    DescribeMirrorsRequest, DescribedMirror, MirrorComparison, MirrorPartition, MirrorTopic,
 };
 use replica_manager::Key;
 use tokio::time::timeout;
 
-use super::{Context, Mirror, Mirrors, partition_copy::millis, problem};
+use super::{
+    Context, Mirror, Mirrors,
+    comparison::{Comparison, Kind, deleted_keys},
+    partition_copy::millis,
+    problem,
+};
 
 /// The time limit for another broker's description. Its partitions then count as unknown.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -46,15 +51,34 @@ impl Context {
         let describe = |record: &std::sync::Arc<MirrorRecord>| {
             let mut described = outline(&image, record, |key, is_stopped| {
                 let copy = self.copies.lock().get(&key).cloned()?;
-                copy.describe(self.cluster.node_id, is_stopped, now)
+                copy.describe(&self.cluster, is_stopped, now)
             });
             described.topics.retain(|topic| !topic.partitions.is_empty());
             let running = self.running.lock().get(&record.name).cloned();
             if let Some(mirror) = running.filter(|mirror| mirror.record.id == record.id) {
-                let (findings, (age, problem)) = (mirror.findings.lock(), mirror.offsets.status());
-                described.offsets_age_ms = age.map_or(-1, millis);
-                described.problems = findings.problems.iter().cloned().chain(problem).collect();
-                described.promotion_waits.clone_from(&findings.promotion_waits);
+                let (results, offsets) = (mirror.coordination.lock(), mirror.offsets.status());
+                described.offsets_age_ms = offsets.copied_at.map_or(-1, |at| millis(at.elapsed()));
+                described.problems = results
+                    .problems
+                    .iter()
+                    .cloned()
+                    .chain(offsets.problem)
+                    .chain(mirror.key_check_problem.lock().clone())
+                    .collect();
+                described.promotion_waits.clone_from(&results.promotion_waits);
+                described.comparison = MirrorComparison {
+                    counts: [&results.comparison.counts[..], &offsets.comparison.counts].concat(),
+                    differences: [
+                        &results.promotion_differences[..],
+                        &results.comparison.differences,
+                        &offsets.comparison.differences,
+                    ]
+                    .concat(),
+                };
+            }
+            for topic in described.topics.iter().filter(|topic| !topic.is_stopped) {
+                let keys = topic.partitions.iter().map(|it| it.findings.deleted_keys).sum();
+                described.problems.extend(deleted_keys(&topic.name, keys));
             }
             described
         };
@@ -68,7 +92,11 @@ impl Context {
         if records.is_empty() {
             return Vec::new();
         }
-        let request = &DescribeMirrorsRequest { name: name.map(str::to_owned), is_local: true };
+        let request = &DescribeMirrorsRequest {
+            name: name.map(str::to_owned),
+            is_local: true,
+            ..Default::default()
+        };
         let brokers = image.brokers().iter().filter(|broker| !broker.fenced);
         let reports = brokers.map(|broker| async move {
             if broker.id == self.cluster.node_id {
@@ -108,6 +136,7 @@ fn outline(
         is_paused: record.is_paused,
         is_stopped: record.is_stopped(),
         promotion: record.promotion.clone(),
+        promoted: record.promoted.clone(),
         topics,
         ..DescribedMirror::default()
     }
@@ -151,5 +180,29 @@ fn merge(
             merged.promotion_waits.extend(report.promotion_waits.iter().cloned());
         }
     }
+    if !record.is_stopped() {
+        merged.comparison = compare(record, &merged, reports).to_wire();
+    }
     merged
+}
+
+/// Adds up the brokers' comparisons, and that of the records.
+fn compare(
+    record: &MirrorRecord,
+    merged: &DescribedMirror,
+    reports: &[Option<&DescribedMirror>],
+) -> Comparison {
+    let mut comparison = Comparison::accepting(&record.accepted);
+    reports.iter().flatten().for_each(|report| comparison.add(&report.comparison));
+    let read_only = || merged.topics.iter().filter(|topic| !topic.is_stopped);
+    for topic in read_only() {
+        comparison.add_topic(&topic.name, &Vec::from_iter(&topic.partitions));
+    }
+    if read_only().flat_map(|topic| &topic.partitions).any(|it| it.lag_records < 0) {
+        comparison.forget(Kind::Records);
+    }
+    if merged.offsets_age_ms < 0 {
+        comparison.forget(Kind::Groups);
+    }
+    comparison
 }

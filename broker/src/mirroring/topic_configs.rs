@@ -3,7 +3,10 @@
 use base::config::topic_config::with_layers;
 use metadata::{
     ClusterImage, ConfigResource,
-    config::{Effect, Layers, MirrorConfig, Overrides, TopicConfig, describe_topic, topic_key},
+    config::{
+        Layers, MirrorConfig, Overrides, SourceValue, TopicConfig, describe_topic, topic_key,
+        translate_configs,
+    },
 };
 use protocol::{
     TopicName,
@@ -34,13 +37,24 @@ const INHERITED_KEYS: [&str; 11] = [
     "retention.ms",
 ];
 
-/// The changes that give a topic its source's configs, and the problems of the values that this cluster refuses.
+/// The changes that give a topic its source's configs.
+#[derive(Default)]
+pub(super) struct Changes {
+    pub(super) entries: Vec<MirrorConfigEntry>,
+    /// The number of the source's values that the topic then has as overrides.
+    pub(super) copied: usize,
+    /// The keys that are not copied, and have another value here.
+    pub(super) left_out: Vec<String>,
+    /// Of the values that this cluster refuses.
+    pub(super) problems: Vec<Problem>,
+}
+
 pub(super) fn changes(
     mirror: &Mirror,
     image: &ClusterImage,
     topic: &TopicName,
     described: &[DescribeConfigsResourceResult],
-) -> (Vec<MirrorConfigEntry>, Vec<Problem>) {
+) -> Changes {
     let current = image.configs().of(&ConfigResource::topic(topic.as_str()));
     with_layers(&mirror.context.config, image, topic.as_str(), |layers| {
         changes_from(&mirror.config, &Layers { topic: current, ..*layers }, described)
@@ -51,34 +65,51 @@ fn changes_from(
     config: &MirrorConfig,
     layers: &Layers<'_>,
     described: &[DescribeConfigsResourceResult],
-) -> (Vec<MirrorConfigEntry>, Vec<Problem>) {
+) -> Changes {
     let defaults = describe_topic(&Layers { topic: &Overrides::new(), ..*layers });
-    let (mut wanted, mut problems) = (Overrides::new(), Vec::new());
-    for entry in described.iter().filter(|entry| is_copied(config, &entry.name)) {
-        let (Some(def), Some(text)) = (topic_key(&entry.name), &entry.value) else { continue };
-        let is_override = entry.config_source == SOURCE_TOPIC;
-        if (!is_override && !INHERITED_KEYS.contains(&def.name))
-            || config.topic_configs.contains_key(def.name)
-        {
+    let (mut wanted, mut result) = (Overrides::new(), Changes::default());
+    let source = described.iter().map(|it| {
+        (
+            it.name.clone(),
+            SourceValue { value: it.value.clone(), is_override: it.config_source == SOURCE_TOPIC },
+        )
+    });
+    for (key, SourceValue { value, is_override }) in translate_configs(source.collect()) {
+        let Some(text) =
+            value.as_ref().filter(|_| is_override || INHERITED_KEYS.contains(&key.as_str()))
+        else {
             continue;
-        }
+        };
+        let Some(def) = topic_key(&key)
+            .filter(|_| config.copies_config(&key) && !config.overrides_config(&key))
+        else {
+            let local = config.topic_configs.get(&key).or_else(|| layers.topic.get(&key));
+            let local = local.or_else(|| defaults.iter().find(|it| it.name == key)?.value.as_ref());
+            result.left_out.extend((local != Some(text)).then_some(key));
+            continue;
+        };
         match def.parse(text).map(|value| value.to_string()) {
             Ok(value) => {
-                let is_default = defaults.iter().any(|it| it.name == def.name && it.value.as_ref() == Some(&value));
+                let is_default = defaults
+                    .iter()
+                    .any(|it| it.name == def.name && it.value.as_ref() == Some(&value));
                 if is_override || !is_default {
-                    wanted.insert(entry.name.clone(), value);
+                    wanted.insert(key, value);
                 }
             }
-            Err(error) => problems.push(problem(
+            Err(error) => {
+                result.left_out.push(key);
+                result.problems.push(problem(
                 format!("a config of the source is not copied: {error}"),
                 format!(
                     "change it in the source, or give it a value here with `ottla mirror alter NAME --topic-config \
                      {}=VALUE`",
                     def.name
-                ),
-            )),
+ ), ));
+            }
         }
     }
+    result.copied = wanted.len();
     wanted.extend(config.topic_configs.clone());
     if TopicConfig::resolve(&Layers { topic: &wanted, ..*layers }).cleanup_policy.compact {
         wanted.retain(|key, _| !is_tiered_key(key));
@@ -93,16 +124,15 @@ fn changes_from(
     };
     let set = wanted.iter().filter(|(key, value)| differs(key, value));
     let removed =
-        layers.topic.keys().filter(|key| is_copied(config, key) && !wanted.contains_key(*key));
+        layers.topic.keys().filter(|key| config.copies_config(key) && !wanted.contains_key(*key));
     let changes =
         set.map(|(key, value)| (key, Some(value.clone()))).chain(removed.map(|key| (key, None)));
-    (changes.map(|(key, value)| MirrorConfigEntry { name: key.clone(), value }).collect(), problems)
-}
-
-/// Whether the source decides on a key. Any other may be set on the mirror topic.
-fn is_copied(config: &MirrorConfig, key: &str) -> bool {
-    topic_key(key).is_some_and(|def| !matches!(def.effect, Effect::Ignored(_)))
-        && config.copies_config(key)
+    Changes {
+        entries: changes
+            .map(|(key, value)| MirrorConfigEntry { name: key.clone(), value })
+            .collect(),
+        ..result
+    }
 }
 
 fn is_tiered_key(key: &str) -> bool {
@@ -136,7 +166,7 @@ mod tests {
         };
         let described: Vec<_> = source.iter().map(describe).collect();
         let layers = Layers { topic: &local, ..Layers::default() };
-        let (changes, problems) =
+        let Changes { entries: changes, problems, .. } =
             changes_from(&MirrorConfig::parse(&keys).unwrap(), &layers, &described);
         let text = |it: MirrorConfigEntry| {
             it.value.map_or_else(|| it.name.clone(), |value| format!("{}={value}", it.name))

@@ -1,9 +1,9 @@
 //! Copies the source's topics: creates new ones, adds partitions, follows configs, and keeps the local leader epochs
 //! above the source's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use metadata::{ClusterImage, Topic, config::NamePattern};
+use metadata::{ClusterImage, Topic};
 use protocol::{
     LeaderEpoch, TopicName,
     api::{
@@ -17,7 +17,13 @@ use protocol::{
     variation::Limit,
 };
 
-use super::{Mirror, Problem, problem, router::Leaders, source, topic_configs};
+use super::{
+    Mirror, Problem,
+    comparison::{Comparison, Kind, listed},
+    problem,
+    router::Leaders,
+    source, topic_configs,
+};
 
 /// The topics in one DescribeConfigs request, and so in one change.
 const TOPICS_PER_REQUEST_MAX: Limit = limit!(100, 1..=4);
@@ -25,13 +31,28 @@ const TOPICS_PER_REQUEST_MAX: Limit = limit!(100, 1..=4);
 /// The controller raises the local leader epochs once the source's are this near.
 const EPOCH_DISTANCE_MIN: i32 = 1000;
 
-/// Returns the problems of single topics.
-pub(super) async fn copy(mirror: &Mirror) -> Result<Vec<Problem>, Problem> {
+/// Selects the topics to compare, by name.
+pub(super) type Scope<'a> = &'a (dyn Fn(&str) -> bool + Sync);
+
+/// The result of a copy of the source's metadata.
+#[derive(Default)]
+pub(super) struct Copied {
+    pub(super) problems: Vec<Problem>,
+    /// The topics with a partition whose ISR in the source is incomplete.
+    pub(super) under_replicated: Vec<TopicName>,
+    /// For each topic, the number of its copied configs, and the keys that are left out.
+    configs: BTreeMap<TopicName, (usize, Vec<String>)>,
+}
+
+pub(super) async fn copy(
+    mirror: &Mirror,
+    in_scope: Scope<'_>,
+    comparison: &mut Comparison,
+) -> Result<Copied, Problem> {
     let response = mirror.source.metadata(None).await?;
     let image = mirror.context.cluster.metadata.owned_image();
     let leaders = Leaders::new(&response);
-    let stopped = mirror.record.stopped_topics.iter().filter_map(|it| NamePattern::new(it).ok());
-    let stopped: Vec<_> = stopped.collect();
+    let stopped = mirror.record.stopped_patterns();
     let (mut selected, mut problems) = (Vec::new(), Vec::new());
     for topic in response.topics.iter().filter(|topic| !topic.is_internal) {
         let Some(name) = &topic.name else { continue };
@@ -57,10 +78,118 @@ pub(super) async fn copy(mirror: &Mirror) -> Result<Vec<Problem>, Problem> {
             problems.push(of_topic(name, source::refused("Metadata", topic.error_code)));
         }
     }
+    let is_short = |topic: &MetadataResponseTopic| {
+        topic.partitions.iter().any(|it| it.isr_nodes.len() < it.replica_nodes.len())
+    };
+    let under_replicated = selected
+        .iter()
+        .filter(|(_, topic)| is_short(topic))
+        .map(|(name, _)| (*name).clone())
+        .collect();
+    let mut copied = Copied { problems, under_replicated, ..Copied::default() };
     for topics in selected.chunks(TOPICS_PER_REQUEST_MAX.get()) {
-        copy_topics(mirror, &image, topics, &mut problems).await?;
+        copy_topics(mirror, &image, topics, &mut copied).await?;
     }
-    Ok(problems)
+    compare_topics(mirror, &response.topics, &copied.problems, in_scope, comparison);
+    compare_configs(mirror, &copied, in_scope, comparison);
+    Ok(copied)
+}
+
+fn compare_topics(
+    mirror: &Mirror,
+    source: &[MetadataResponseTopic],
+    problems: &[Problem],
+    in_scope: Scope<'_>,
+    comparison: &mut Comparison,
+) {
+    let (image, config) = (mirror.context.cluster.metadata.owned_image(), &mirror.config);
+    let own = |name: &TopicName| {
+        let topic = image.topics().get(name.as_str())?;
+        Some((
+            topic,
+            image.mirrors().topic(topic.id).filter(|it| it.mirror_id == mirror.record.id)?,
+        ))
+    };
+    for problem in problems {
+        if let Some(name) = problem.topic.as_ref().filter(|name| in_scope(name.as_str())) {
+            let kind = if own(name).is_some() { "config" } else { "topic" };
+            comparison.block(format!("{kind}:{name}"), problem.clone());
+        }
+    }
+    let (mut excluded, mut less_replicated) = (BTreeSet::new(), BTreeSet::new());
+    for topic in source.iter().filter(|topic| !topic.is_internal) {
+        let Some(name) = topic.name.as_ref().filter(|name| in_scope(name.as_str())) else {
+            continue;
+        };
+        match own(name) {
+            Some((_, record)) if record.is_stopped => {}
+            Some((local, _)) => {
+                comparison.count(Kind::Topics, 1, 0);
+                let ours = local.partitions().map(|(_, it)| it.replication_factor()).min();
+                let theirs = topic.partitions.iter().map(|it| it.replica_nodes.len()).min();
+                less_replicated
+                    .extend((ours < theirs && config.replication_factor < 0).then_some(name));
+            }
+            None if !config.selects_topic(name.as_str()) => _ = excluded.insert(name),
+            None => {
+                comparison.count(Kind::Topics, 0, 1);
+                // A problem of the topic has taken this name already, and says more.
+                comparison.block(format!("topic:{name}"), problem(
+                    "the source's topic has no copy; a mirror creates none that an earlier promotion or failover matches",
+                    "copy it with another mirror, or leave it out with `ottla mirror alter NAME --exclude REGEX`",
+                ));
+            }
+        }
+    }
+    comparison.count(Kind::Topics, 0, excluded.len());
+    comparison.exclude(Kind::Topics, &excluded);
+    let selects_any =
+        source.iter().filter_map(|it| it.name.as_ref()).any(|it| config.selects_topic(it.as_str()));
+    if !selects_any
+        && let Some(names) =
+            listed(excluded.iter().filter(|it| !config.excludes_topic(it.as_str())))
+    {
+        comparison.block("no-topics", problem(
+            format!("mirror.topics.include matches none of the source's topics, such as {names}"),
+            "it is one regular expression for the whole name: correct it with `ottla mirror alter NAME --topics REGEX`",
+        ));
+    }
+    if let Some(names) = listed(less_replicated) {
+        comparison.warn(
+            "replication-factor",
+            problem(
+                format!("{names}: the copy has fewer replicas than the source"),
+                "add replicas with `ottla topic reassign TOPIC --replication-factor COUNT`",
+            ),
+        );
+    }
+}
+
+fn compare_configs(
+    mirror: &Mirror,
+    copied: &Copied,
+    in_scope: Scope<'_>,
+    comparison: &mut Comparison,
+) {
+    let mut keys = BTreeSet::new();
+    comparison.count(Kind::Configs, 0, 0);
+    for (_, (count, left_out)) in copied.configs.iter().filter(|(name, _)| in_scope(name.as_str()))
+    {
+        comparison.count(Kind::Configs, *count, left_out.len());
+        keys.extend(left_out);
+    }
+    let (excluded, others): (Vec<_>, Vec<_>) =
+        keys.into_iter().partition(|key| mirror.config.overrides_config(key));
+    comparison.exclude(Kind::Configs, excluded);
+    if let Some(keys) = listed(others) {
+        comparison.warn(
+            "other-configs",
+            problem(
+                format!("topics of the source set keys that a mirror does not copy: {keys}"),
+                "if this cluster has such a key, and needs it, set it with `ottla topic alter`",
+            ),
+        );
+    }
 }
 
 fn of_topic(name: &TopicName, problem: Problem) -> Problem {
@@ -71,7 +200,7 @@ async fn copy_topics(
     mirror: &Mirror,
     image: &ClusterImage,
     topics: &[(&TopicName, &MetadataResponseTopic)],
-    problems: &mut Vec<Problem>,
+    Copied { problems, configs: counts, .. }: &mut Copied,
 ) -> Result<(), Problem> {
     let described = describe_configs(mirror, topics.iter().map(|(name, _)| *name)).await?;
     let mut changes = Vec::new();
@@ -80,10 +209,11 @@ async fn copy_topics(
         let result = described.get(name.as_str());
         let configs = match result.filter(|result| result.error_code.is_none()) {
             Some(result) => {
-                let (configs, refused) =
-                    topic_configs::changes(mirror, image, name, &result.configs);
-                problems.extend(refused.into_iter().map(|problem| of_topic(name, problem)));
-                configs
+                let changes = topic_configs::changes(mirror, image, name, &result.configs);
+                problems
+                    .extend(changes.problems.into_iter().map(|problem| of_topic(name, problem)));
+                counts.insert(name.clone(), (changes.copied, changes.left_out));
+                changes.entries
             }
             None => {
                 let code =

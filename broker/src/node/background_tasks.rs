@@ -17,7 +17,7 @@ use tracing::error;
 use super::{metadata_publisher::BrokerMetadataPublisher, usage_reporter};
 use crate::{
     admin::hanging_transactions,
-    api::{Broker, create_offsets_topic_for_mirrors},
+    api::{Broker, create_topics_for_mirrors},
 };
 
 /// The longest interval between `flush.ms` checks. It applies even if
@@ -86,7 +86,7 @@ pub(super) fn start(
     let mirrors = Arc::clone(&broker.mirrors);
     tasks.push(supervisor.spawn("mirror manager", move || Arc::clone(&mirrors).run()));
     let creating = Arc::clone(broker);
-    let creator = move || create_offsets_topic_for_mirrors(Arc::clone(&creating));
+    let creator = move || create_topics_for_mirrors(Arc::clone(&creating));
     tasks.push(supervisor.spawn("offsets topic creation", creator));
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {

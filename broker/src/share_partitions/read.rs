@@ -5,11 +5,10 @@ use std::ops::Range;
 use bytes::Bytes;
 use coordinator::share::LogBatch;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction, fetching::AbortedTransactions,
+    ErrorCode, Offset, api::fetch::AbortedTransaction, fetching::AbortedTransactions,
     records::Batches,
 };
-use replica::ServedBy;
-use replica_manager::partition::{FetchIsolation, ReadShortcuts, ReadSpec, Records, StoredBatches};
+use replica_manager::partition::FetchIsolation;
 
 use super::SharePartitionHandle;
 
@@ -69,30 +68,8 @@ impl SharePartitionHandle {
         bytes_max: usize,
         isolation: FetchIsolation,
     ) -> Result<LogRead, ErrorCode> {
-        let spec = ReadSpec {
-            offset,
-            bytes_max,
-            min_one_batch: true,
-            isolation,
-            served_by: ServedBy::Leader,
-            follower: None,
-            log_start_offset: Offset(-1),
-            current_leader_epoch: self.leader_epoch,
-            last_fetched_epoch: LeaderEpoch(-1),
-            // The batches' headers are needed, so the bytes cannot stay in their file.
-            shortcuts: ReadShortcuts::default(),
-        };
-        let records = match self.partition.read(&spec).map(|read| read.records) {
-            Ok(Some(located)) => self.partition.read_records(located).await,
-            other => other.map(|_| Records::default()),
-        };
-        match records {
-            Ok(Records { batches: StoredBatches::Buffer(bytes), aborted }) => {
-                Ok(LogRead::new(bytes, aborted))
-            }
-            Ok(_) => unreachable!("a read without shortcuts returns a buffer"),
-            Err(ErrorCode::OffsetOutOfRange) => Ok(LogRead::default()),
-            Err(error) => Err(error),
-        }
+        let (bytes, aborted) =
+            self.partition.read_batches(self.leader_epoch, offset, bytes_max, isolation).await?;
+        Ok(LogRead::new(bytes, aborted))
     }
 }

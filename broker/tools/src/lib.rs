@@ -48,6 +48,7 @@ pub use cluster::read_backup;
 pub use command::Command;
 pub use context::Context;
 pub use error::Error;
+pub use mirror::ComparisonView;
 pub use printable::printable;
 pub use restore::{RestoreFlags, RestoreTarget, TargetLogs};
 pub use units::expand_units;

@@ -1,6 +1,7 @@
 //! `ottla mirror`: copies topics from another cluster with identical offsets, and switches over to
 //! them. The brokers do the work, so no command has to keep running.
 
+mod comparison;
 mod failover;
 mod promote;
 mod selection;
@@ -31,6 +32,8 @@ use crate::{
     output::{Output, ignore_broken_pipe},
     printable,
 };
+
+pub use comparison::ComparisonView;
 
 /// The end of the report of a promotion or a failover.
 const NEXT_STEPS: &str = "\
@@ -75,7 +78,7 @@ enum Action {
     /// Continue copying after a pause.
     #[command(after_help = "Examples:\n  ottla mirror resume old-kafka")]
     Resume(Target),
-    /// Make the topics writable as soon as no record can be lost: the planned switch.
+    /// Make the topics writable once the copy is complete: the planned switch.
     Promote(promote::Promote),
     /// Make the topics writable at once, without the source, and report the possible loss.
     Failover(failover::Failover),
@@ -92,6 +95,7 @@ enum Action {
 
 impl Mirror {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
+        let (mut accepted, mut deletes_topics) = (Vec::new(), false);
         let (target, action, configs) = match self.action {
             Action::List(list) => return ignore_broken_pipe(list.run(context).await),
             Action::Status(status) => return status.run(context).await,
@@ -106,6 +110,7 @@ impl Mirror {
             }
             Action::Alter(alter) => {
                 let configs = Box::pin(alter.configs(&mut context)).await?;
+                (accepted, deletes_topics) = (alter.accept, alter.delete_topics);
                 (alter.target, action::ALTER, configs)
             }
             Action::Pause(target) => (target, action::PAUSE, Vec::new()),
@@ -118,6 +123,8 @@ impl Mirror {
             name: target.name.clone(),
             action,
             configs,
+            accepted,
+            deletes_topics,
             ..Default::default()
         };
         let sending = async { target.manage(&target.admin().await?, &request).await };
@@ -128,6 +135,9 @@ impl Mirror {
                 "created",
                 format!("Created mirror {name}. `ottla mirror status {name}` shows its progress."),
             ),
+            action::ALTER if deletes_topics => {
+                ("altered", format!("Altered mirror {name}, and deleted {topics}."))
+            }
             action::ALTER => ("altered", format!("Altered mirror {name}.")),
             action::PAUSE => ("paused", format!("Paused mirror {name}.")),
             action::RESUME => ("resumed", format!("Resumed mirror {name}.")),

@@ -14,6 +14,14 @@ pub fn printable(text: &str) -> String {
     safe
 }
 
+pub(crate) fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.,:/".contains(c);
+    match !word.is_empty() && word.chars().all(is_plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
 /// Like [`printable`], with JSON's escapes, so that the document stays equal. JSON itself escapes
 /// the characters below the space.
 pub(crate) fn printable_json(json: &str) -> String {

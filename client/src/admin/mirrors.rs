@@ -57,8 +57,36 @@ impl Admin {
         &self,
         name: Option<&str>,
     ) -> Result<Vec<DescribedMirror>, Error> {
-        let request = DescribeMirrorsRequest { name: name.map(str::to_owned), is_local: false };
-        let subject = name.map_or_else(|| "mirrors".to_owned(), |name| format!("mirror {name}"));
+        let request =
+            DescribeMirrorsRequest { name: name.map(str::to_owned), ..Default::default() };
+        self.call_describe_mirrors(request).await
+    }
+
+    /// Describes the mirror `name` after every check that a promotion of the `topics`, a regular expression, would make
+    /// with these `accepted` differences. `promotion_waits` has the obstacles, and `comparison` covers those topics.
+    ///
+    /// # Errors
+    /// As [`Admin::describe_mirrors`].
+    pub async fn check_mirror_promotion(
+        &self,
+        name: &str,
+        topics: &str,
+        accepted: &[String],
+    ) -> Result<DescribedMirror, Error> {
+        let (name, dry_run) = (Some(name.to_owned()), Some(topics.to_owned()));
+        let request =
+            DescribeMirrorsRequest { name, is_local: false, dry_run, accepted: accepted.to_vec() };
+        Ok(self.call_describe_mirrors(request).await?.pop().unwrap_or_default())
+    }
+
+    async fn call_describe_mirrors(
+        &self,
+        request: DescribeMirrorsRequest,
+    ) -> Result<Vec<DescribedMirror>, Error> {
+        let subject = request
+            .name
+            .as_ref()
+            .map_or_else(|| "mirrors".to_owned(), |name| format!("mirror {name}"));
         self.cluster
             .retry(|| async {
                 let response = self.call(&request).await?;

@@ -298,7 +298,7 @@ impl FakeBroker {
                         request.topics.iter_mut().filter(|topic| topic.topic_id == named.id);
                     by_id.for_each(|topic| topic.name = named.name.clone());
                 }
-                it.groups.offset_commit(request_id, version, request, now)
+                it.groups.offset_commit(request_id, version, request, &it.offsets, now)
             }
             ApiKey::OffsetDelete => {
                 it.groups.offset_delete(request_id, request(header, body), &it.offsets, now)

@@ -9,6 +9,7 @@
 mod client_metrics;
 mod connection_limits;
 mod def;
+mod foreign;
 mod group;
 mod layers;
 mod mirror;
@@ -31,9 +32,10 @@ pub use client_metrics::{
 };
 pub use connection_limits::{listener_limit_key, parse_host_limits};
 pub use def::{BrokerSynonym, ConfigDef, ConfigType, Effect, Importance, Unit, Update, Valid};
+pub use foreign::{SourceConfigs, SourceValue, translate_configs};
 pub use group::{GROUP_KEYS, GroupOverrides, describe_group, validate_group};
 pub use layers::{ConfigEntry, ConfigSource, Layers, Overrides, SynonymEntry};
-pub use mirror::{MIRROR_KEYS, MirrorConfig, is_mirror_connection_key};
+pub use mirror::{MIRROR_KEYS, MirrorConfig, is_mirror_connection_key, names_file};
 pub(crate) use mirror::{check_mirror_entries, is_public_mirror_key};
 pub use name_pattern::NamePattern;
 pub use remote::{REMOTE_STORAGE_ENABLE, RemoteConfig};

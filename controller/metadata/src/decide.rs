@@ -49,6 +49,7 @@ pub use delegation_tokens::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange,
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use full_log_dirs::FullLogDirs;
+pub use mirrors::MirrorAclPlan;
 pub use remote_logs::Purge;
 pub use scram_credentials::{DeriveScramKeys, ScramKeys, scram_credential_record};
 pub use unresponsive::EarlyFencing;

@@ -170,6 +170,7 @@ impl ClusterImage {
                 self.mirrors_mut().set_topic(record);
             }
             MetadataRecord::MirrorAcl(record) => self.mirrors_mut().set_acl(record),
+            MetadataRecord::MirrorPartition(record) => self.mirrors_mut().set_partition(record),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -227,6 +228,9 @@ impl ClusterImage {
             Arc::make_mut(&mut self.configs).downgrade(level);
         }
         self.topics_mut().set_level(level);
+        if level < MetadataVersion::MIRROR_FINDINGS {
+            self.mirrors_mut().drop_findings();
+        }
         if level < MetadataVersion::HISTORY {
             self.history = History::default();
         }

@@ -42,6 +42,9 @@ fn change(before: &MirrorRecord, after: &MirrorRecord) -> (&'static str, Option<
         (_, _, Some(pattern)) => ("mirror-failed-over", scope(pattern)),
         (None, Some(pattern), _) => ("mirror-promotion-started", scope(pattern)),
         (Some(pattern), None, _) => ("mirror-promotion-cancelled", scope(pattern)),
+        _ if after.accepted != before.accepted => {
+            ("mirror-altered", Some("accepted differences".into()))
+        }
         _ if after.is_paused && !before.is_paused => ("mirror-paused", None),
         _ if before.is_paused && !after.is_paused => ("mirror-resumed", None),
         _ => {

@@ -42,7 +42,8 @@ pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use history::{HistoryEpoch, HistoryRecord};
 pub use mirror::{
-    MirrorAclRecord, MirrorConfigEntry, MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord,
+    MirrorAclRecord, MirrorConfigEntry, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord,
+    RemoveMirrorRecord,
 };
 pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
@@ -155,6 +156,8 @@ family! {
     MirrorTopic(MirrorTopicRecord) { 5 => 0 }
     /// Whether a mirror has created an ACL.
     MirrorAcl(MirrorAclRecord) { 5 => 0 }
+    /// The findings about a partition that a mirror copies.
+    MirrorPartition(MirrorPartitionRecord) { 6 => 0 }
     /// Has no effect.
     NoOp(NoOpRecord) { 1 => 0 }
 }

@@ -49,6 +49,8 @@ impl MetadataVersion {
 
     /// The first level that records the object store's id, and the partitions that have a manifest.
     pub const STORE_IDENTITY: Self = Self(6);
+    /// The first level that stores a mirror's findings, and the differences that a promotion accepts.
+    pub const MIRROR_FINDINGS: Self = Self(6);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -6,7 +6,9 @@
 mod integrity;
 
 use std::{
+    fs,
     ops::Range,
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
@@ -119,6 +121,13 @@ impl RocksStores {
     }
 }
 
+/// Closes a store's directory to other users: the metadata has credentials, and deleted ones stay in its files for a
+/// while. RocksDB reports a directory that cannot be created, and some volumes allow no change of a mode.
+fn make_private(path: &Path) {
+    let _exists = fs::DirBuilder::new().mode(0o700).create(path);
+    let _is_not_allowed = fs::set_permissions(path, fs::Permissions::from_mode(0o700));
+}
+
 impl Stores for RocksStores {
     fn open(&self, path: &Path) -> Result<Arc<dyn Store>, Error> {
         let failed = |reason| Error::Open { path: path.to_owned(), reason };
@@ -127,6 +136,7 @@ impl Stores for RocksStores {
         if let Some(synced) = synced {
             self.verify(path, synced).map_err(failed)?;
         }
+        make_private(path);
         let db = DB::open(&self.options(), path).map_err(|error| open_error(path, error))?;
         let last = integrity::last_write(&db, synced.unwrap_or(0)).map_err(failed)?;
         let writes = Mutex::new(Writes { last, marker });

@@ -3,6 +3,7 @@
 //!
 //! Only the static configuration is resolved. A value that a client sends is stored as sent, or
 //! AlterConfigs and DescribeConfigs together could read any file of the node (CVE-2024-31141).
+//! A mirror's credentials are the exception, with providers of their own. No response shows them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,31 +23,53 @@ const PROVIDERS: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
 /// The providers that a configuration declares, by name.
-pub(super) struct Providers<'a> {
-    providers: BTreeMap<&'a str, Provider>,
+#[derive(Clone, Default, PartialEq)]
+pub struct Providers {
+    providers: BTreeMap<String, Provider>,
     /// The keys under `config.providers.` that a provider has read.
-    used_keys: BTreeSet<&'a str>,
-    environment: &'a [(String, String)],
+    used_keys: BTreeSet<String>,
+    environment: Vec<(String, String)>,
+    /// Whether a file's final line break is left out.
+    trims_files: bool,
 }
 
+/// Hides the variables.
+impl std::fmt::Debug for Providers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.providers.keys()).finish()
+    }
+}
+
+#[derive(Clone, PartialEq)]
 enum Provider {
     /// `${name:FILE:key}`: a property of a properties file.
     File(AllowedPaths),
     /// `${name:DIRECTORY:file}`: the content of a file.
     Directory(AllowedPaths),
     /// `${name:VARIABLE}`, for the variables that match `allowlist.pattern`.
-    Environment(Option<Regex>),
+    Environment(Option<Allowlist>),
     /// A provider without a class, or with one that only Java could load.
     Unsupported,
 }
 
 /// `allowed.paths`, with links resolved. Empty allows every path.
+#[derive(Clone, PartialEq)]
 struct AllowedPaths(Vec<PathBuf>);
 
-impl<'a> Providers<'a> {
+/// `allowlist.pattern`.
+#[derive(Clone)]
+struct Allowlist(Regex);
+
+impl PartialEq for Allowlist {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.as_str() == other.0.as_str()
+    }
+}
+
+impl Providers {
     pub(super) fn new(
-        assignments: &'a [Assignment],
-        environment: &'a [(String, String)],
+        assignments: &[Assignment],
+        environment: &[(String, String)],
     ) -> Result<Self, ConfigError> {
         let find = |key: &str| assignments.iter().find(|assignment| assignment.key == key);
         let names = find(PROVIDERS).map_or("", |list| list.text.as_str());
@@ -55,7 +78,7 @@ impl<'a> Providers<'a> {
             let class = find(&format!("{PROVIDERS}.{name}.class"));
             let mut parameter = |parameter: &str| {
                 let found = find(&format!("{PROVIDERS}.{name}.param.{parameter}"));
-                used_keys.extend([class, found].into_iter().flatten().map(|set| set.key.as_str()));
+                used_keys.extend([class, found].into_iter().flatten().map(|set| set.key.clone()));
                 found
             };
             let provider = match class.and_then(|class| class.text.trim().strip_prefix(PACKAGE)) {
@@ -66,13 +89,46 @@ impl<'a> Providers<'a> {
                     Provider::Directory(AllowedPaths::new(parameter("allowed.paths"))?)
                 }
                 Some("EnvVarConfigProvider") => Provider::Environment(
-                    parameter("allowlist.pattern").map(allowlist).transpose()?,
+                    parameter("allowlist.pattern").map(allowlist).transpose()?.map(Allowlist),
                 ),
                 _ => Provider::Unsupported,
             };
-            providers.insert(name, provider);
+            providers.insert(name.to_owned(), provider);
         }
-        Ok(Self { providers, used_keys, environment })
+        Ok(Self { providers, used_keys, environment: environment.to_vec(), trims_files: false })
+    }
+
+    /// The providers that `ottla.mirror.config.providers` names. An administrator of mirrors can have their values sent
+    /// to any address, so each must be limited to some files or variables.
+    pub(super) fn for_mirrors(&self, assignments: &[Assignment]) -> Result<Self, ConfigError> {
+        let mut chosen = Self { trims_files: true, ..Self::default() };
+        let Some(list) = assignments.iter().find(|it| it.key == "ottla.mirror.config.providers")
+        else {
+            return Ok(chosen);
+        };
+        for name in list.text.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+            match self.providers.get(name) {
+                Some(Provider::File(allowed) | Provider::Directory(allowed))
+                    if !allowed.0.is_empty() => {}
+                Some(Provider::Environment(Some(_))) => {
+                    chosen.environment.clone_from(&self.environment)
+                }
+                _ => {
+                    return Err(ConfigError::Rule(format!(
+                        "{list}: {name} must be in {PROVIDERS}, and limited by {PROVIDERS}.{name}.param.allowed.paths \
+                         or allowlist.pattern"
+                    )));
+                }
+            }
+            chosen.providers.insert(name.to_owned(), self.providers[name].clone());
+        }
+        Ok(chosen)
+    }
+
+    /// Whether there is no provider.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.providers.is_empty()
     }
 
     /// Whether a key configures one of the providers.
@@ -82,7 +138,7 @@ impl<'a> Providers<'a> {
 
     /// Replaces the variables in a value, once: a replacement is not searched again. `None` where
     /// it has no variable of a declared provider. The error never holds a resolved value.
-    pub(super) fn resolve(&self, text: &str) -> Result<Option<String>, String> {
+    pub fn resolve(&self, text: &str) -> Result<Option<String>, String> {
         let mut resolved = None;
         let (mut copied, mut searched) = (0, 0);
         while let Some(start) = text[searched..].find("${").map(|found| searched + found) {
@@ -123,12 +179,17 @@ impl<'a> Providers<'a> {
             }
             Provider::Directory(allowed) => {
                 let content = allowed.read(&Path::new(path).join(key))?;
+                let content = if self.trims_files {
+                    content.trim_end_matches(['\r', '\n'])
+                } else {
+                    &content
+                };
                 Ok(content.trim_start_matches('\u{feff}').to_owned())
             }
             Provider::Environment(_) if !path.is_empty() => {
                 Err(format!("provider {name} takes no path, write ${{{name}:{key}}}"))
             }
-            Provider::Environment(Some(allowlist)) if !allowlist.is_match(key.as_bytes()) => {
+            Provider::Environment(Some(allowlist)) if !allowlist.0.is_match(key.as_bytes()) => {
                 Err(format!("{key} doesn't match the allowlist.pattern of provider {name}"))
             }
             Provider::Environment(_) => {

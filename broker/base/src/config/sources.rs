@@ -123,6 +123,7 @@ pub(crate) struct Settings {
     listener_overrides: Overrides,
     /// The keys under `ottla.remote.storage.option.`.
     pub(super) store_options: StoreOptions,
+    pub(super) mirror_providers: Providers,
     /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
     /// Whether the node has no configuration file.
@@ -155,6 +156,7 @@ impl Settings {
         assignments.reverse();
 
         let providers = Providers::new(&assignments, &sources.environment)?;
+        settings.mirror_providers = providers.for_mirrors(&assignments)?;
         for assignment in assignments.iter().filter(|set| !providers.is_configured_by(&set.key)) {
             settings.set(assignment, &providers, &seen)?;
         }
@@ -230,7 +232,7 @@ impl Settings {
     fn set(
         &mut self,
         assignment: &Assignment,
-        providers: &Providers<'_>,
+        providers: &Providers,
         assigned: &BTreeSet<String>,
     ) -> Result<(), ConfigError> {
         let Assignment { key, text, origin } = assignment;

@@ -31,6 +31,19 @@ impl Groups {
             let error_code = match self.groups.get(&group_id) {
                 None => ErrorCode::GroupIdNotFound,
                 Some(group) if !group.is_empty() => ErrorCode::NonEmptyGroup,
+                Some(Group::Share(group))
+                    if self.would_be_restored(&group_id, group.mirrored_starts()) =>
+                {
+                    ErrorCode::PolicyViolation
+                }
+                Some(_)
+                    if self.would_be_restored(
+                        &group_id,
+                        offsets.group_offsets(&group_id).map(|(_, it)| (it.topic_id, it.is_copied)),
+                    ) =>
+                {
+                    ErrorCode::PolicyViolation
+                }
                 Some(Group::Share(group)) if group.has_state() => {
                     group.delete_state(|_| true, self.log_end_offset.0, &mut effects);
                     ErrorCode::CoordinatorLoadInProgress

@@ -11,7 +11,7 @@ use protocol::{
 };
 
 use super::Groups;
-use crate::{Effects, Now, RequestId, Response, effects::EffectsBuilder};
+use crate::{CommittedOffsets, Effects, Now, RequestId, Response, effects::EffectsBuilder};
 
 impl Groups {
     /// OffsetCommit. The caller removes unknown and unauthorized topics, and fills in the names of
@@ -21,6 +21,7 @@ impl Groups {
         request_id: RequestId,
         api_version: i16,
         request: OffsetCommitRequest,
+        offsets: &impl CommittedOffsets,
         now: Now,
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
@@ -38,8 +39,13 @@ impl Groups {
             -1 => Timestamp(-1),
             retention_ms => Timestamp(now.timestamp.0.saturating_add(retention_ms)),
         };
-        let response =
-            self.append_offsets(&request.group_id, request.topics, expire_timestamp, &mut effects);
+        let response = self.append_offsets(
+            &request.group_id,
+            request.topics,
+            expire_timestamp,
+            offsets,
+            &mut effects,
+        );
         effects.respond_when_committed(request_id, Response::OffsetCommit(response));
         effects.build()
     }
@@ -51,6 +57,7 @@ impl Groups {
         group: &GroupId,
         topics: Vec<OffsetCommitRequestTopic>,
         expire_timestamp: Timestamp,
+        offsets: &impl CommittedOffsets,
         effects: &mut EffectsBuilder,
     ) -> OffsetCommitResponse {
         let is_too_large = |partition: &OffsetCommitRequestPartition| {
@@ -77,6 +84,12 @@ impl Groups {
                     expire_timestamp,
                     topic_id: topic.topic_id,
                     is_copied: false,
+                    rewound_from: self.rewound_from(
+                        &key,
+                        topic.topic_id,
+                        partition.committed_offset,
+                        offsets,
+                    ),
                 };
                 effects.append(CoordinatorRecord::OffsetCommit(key, Some(value)));
             }

@@ -1,16 +1,19 @@
 //! Stores the offsets that a mirror has read from its source cluster.
 //!
 //! A copied offset is marked in its record. It follows the source in both directions, whereas an offset
-//! that the group committed here is only ever raised.
+//! that the group committed here is only ever raised, and one that was moved back here is left alone.
+
+use std::{cmp::Ordering, collections::BTreeSet};
 
 use protocol::{
-    ErrorCode, GroupId, LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition,
+    GroupId, LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition,
     group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
 use super::Groups;
 use crate::{
     CommittedOffsets, Effects, Now, RequestId, Response, effects::EffectsBuilder, group::Group,
+    share_group::ShareGroup,
 };
 
 /// How often an unchanged copy is rewritten within `offsets.retention.minutes`. After a failover,
@@ -33,12 +36,26 @@ pub struct SourceOffset {
     pub high_watermark: Offset,
 }
 
+/// Why a group's position in this cluster is not the source's. The later ones are the more severe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CopyConflict {
+    /// The group has read further here.
+    Ahead,
+    /// An administrator has moved it here.
+    Reset,
+    /// It was moved back here, and has since gone on in the source.
+    ResetOutdated,
+    /// It has members here, and needs the source's position.
+    InUse,
+    /// It is a share group in only one of the clusters.
+    OtherType,
+}
+
 impl Groups {
     /// Copies offsets that the caller began to read from the source at `read_at`. The response
     /// waits until they are committed, also if an earlier call wrote them.
     ///
-    /// It is NON_EMPTY_GROUP if an offset stays behind the source's because the group is in use
-    /// here, and INCONSISTENT_GROUP_PROTOCOL for a share group.
+    /// It has the most severe conflict.
     pub fn copy_offsets(
         &self,
         request_id: RequestId,
@@ -50,16 +67,20 @@ impl Groups {
         let mut effects = EffectsBuilder::new(now, self.config);
         let group = self.groups.get(group_id);
         if matches!(group, Some(Group::Share(_))) {
-            effects.respond(request_id, Response::OffsetCopy(ErrorCode::InconsistentGroupProtocol));
+            effects.respond(request_id, Response::OffsetCopy(Ok(Some(CopyConflict::OtherType))));
             return effects.build();
         }
         let has_members = group.is_some_and(|group| !group.is_empty());
-        let mut result = ErrorCode::None;
+        let mut conflict = None;
         for copy in copies {
             // If a divided write fails halfway, the group is not created. Writing again creates it.
             let local = group.and_then(|_| offsets.get(group_id, &copy.partition));
             // The offset of a deleted topic of the same name may not be removed yet.
             let local = local.filter(|it| [copy.topic_id, TopicId::ZERO].contains(&it.topic_id));
+            if let Some(kept) = local.as_ref().and_then(|local| reason_to_keep(local, &copy)) {
+                conflict = conflict.max(Some(kept));
+                continue;
+            }
             let Some(offset) = self.offset_to_write(&copy, local.as_ref(), now) else { continue };
             // A commit since the read may already follow a promotion.
             let is_newer = |local: &OffsetCommitValue| {
@@ -70,7 +91,7 @@ impl Groups {
                 || offsets.pending().contains(group_id, &copy.partition)
             {
                 if local.is_none_or(|local| local.offset < offset) {
-                    result = ErrorCode::NonEmptyGroup;
+                    conflict = Some(CopyConflict::InUse);
                 }
                 continue;
             }
@@ -85,11 +106,73 @@ impl Groups {
                 expire_timestamp: Timestamp(-1),
                 topic_id: copy.topic_id,
                 is_copied: true,
+                rewound_from: Offset(0),
             };
             effects.append(CoordinatorRecord::OffsetCommit(key, Some(value)));
         }
         effects.mark_divisible();
-        effects.respond_when_committed(request_id, Response::OffsetCopy(result));
+        effects.respond_when_committed(request_id, Response::OffsetCopy(Ok(conflict)));
+        effects.build()
+    }
+
+    /// The value of `rewound_from` for a commit of `offset`.
+    pub(super) fn rewound_from(
+        &self,
+        key: &OffsetCommitKey,
+        topic_id: TopicId,
+        offset: Offset,
+        offsets: &impl CommittedOffsets,
+    ) -> Offset {
+        if !self.topics.is_mirrored(topic_id) {
+            return Offset(0);
+        }
+        let previous = offsets.get(
+            &key.group,
+            &TopicPartition { topic: key.topic.clone(), partition: key.partition },
+        );
+        let reached =
+            previous.filter(|it| it.topic_id == topic_id).map(|it| it.offset.max(it.rewound_from));
+        reached.filter(|reached| *reached > offset).unwrap_or(Offset(0))
+    }
+
+    /// Whether a mirror would merely restore these positions after their deletion. Each has its topic, and whether it
+    /// is a copy. Deleting a position that was set here is the way to follow the source again.
+    pub(super) fn would_be_restored(
+        &self,
+        group_id: &GroupId,
+        positions: impl Iterator<Item = (TopicId, bool)>,
+    ) -> bool {
+        let mirrored: BTreeSet<_> =
+            positions.filter(|(id, _)| self.topics.is_mirrored(*id)).collect();
+        mirrored.iter().all(|(_, is_copied)| *is_copied)
+            && mirrored.iter().any(|(id, _)| self.topics.mirrors_group(*id, group_id))
+    }
+
+    /// The share groups that have a copied start offset.
+    #[must_use]
+    pub fn share_groups_with_copies(&self) -> Vec<GroupId> {
+        let has_copy = |group: &Group| matches!(group, Group::Share(it) if it.mirrored_starts().any(|(id, is_copied)| is_copied && self.topics.is_mirrored(id)));
+        self.groups.iter().filter(|(_, group)| has_copy(group)).map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Like [`Self::copy_offsets`], for a share group's start offsets. Each comes with the start offset that the group
+    /// has here. The caller then completes the recorded changes.
+    pub fn copy_start_offsets(
+        &self,
+        request_id: RequestId,
+        group_id: &GroupId,
+        copies: &[(SourceOffset, Offset)],
+        now: Now,
+    ) -> Effects {
+        let mut effects = EffectsBuilder::new(now, self.config);
+        let mut copy_to =
+            |group: &ShareGroup| group.copy_starts(copies, self.log_end_offset.0, &mut effects);
+        let conflict = match self.groups.get(group_id) {
+            Some(Group::Share(group)) => copy_to(group),
+            Some(_) => Some(CopyConflict::OtherType),
+            None => copy_to(&ShareGroup::new(group_id.clone())),
+        };
+        effects.respond_when_committed(request_id, Response::OffsetCopy(Ok(conflict)));
         effects.build()
     }
 
@@ -111,5 +194,14 @@ impl Groups {
         let refresh_after = self.config.offsets_retention / REFRESHES_PER_RETENTION;
         let is_old = u128::try_from(age_ms).is_ok_and(|age| age >= refresh_after.as_millis());
         (offset != local.offset || copy.metadata != local.metadata || is_old).then_some(offset)
+    }
+}
+
+fn reason_to_keep(local: &OffsetCommitValue, copy: &SourceOffset) -> Option<CopyConflict> {
+    match local.offset.cmp(&copy.offset) {
+        Ordering::Greater if !local.is_copied => Some(CopyConflict::Ahead),
+        Ordering::Less if copy.offset <= local.rewound_from => Some(CopyConflict::Reset),
+        Ordering::Less if local.rewound_from > Offset(0) => Some(CopyConflict::ResetOutdated),
+        _ => None,
     }
 }

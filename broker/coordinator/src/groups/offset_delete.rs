@@ -38,8 +38,16 @@ impl Groups {
         let mut response = OffsetDeleteResponse::default();
         for topic in request.topics {
             let is_subscribed = subscribed.as_ref().is_none_or(|names| names.contains(&topic.name));
+            let stored = topic.partitions.iter().filter_map(|it| {
+                let partition =
+                    TopicPartition { topic: topic.name.clone(), partition: it.partition_index };
+                offsets.get(&request.group_id, &partition).map(|it| (it.topic_id, it.is_copied))
+            });
             let error_code = match is_subscribed {
                 true => ErrorCode::GroupSubscribedToTopic,
+                false if self.would_be_restored(&request.group_id, stored) => {
+                    ErrorCode::PolicyViolation
+                }
                 false => ErrorCode::None,
             };
             let mut partitions = Vec::with_capacity(topic.partitions.len());

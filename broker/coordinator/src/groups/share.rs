@@ -151,9 +151,15 @@ impl Groups {
                 return Err(ErrorCode::NonEmptyGroup);
             }
             ShareStateStep::AlterOffsets(offsets) => {
-                group.alter_offsets(offsets, sequence, effects)
+                group.alter_offsets(offsets, topics, sequence, effects)
             }
             ShareStateStep::DeleteOffsets(ids) => {
+                if self.would_be_restored(
+                    group_id,
+                    group.mirrored_starts().filter(|(id, _)| ids.contains(id)),
+                ) {
+                    return Err(ErrorCode::PolicyViolation);
+                }
                 group.delete_state(|id| ids.contains(&id), sequence, effects);
             }
             ShareStateStep::DeleteMissingTopics => {

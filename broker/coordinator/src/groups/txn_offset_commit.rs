@@ -2,17 +2,19 @@
 
 use protocol::{
     ErrorCode, Timestamp,
-    api::offset_commit::{
-        OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
-    },
-    api::txn_offset_commit::{
-        TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
-        TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+    api::{
+        offset_commit::{
+            OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
+        },
+        txn_offset_commit::{
+            TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
+            TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+        },
     },
 };
 
 use super::{Groups, classic::check_group_id, offset_commit::respond};
-use crate::{Effects, Now, RequestId, Response, effects::EffectsBuilder};
+use crate::{CommittedOffsets, Effects, Now, RequestId, Response, effects::EffectsBuilder};
 
 /// The first version whose clients know STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-1319).
 const GROUP_ERRORS_FROM: i16 = 6;
@@ -26,6 +28,7 @@ impl Groups {
         request_id: RequestId,
         api_version: i16,
         request: TxnOffsetCommitRequest,
+        offsets: &impl CommittedOffsets,
         now: Now,
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
@@ -35,7 +38,8 @@ impl Groups {
             effects.respond(request_id, transactional_response(respond(&topics, |_| error)));
             return effects.build();
         }
-        let response = self.append_offsets(&request.group_id, topics, Timestamp(-1), &mut effects);
+        let response =
+            self.append_offsets(&request.group_id, topics, Timestamp(-1), offsets, &mut effects);
         effects.respond_when_committed(request_id, transactional_response(response));
         effects.build()
     }

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 
 use protocol::{
     Offset, TopicId, TopicName, bug,
-    group_record::{DeletingTopic, ShareGroupStatePartitionMetadataValue, TopicPartitionsInfo},
+    group_record::{
+        DeletingTopic, MirroredStart, ShareGroupStatePartitionMetadataValue, TopicPartitionsInfo,
+    },
 };
 
 use crate::{
@@ -33,6 +35,8 @@ pub(super) struct StatePartitions {
     /// Each partition's unfinished change; `None` if it is initialized.
     pub(super) entries: BTreeMap<Partition, Option<StateChange>>,
     pub(super) names: BTreeMap<TopicId, TopicName>,
+    /// The start offsets that a mirror has copied last; `None` once an administrator has set another.
+    pub(super) mirrored: BTreeMap<Partition, Option<Offset>>,
 }
 
 impl StatePartitions {
@@ -62,15 +66,26 @@ impl StatePartitions {
         let start_offset = if is_reset { NO_START_OFFSET } else { Offset(0) };
         for partition in (0..topic.partitions).map(|index| (topic.id, index.into())) {
             if !known.contains(&partition) {
-                self.entries
-                    .insert(partition, Some(StateChange::Initialize { start_offset, sequence }));
-                self.names.insert(topic.id, topic.name.clone());
+                self.initialize(partition, &topic.name, start_offset, sequence);
             }
         }
     }
 
+    /// Starts to create or replace a partition's state.
+    pub(super) fn initialize(
+        &mut self,
+        partition: Partition,
+        name: &TopicName,
+        start_offset: Offset,
+        sequence: i64,
+    ) {
+        self.entries.insert(partition, Some(StateChange::Initialize { start_offset, sequence }));
+        self.names.insert(partition.0, name.clone());
+    }
+
     /// Starts to delete the state of the topics for which `is_deleted` holds.
     pub(super) fn delete(&mut self, is_deleted: impl Fn(TopicId) -> bool, sequence: i64) {
+        self.mirrored.retain(|(topic_id, _), _| !is_deleted(*topic_id));
         for ((topic_id, _), change) in &mut self.entries {
             if is_deleted(*topic_id) && !matches!(change, Some(StateChange::Delete { .. })) {
                 *change = Some(StateChange::Delete { sequence });
@@ -115,6 +130,13 @@ impl StatePartitions {
                 start_offset,
             });
         }
+        for (&(topic_id, partition), start) in &self.mirrored {
+            value.mirrored_starts.push(MirroredStart {
+                topic_id,
+                partition,
+                offset: start.unwrap_or(NO_START_OFFSET),
+            });
+        }
         value
     }
 
@@ -135,6 +157,9 @@ impl StatePartitions {
         for topic in &value.deleting_topics {
             let change = StateChange::Delete { sequence: topic.sequence };
             add(topic.topic_id, &topic.topic_name, &topic.partitions, Some(change));
+        }
+        for &MirroredStart { topic_id, partition, offset } in &value.mirrored_starts {
+            state.mirrored.insert((topic_id, partition), (offset >= Offset(0)).then_some(offset));
         }
         state
     }

@@ -53,6 +53,15 @@ impl Replica {
         self.producers.mirrored_transactions().next()
     }
 
+    /// The first offsets of the copied transactions that are open.
+    #[must_use]
+    pub fn mirrored_transaction_starts(&self) -> Vec<Offset> {
+        self.producers
+            .mirrored_transactions()
+            .filter_map(|it| it.transaction_first_offset)
+            .collect()
+    }
+
     /// Takes in the source's log start offset.
     pub fn source_start_moved(&mut self, leader_epoch: LeaderEpoch, start: Offset) {
         let end = self.log.log_end_offset;

@@ -48,6 +48,11 @@ impl Partition {
         state.replica.mirror_log(&(&state.log).into())
     }
 
+    /// See [`Replica::mirrored_transaction_starts`].
+    pub fn mirrored_transaction_starts(&self) -> Vec<Offset> {
+        self.state().replica.mirrored_transaction_starts()
+    }
+
     /// The header of the last batch of `log`, if the local log has it.
     pub async fn last_batch(
         self: &Arc<Self>,

@@ -52,7 +52,8 @@ macro_rules! objects {
 objects! {
     OffsetCommitKey { group, topic, partition }
     OffsetCommitValue {
-        offset, leader_epoch, metadata, commit_timestamp, expire_timestamp, topic_id, is_copied
+        offset, leader_epoch, metadata, commit_timestamp, expire_timestamp, topic_id, is_copied,
+        rewound_from
     }
     GroupMetadataKey { group }
     GroupMetadataValue {
@@ -99,8 +100,9 @@ objects! {
     }
     ShareGroupStatePartitionMetadataKey { group_id }
     ShareGroupStatePartitionMetadataValue {
-        initializing_topics, initialized_topics, deleting_topics
+        initializing_topics, initialized_topics, deleting_topics, mirrored_starts
     }
+    MirroredStart { topic_id, partition, offset }
     TopicPartitionsInfo { topic_id, topic_name, partitions, sequence, start_offset }
     DeletingTopic { topic_id, topic_name, sequence, partitions }
     StreamsGroupMetadataKey { group_id }

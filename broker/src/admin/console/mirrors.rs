@@ -10,6 +10,7 @@ use protocol::api::describe_mirrors::{
 };
 use serde::Serialize;
 use serde_json::{Value, json};
+use tools::ComparisonView;
 
 use super::{
     error::ApiError,
@@ -125,7 +126,7 @@ async fn describe(source: &Source<'_>) -> Vec<DescribedMirror> {
         source.warn("no unfenced broker can describe the mirrors".to_owned());
         return Vec::new();
     };
-    let request = DescribeMirrorsRequest { name: None, is_local: false };
+    let request = DescribeMirrorsRequest::default();
     let mut responses = source.call_each(vec![(broker.id, request)]).await;
     responses.retain(|(id, it)| source.is_ok(*id, "DescribeMirrors", it.error_code));
     responses.into_iter().flat_map(|(_, response)| response.mirrors).collect()
@@ -148,6 +149,8 @@ fn hide_forbidden_topics(source: &Source<'_>, mirror: &mut DescribedMirror) {
     }
     mirror.promotion_waits = mirror.promotion.iter().map(|_| lacks.clone()).collect();
     mirror.promotion = None;
+    mirror.comparison.differences.clear();
+    mirror.promoted.differences.clear();
 }
 
 fn summary(mirror: &DescribedMirror) -> Value {
@@ -163,6 +166,7 @@ fn summary(mirror: &DescribedMirror) -> Value {
         "waits": Vec::from_iter(mirror.promotion_waits.iter().take(LISTED_MAX)),
         "wait_count": mirror.promotion_waits.len(),
         "problems": Vec::from_iter(mirror.problems.iter().take(LISTED_MAX).map(problem_json)),
+        "comparison": ComparisonView::of(if mirror.is_stopped { &mirror.promoted } else { &mirror.comparison }),
         "problem_count": mirror.problems.len(),
         "read_only_topics": read_only_topics(mirror).count(),
         "failed": progress.failed,

@@ -41,7 +41,7 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
         may(Operation::Describe, topic)
             && (may(Operation::Create, Resource::Cluster) || may(Operation::Create, topic))
     };
-    let missing: Vec<_> = {
+    let mut missing: Vec<_> = {
         let image = broker.image();
         names
             .iter()
@@ -52,11 +52,14 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
             })
             .filter(|name| name.as_str() != SHARE_STATE_TOPIC || share_version(&image) > 0)
             .filter(is_allowed)
-            .map(|name| topic_to_create(name, &broker.config))
+            .cloned()
             .collect()
     };
+    let reserved = Box::pin(broker.mirrors.reserved(&missing)).await;
+    missing.retain(|name| !reserved.contains(name));
     if !missing.is_empty() {
-        create(broker, Some(context), missing).await;
+        let topics = missing.iter().map(|name| topic_to_create(name, &broker.config));
+        create(broker, Some(context), topics.collect()).await;
     }
 }
 
@@ -68,11 +71,12 @@ pub(in crate::api) async fn create_internal(broker: &Broker, name: &str) {
     }
 }
 
-/// Creates `__consumer_offsets` whenever a mirror needs it. Never returns.
-pub(crate) async fn create_offsets_topic_for_mirrors(broker: std::sync::Arc<Broker>) {
+/// Creates a coordinator's topic whenever a mirror needs it. Never returns.
+pub(crate) async fn create_topics_for_mirrors(broker: std::sync::Arc<Broker>) {
     loop {
-        broker.mirrors.offsets_topic_needed().await;
-        Box::pin(create_internal(&broker, OFFSETS_TOPIC)).await;
+        for name in broker.mirrors.needed_topics().await {
+            Box::pin(create_internal(&broker, name)).await;
+        }
     }
 }
 

@@ -16,6 +16,10 @@ use crate::{
     },
 };
 
+/// The message of POLICY_VIOLATION for the deletion of a group's offsets.
+pub(in crate::api) const MIRRORED: &str = "A mirror would copy these offsets again. Delete them after \
+    the promotion, or first add the group to the mirror's mirror.groups.exclude.";
+
 /// Errors: GROUP_AUTHORIZATION_FAILED.
 pub(in crate::api) fn authorize(
     broker: &Broker,

@@ -35,6 +35,7 @@ pub(in crate::api) fn failure(error: ErrorCode) -> Failure {
             "The group id does not exist, or is not that of a share group."
         }
         ErrorCode::NonEmptyGroup => "The group is not empty. Stop its members first.",
+        ErrorCode::PolicyViolation => group_access::MIRRORED,
         _ => return (error, None),
     };
     (error, Some(message.to_owned()))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use coordinator::{Topic, Topics};
 use metadata::ClusterImage;
-use protocol::{TopicId, TopicName};
+use protocol::{GroupId, TopicId, TopicName};
 
 /// The topics of one image.
 #[derive(Debug)]
@@ -36,6 +36,17 @@ impl Topics for KnownTopics {
 
     fn names(&self) -> Box<dyn Iterator<Item = &TopicName> + '_> {
         Box::new(self.image.topics().iter().map(|topic| &topic.name))
+    }
+
+    fn is_mirrored(&self, id: TopicId) -> bool {
+        self.image.mirrors().is_read_only(id)
+    }
+
+    fn mirrors_group(&self, id: TopicId, group_id: &GroupId) -> bool {
+        self.image
+            .mirrors()
+            .copier_of(id)
+            .is_some_and(|it| it.config().selects_group(group_id.as_str()))
     }
 }
 

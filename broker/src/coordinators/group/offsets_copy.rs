@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use coordinator::{Response, SourceOffset};
-use protocol::{ErrorCode, GroupId, Timestamp, TopicId, api::list_groups::ListGroupsRequest};
+use coordinator::{CopyConflict, Groups, Now, RequestId, Response};
+use protocol::{ErrorCode, GroupId, TopicId, api::list_groups::ListGroupsRequest};
 
-use super::{GroupShard, ShardTerm};
+use super::{AppendedOffsets, GroupShard, ShardTerm};
 use crate::coordinators::runtime::{Effects, Shard};
 
 impl Shard<GroupShard> {
-    /// Runs [`coordinator::Groups::copy_offsets`], and waits for the commit. `may_write` is called
+    /// Runs a `copy` of offsets or start offsets, and waits for the commit. `may_write` is called
     /// under the shard's lock, so no wait lies between its verdict and the append.
     ///
     /// # Errors
@@ -18,28 +18,24 @@ impl Shard<GroupShard> {
     pub(crate) async fn copy_offsets(
         &self,
         term: ShardTerm,
-        group: &GroupId,
-        read: (Vec<SourceOffset>, Timestamp),
-        may_write: impl FnOnce(&[SourceOffset]) -> bool,
-    ) -> Result<(), ErrorCode> {
+        may_write: impl FnOnce() -> bool,
+        copy: impl FnOnce(&Groups, RequestId, &AppendedOffsets<'_>, Now) -> coordinator::Effects,
+    ) -> Result<Option<CopyConflict>, ErrorCode> {
         let response = self.submit(|shard, request_id, now| {
             let refusal = if self.term() != Some(term) {
                 ErrorCode::NotCoordinator
-            } else if may_write(&read.0) {
-                return shard.decide(|groups, offsets| {
-                    groups.copy_offsets(request_id, group, read, offsets, now)
-                });
+            } else if may_write() {
+                return shard.decide(|groups, offsets| copy(groups, request_id, offsets, now));
             } else {
                 ErrorCode::OperationNotAttempted
             };
             Ok(Effects {
-                responses: vec![(request_id, Response::OffsetCopy(refusal))],
+                responses: vec![(request_id, Response::OffsetCopy(Err(refusal)))],
                 write: None,
             })
         });
         match response.await? {
-            Response::OffsetCopy(ErrorCode::None) => Ok(()),
-            Response::OffsetCopy(error) => Err(error),
+            Response::OffsetCopy(result) => result,
             other => unreachable!("a copy of offsets got the response {other:?}"),
         }
     }

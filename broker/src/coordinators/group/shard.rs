@@ -69,15 +69,23 @@ impl GroupShard {
         &mut self,
         call: impl FnOnce(&mut Groups, &AppendedOffsets<'_>) -> coordinator::Effects,
     ) -> Result<Effects<Self>, store::Error> {
-        let offsets = AppendedOffsets::new(&self.view, &self.uncommitted);
-        let mut effects = call(&mut self.groups, &offsets);
-        offsets.finish()?;
+        let mut effects = self.with_offsets(call)?;
         if let Some((group, shard)) = effects.share_state_due.take().zip(self.shard.upgrade()) {
             let sender = Arc::clone(&self.share_state);
             // After a failure, the group's timer starts another attempt.
             tokio::spawn(async move { sender.apply(&shard, &group, ShareStateStep::List).await });
         }
         Ok(effects.into())
+    }
+
+    /// Fails if a read of the offsets has failed during `call`.
+    pub(super) fn with_offsets<T>(
+        &mut self,
+        call: impl FnOnce(&mut Groups, &AppendedOffsets<'_>) -> T,
+    ) -> Result<T, store::Error> {
+        let offsets = AppendedOffsets::new(&self.view, &self.uncommitted);
+        let result = call(&mut self.groups, &offsets);
+        offsets.finish().map(|()| result)
     }
 }
 

@@ -6,9 +6,14 @@
 use std::sync::Arc;
 
 use base::cluster::{ClusterView, ReadBarrier};
-use coordinator::{Response, ShareStateChanges, ShareStateStep, StateChange, share::StateRequest};
+use coordinator::{
+    Response, ShareStateChanges, ShareStateStep, StateChange,
+    share::{NO_START_OFFSET, StateRequest},
+};
 use futures_util::{StreamExt as _, stream};
-use protocol::{ErrorCode, GroupId, limit, share_record::ShareSnapshotKey, variation::Limit};
+use protocol::{
+    ErrorCode, GroupId, Offset, limit, share_record::ShareSnapshotKey, variation::Limit,
+};
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -66,6 +71,12 @@ impl ShareStateSender {
             take(ShareStateStep::Complete(complete)).await?;
         }
         if is_all { Ok(()) } else { Err(ErrorCode::CoordinatorNotAvailable) }
+    }
+
+    /// The stored start offset of a share-partition; -1 if it has none.
+    pub(crate) async fn start_offset(&self, key: &ShareSnapshotKey) -> Result<Offset, ErrorCode> {
+        let summary = self.coordinator.call(key, StateRequest::Summarize).await;
+        Ok(summary.map_err(|it| it.error_code)?.map_or(NO_START_OFFSET, |it| it.start_offset))
     }
 
     /// Whether a topic that the metadata lacks is deleted. A previous coordinator may have known a newer

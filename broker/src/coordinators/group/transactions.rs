@@ -46,7 +46,9 @@ impl GroupCoordinator {
         let kind = BatchKind::Transactional { producer_id, producer_epoch, protocol, verification };
         let shard = self.shard_for(image, &request.group_id)?;
         let response = shard.submit(|shard, request_id, now| {
-            let effects = shard.groups().txn_offset_commit(request_id, version, request, now);
+            let effects = shard.with_offsets(|groups, offsets| {
+                groups.txn_offset_commit(request_id, version, request, offsets, now)
+            })?;
             Ok(Effects::with_kind(effects, kind))
         });
         match response.await? {

@@ -6,33 +6,37 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    pin::pin,
     sync::Arc,
 };
 
-use coordinator::SourceOffset;
+use coordinator::{CopyConflict, SourceOffset};
 use futures_util::{StreamExt as _, stream};
 use metadata::ClusterImage;
 use protocol::{
-    ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
+    GroupId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
     api::describe_mirrors::MirrorPartition, bug, limit, variation::Limit,
 };
 use tokio::time::Instant;
 
-use super::source_groups::{self, GROUPS_MAX, Listing, SourceGroup, Topic, Topics};
+use super::{
+    source_groups::{self, DENIED, GROUPS_MAX, Listed, Listing, SourceGroup, Topic, Topics},
+    write::{GroupCopy, explain, is_current},
+};
 use crate::{
     coordinators::{
         group::{GroupShard, OFFSETS_TOPIC, ShardTerm, partition_for},
         runtime::Shard,
+        share::{SHARE_STATE_TOPIC, share_version},
     },
-    mirroring::{Mirror, Problem, problem},
+    mirroring::{
+        Mirror, Problem,
+        comparison::{Comparison, Kind, listed},
+        problem,
+    },
 };
 
 /// The most reasons to wait that one broker reports.
 const WAITS_MAX: usize = 20;
-
-/// The offsets in one write, which bounds how long the write holds the shard's lock.
-const WRITE_OFFSETS_MAX: Limit = limit!(500, 1..=2);
 
 /// The writes that wait for their commits at once.
 const WRITES_MAX: Limit = limit!(64, 1..=2);
@@ -50,6 +54,9 @@ pub(super) struct Outcome {
     pub(super) waits: Vec<String>,
     /// The first failure. Without one, the round is complete.
     pub(super) failure: Option<Problem>,
+    /// The first group that needs the operator before it can be copied.
+    pub(super) uncopied: Option<Problem>,
+    pub(super) comparison: Comparison,
 }
 
 pub(super) struct Round<'a> {
@@ -60,12 +67,18 @@ pub(super) struct Round<'a> {
     image: Arc<ClusterImage>,
     topics: Topics,
     shards: BTreeMap<PartitionIndex, (Arc<Shard<GroupShard>>, ShardTerm)>,
+    /// The groups that have a copied offset. Only a final round knows them.
+    copied_earlier: BTreeSet<GroupId>,
     outcome: Outcome,
 }
 
 impl<'a> Round<'a> {
     /// Copies the offsets for the topics that are being `promoted`, or else for all read-only topics.
-    pub(super) async fn run(mirror: &'a Mirror, promoted: Option<&[TopicId]>) -> Outcome {
+    pub(super) async fn run(
+        mirror: &'a Mirror,
+        promoted: Option<&[TopicId]>,
+        accepted: &[String],
+    ) -> Outcome {
         let mut seen = mirror.offsets.seen.lock().await;
         let mut round = Self {
             mirror,
@@ -73,7 +86,8 @@ impl<'a> Round<'a> {
             image: mirror.context.cluster.metadata.owned_image(),
             topics: Topics::new(),
             shards: BTreeMap::new(),
-            outcome: Outcome::default(),
+            copied_earlier: BTreeSet::new(),
+            outcome: Outcome { comparison: Comparison::accepting(accepted), ..Outcome::default() },
         };
         if let Err(problem) = round.copy(promoted, &mut seen).await {
             round.fail(None, problem);
@@ -84,7 +98,7 @@ impl<'a> Round<'a> {
     async fn copy(
         &mut self,
         promoted: Option<&[TopicId]>,
-        seen: &mut BTreeSet<GroupId>,
+        seen: &mut BTreeMap<GroupId, bool>,
     ) -> Result<(), Problem> {
         let (mirror, context) = (self.mirror, &self.mirror.context);
         if self.is_final {
@@ -97,13 +111,14 @@ impl<'a> Round<'a> {
         }
         self.topics = read_only_topics(mirror, &self.image, promoted);
         if !self.topics.is_empty() && self.image.topics().get(OFFSETS_TOPIC).is_none() {
-            create_offsets_topic(mirror).await?;
+            create_topic(mirror, OFFSETS_TOPIC, "offsets.topic").await?;
             self.image = context.cluster.metadata.owned_image();
         }
         for shard in context.groups.shards() {
             self.shards.extend(shard.term().map(|term| (term.partition, (shard, term))));
         }
         self.outcome.shards = self.shards.keys().copied().collect();
+        self.outcome.comparison.count(Kind::Groups, 0, 0);
         if self.topics.is_empty() || self.shards.is_empty() {
             return Ok(());
         }
@@ -114,7 +129,15 @@ impl<'a> Round<'a> {
         for (group, result) in read.await? {
             match result {
                 Ok(read) => groups.extend(self.examine(group, read)),
+                Err(problem) if problem.remedy == DENIED => self.leave_out(&group, problem),
                 Err(problem) => self.fail(Some(&group), problem),
+            }
+        }
+        if groups.iter().any(|(_, read)| read.is_share)
+            && let Err(problem) = prepare_share_groups(mirror).await
+        {
+            for (group, _) in groups.extract_if(.., |(_, read)| read.is_share) {
+                self.leave_out(&group, problem.clone());
             }
         }
         let copies = if groups.is_empty() { Vec::new() } else { self.cap(groups).await? };
@@ -129,23 +152,55 @@ impl<'a> Round<'a> {
     }
 
     /// The selected groups that hash to this round's shards.
-    async fn list_groups(&mut self, seen: &mut BTreeSet<GroupId>) -> Result<Listing, Problem> {
-        let wanted = |group: &GroupId| self.is_wanted(group);
+    async fn list_groups(
+        &mut self,
+        seen: &mut BTreeMap<GroupId, bool>,
+    ) -> Result<Listing, Problem> {
+        let (config, mut selects_any, mut excluded) = (&self.mirror.config, false, BTreeSet::new());
+        let wanted = |group: &GroupId| {
+            let is_selected = config.selects_group(group.as_str());
+            selects_any |= is_selected;
+            excluded.extend((!is_selected && excluded.len() < GROUPS_MAX).then(|| group.clone()));
+            is_selected && self.shard_of(group).is_some()
+        };
         let (mut listing, failure) = source_groups::list(&self.mirror.source, wanted).await?;
         if let Some(problem) = failure {
             self.fail(None, problem);
         }
-        seen.extend(listing.keys().take(GROUPS_MAX.saturating_sub(seen.len())).cloned());
+        let own = excluded.iter().filter(|group| self.shard_of(group).is_some()).count();
+        self.outcome.comparison.count(Kind::Groups, 0, own);
+        self.outcome.comparison.exclude(Kind::Groups, &excluded);
+        if !selects_any
+            && let Some(names) =
+                listed(excluded.iter().filter(|it| !config.excludes_group(it.as_str())))
+        {
+            self.outcome.comparison.block("no-groups", problem(
+        format!("mirror.groups.include matches none of the source's groups, such as {names}"),
+        "it is one regular expression for the whole name: correct it with `ottla mirror alter NAME --groups REGEX`",
+    ));
+        }
+        seen.extend(
+            listing
+                .iter()
+                .take(GROUPS_MAX.saturating_sub(seen.len()))
+                .map(|(group, it)| (group.clone(), it.is_share)),
+        );
         if self.is_final {
             // ListGroups silently omits a group whose coordinator is moving.
             let mut known = seen.clone();
             for (shard, term) in self.shards.values() {
                 let topics = self.topics.values().map(|topic| topic.id).collect();
                 let unread = |error| local(format!("{OFFSETS_TOPIC}-{}: {error}", term.partition));
-                known.extend(shard.groups_with_copies(*term, topics).await.map_err(unread)?);
+                self.copied_earlier
+                    .extend(shard.groups_with_copies(*term, topics).await.map_err(unread)?);
+                let shared = shard
+                    .serve(|shard, _| shard.groups().share_groups_with_copies())
+                    .map_err(unread)?;
+                known.extend(shared.into_iter().map(|group| (group, true)));
             }
-            for group in known.into_iter().filter(|group| self.is_wanted(group)) {
-                listing.entry(group).or_insert(None);
+            known.extend(self.copied_earlier.iter().map(|group| (group.clone(), false)));
+            for (group, is_share) in known.into_iter().filter(|(group, _)| self.is_wanted(group)) {
+                listing.entry(group).or_insert(Listed { is_share, has_members: None });
             }
         }
         Ok(listing)
@@ -162,6 +217,18 @@ impl<'a> Round<'a> {
         if let Some(at) = &read.pending {
             self.wait(format!("group {group} has an offset for {at} in an open transaction"));
         }
+        if let Some(at) = &read.unstarted {
+            self.outcome.comparison.warn(format!("group:{group}"), problem(
+        format!("share group {group} has no start offset in {at}, and the source hides its share.auto.offset.reset"),
+        "set that key for the group in this cluster, or grant the mirror's user DescribeConfigs on the group",
+    ));
+        }
+        if read.offsets.is_empty() && self.copied_earlier.contains(&group) {
+            self.outcome.comparison.warn(format!("group:{group}"), problem(
+        format!("the source no longer has the offsets of group {group}, and this cluster keeps their last copy"),
+        "if the group is to start again, delete it after the promotion",
+    ));
+        }
         (!read.offsets.is_empty()).then_some((group, read))
     }
 
@@ -170,7 +237,7 @@ impl<'a> Round<'a> {
     async fn cap(
         &mut self,
         groups: Vec<(GroupId, SourceGroup)>,
-    ) -> Result<Vec<(GroupId, Vec<SourceOffset>)>, Problem> {
+    ) -> Result<Vec<GroupCopy>, Problem> {
         let names = groups.iter().flat_map(|(_, read)| read.offsets.keys().map(|at| &at.topic));
         let names: Vec<_> = names.collect::<BTreeSet<_>>().into_iter().cloned().collect();
         let partition_counts = self.verify_topics(&names).await?;
@@ -199,7 +266,11 @@ impl<'a> Round<'a> {
                     });
                 }
             }
-            capped.push((group, copies));
+            capped.extend((!copies.is_empty()).then_some(GroupCopy {
+                group,
+                is_share: read.is_share,
+                offsets: copies,
+            }));
         }
         Ok(capped)
     }
@@ -246,37 +317,40 @@ impl<'a> Round<'a> {
         None
     }
 
-    async fn write(&mut self, copies: Vec<(GroupId, Vec<SourceOffset>)>, read_at: Timestamp) {
-        let (mirror, mut writes) = (self.mirror, Vec::new());
-        for (group, mut offsets) in copies {
-            while !offsets.is_empty() {
-                let part = offsets.split_off(offsets.len().saturating_sub(WRITE_OFFSETS_MAX.get()));
-                let (shard, term) =
-                    self.shard_of(&group).expect("a listed group has a shard").clone();
-                let group = group.clone();
-                writes.push(async move {
-                    let check = |offsets: &[SourceOffset]| may_write(mirror, offsets);
-                    let result = shard.copy_offsets(term, &group, (part, read_at), check).await;
-                    (group, result)
-                });
-            }
+    async fn write(&mut self, copies: Vec<GroupCopy>, read_at: Timestamp) {
+        let mut writes = Vec::new();
+        for copy in &copies {
+            let (shard, term) = self.shard_of(&copy.group).expect("a listed group has a shard");
+            writes.push(copy.write(self.mirror, shard, *term, read_at));
         }
-        let mut results = pin!(stream::iter(writes).buffered(WRITES_MAX.get()));
-        while let Some((group, result)) = results.next().await {
+        let results: Vec<_> = stream::iter(writes).buffered(WRITES_MAX.get()).collect().await;
+        for (GroupCopy { group, .. }, result) in copies.iter().zip(results) {
+            let (comparison, name) = (&mut self.outcome.comparison, format!("group:{group}"));
             match result {
-                Ok(()) => {}
-                Err(ErrorCode::NonEmptyGroup) => self.wait(format!(
-                    "group {group} is in use in this cluster, and is behind its offsets in the source"
-                )),
-                Err(ErrorCode::InconsistentGroupProtocol) => self.wait(format!(
-                    "group {group} is a share group in this cluster, and cannot take offsets"
-                )),
+                Ok(None) => comparison.count(Kind::Groups, 1, 0),
+                Ok(Some(conflict @ (CopyConflict::Ahead | CopyConflict::Reset))) => {
+                    comparison.count(Kind::Groups, 0, 1);
+                    comparison.warn(name, explain(group, conflict));
+                }
+                // It may yet catch up, so this is no problem.
+                Ok(Some(conflict @ CopyConflict::InUse)) => {
+                    comparison.count(Kind::Groups, 0, 1);
+                    comparison.block(name, explain(group, conflict));
+                }
+                Ok(Some(conflict)) => self.leave_out(group, explain(group, conflict)),
                 Err(error) => {
                     let cause = format!("the offsets of group {group} were not stored: {error}");
-                    self.fail(Some(&group), local(cause));
+                    self.fail(Some(group), local(cause));
                 }
             }
         }
+    }
+
+    /// Notes a group that no retry will copy.
+    fn leave_out(&mut self, group: &GroupId, problem: Problem) {
+        self.outcome.comparison.count(Kind::Groups, 0, 1);
+        self.outcome.comparison.block(format!("group:{group}"), problem.clone());
+        self.outcome.uncopied.get_or_insert(problem);
     }
 
     async fn catch_up(&self) -> Result<(), Problem> {
@@ -327,35 +401,32 @@ fn read_only_topics(mirror: &Mirror, image: &ClusterImage, only: Option<&[TopicI
     topics.collect()
 }
 
-/// The `Mirror` that replaces this one has its own lock, so a round of this one must not write any more.
-/// The image shows a new epoch before the replacement starts.
-fn is_current(mirror: &Mirror, image: &ClusterImage) -> bool {
-    let ours = &mirror.record;
-    let running = mirror.context.running.lock();
-    running.get(&ours.name).is_some_and(|it| std::ptr::eq(&raw const **it, mirror))
-        && image
-            .mirrors()
-            .get(&ours.name)
-            .is_some_and(|it| (it.id, it.epoch) == (ours.id, ours.epoch))
+async fn prepare_share_groups(mirror: &Mirror) -> Result<(), Problem> {
+    if share_version(&mirror.context.cluster.metadata.image()) == 0 {
+        return Err(problem(
+            "share groups are disabled in this cluster",
+            "run `ottla cluster upgrade`",
+        ));
+    }
+    create_topic(mirror, SHARE_STATE_TOPIC, "share.coordinator.state.topic").await
 }
 
-fn may_write(mirror: &Mirror, offsets: &[SourceOffset]) -> bool {
-    let image = mirror.context.cluster.metadata.image();
-    let is_read_only = |it: &SourceOffset| mirror.read_only_topic(&image, it.topic_id).is_some();
-    is_current(mirror, &image) && offsets.iter().all(is_read_only)
-}
-
-/// A standby cluster may have no client that would create `__consumer_offsets`.
-async fn create_offsets_topic(mirror: &Mirror) -> Result<(), Problem> {
-    let exists = |image: &ClusterImage| image.topics().get(OFFSETS_TOPIC).is_some();
+/// A standby cluster may have no client that would create a coordinator's topic. `prefix` is that of its keys.
+async fn create_topic(mirror: &Mirror, name: &'static str, prefix: &str) -> Result<(), Problem> {
+    let exists = |image: &ClusterImage| image.topics().get(name).is_some();
     let metadata = &mirror.context.cluster.metadata;
-    mirror.context.offsets_topic_needed.notify_one();
-    metadata.wait_until(exists).await;
+    if !exists(&metadata.image()) {
+        mirror.context.needed_topics.lock().insert(name);
+        mirror.context.topic_needed.notify_one();
+        metadata.wait_until(exists).await;
+    }
     match exists(&metadata.image()) {
         true => Ok(()),
         false => Err(problem(
-            format!("{OFFSETS_TOPIC} does not exist yet"),
-            "if this lasts, check that this cluster has offsets.topic.replication.factor brokers",
+            format!("{name} does not exist yet"),
+            format!(
+                "if this lasts, check that this cluster has {prefix}.replication.factor brokers"
+            ),
         )),
     }
 }

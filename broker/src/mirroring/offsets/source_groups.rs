@@ -24,7 +24,7 @@ use protocol::{
 };
 use tokio::time::timeout;
 
-use super::members;
+use super::{members, share_groups};
 use crate::mirroring::{
     Problem, problem,
     source::{self, Source, UNREACHABLE, failed},
@@ -54,6 +54,10 @@ const FIND_BATCHED_FROM: i16 = 4;
 /// The first version of OffsetFetch that takes several groups (KIP-709).
 const FETCH_BATCHED_FROM: i16 = 8;
 
+/// The remedy for a group that the source lists, and does not let the mirror read.
+pub(super) const DENIED: &str = "grant the mirror's user Describe on the group and its topics in the \
+    source, or add the group to mirror.groups.exclude";
+
 const LIMIT_REMEDY: &str =
     "select fewer groups with mirror.groups.include or mirror.groups.exclude";
 
@@ -67,13 +71,22 @@ pub(super) struct Topic {
 
 pub(super) type Topics = BTreeMap<TopicName, Topic>;
 
-/// Groups, and whether each has members. `None` if ListGroups did not say.
-pub(super) type Listing = BTreeMap<GroupId, Option<bool>>;
+pub(super) type Listing = BTreeMap<GroupId, Listed>;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Listed {
+    pub(super) is_share: bool,
+    /// `None` if ListGroups did not say.
+    pub(super) has_members: Option<bool>,
+}
 
 /// The state of a group in the source, for the topics of a round.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct SourceGroup {
-    /// With their metadata.
+    pub(super) is_share: bool,
+    /// One of the partitions in which a share group has no start offset yet, if its reset policy is hidden.
+    pub(super) unstarted: Option<TopicPartition>,
+    /// With their metadata. Those of a share group are its start offsets.
     pub(super) offsets: BTreeMap<TopicPartition, (Offset, String)>,
     /// One of the partitions with an offset in an open transaction. Only a final round sees them.
     pub(super) pending: Option<TopicPartition>,
@@ -81,13 +94,13 @@ pub(super) struct SourceGroup {
     pub(super) consumed: Option<BTreeSet<TopicName>>,
 }
 
-type Results<T> = BTreeMap<GroupId, Result<T, Problem>>;
+pub(super) type Results<T> = BTreeMap<GroupId, Result<T, Problem>>;
 
-/// Lists the `wanted` groups of all brokers, except share groups. The failure of a broker comes with
+/// Lists the `wanted` groups of all brokers. The failure of a broker comes with
 /// the groups of the others.
 pub(super) async fn list(
     source: &Source,
-    wanted: impl Fn(&GroupId) -> bool,
+    mut wanted: impl FnMut(&GroupId) -> bool,
 ) -> Result<(Listing, Option<Problem>), Problem> {
     let brokers = source.metadata(Some(&[])).await?.brokers;
     let requests: Vec<_> = brokers.iter().map(|it| list_at(source, source::endpoint(it))).collect();
@@ -95,7 +108,7 @@ pub(super) async fn list(
     let (mut listing, mut failure) = (Listing::new(), None);
     while let Some(response) = responses.next().await {
         for group in response.map_err(|problem| failure = Some(problem)).unwrap_or_default() {
-            if &*group.protocol_type == "share" || !wanted(&group.group_id) {
+            if !wanted(&group.group_id) {
                 continue;
             }
             if listing.len() == GROUPS_MAX {
@@ -105,8 +118,9 @@ pub(super) async fn list(
             let state = Some(&*group.group_state).filter(|state| !state.is_empty());
             let has_members = state.map(|state| !matches!(state, "Empty" | "Dead"));
             // Two brokers may list a group whose coordinator is moving.
-            let entry = listing.entry(group.group_id).or_insert(has_members);
-            *entry = (*entry).max(has_members);
+            let is_share = &*group.protocol_type == "share";
+            let entry = listing.entry(group.group_id).or_insert(Listed { is_share, has_members });
+            entry.has_members = entry.has_members.max(has_members);
         }
     }
     Ok((listing, failure))
@@ -229,10 +243,7 @@ async fn locate(connection: &Connection, groups: &[GroupId]) -> Result<Results<E
 /// The problem for an error code in the source's response about a group.
 pub(super) fn refused(group: &GroupId, error: ErrorCode) -> Problem {
     let remedy = match error {
-        ErrorCode::GroupAuthorizationFailed | ErrorCode::TopicAuthorizationFailed => {
-            "grant the mirror's user Describe on the group and its topics in the source, or add the \
-             group to mirror.groups.exclude"
-        }
+        ErrorCode::GroupAuthorizationFailed | ErrorCode::TopicAuthorizationFailed => DENIED,
         _ => UNREACHABLE,
     };
     problem(format!("the source responds for group {group} with {error}"), remedy)
@@ -253,16 +264,25 @@ impl Reader<'_> {
         groups: &[GroupId],
     ) -> Result<Results<SourceGroup>, Problem> {
         let connection = self.source.connection(at).await?;
+        let (shared, groups): (Vec<_>, Vec<_>) =
+            groups.iter().cloned().partition(|it| self.listing[it].is_share);
+        let mut results =
+            share_groups::read(&connection, shared, self.topics, self.is_final).await?;
+        if groups.is_empty() {
+            return Ok(results);
+        }
         // Members come first: one that left after the read of the offsets may have committed again.
-        let in_doubt = groups.iter().filter(|it| self.is_final && self.listing[*it] != Some(false));
+        let in_doubt = groups
+            .iter()
+            .filter(|it| self.is_final && self.listing[*it].has_members != Some(false));
         let mut consumed =
             members::consumed_topics(&connection, in_doubt.cloned().collect()).await?;
-        let mut results = Results::new();
-        for fetched in self.fetch(&connection, groups).await.map_err(|error| failed(&error))? {
+        for fetched in self.fetch(&connection, &groups).await.map_err(|error| failed(&error))? {
             let group = fetched.group_id.clone();
             let mut result = SourceGroup::from_response(fetched, self.topics);
             // A group that changes its type between two requests is described by neither.
-            let is_listed_active = self.is_final && self.listing.get(&group) == Some(&Some(true));
+            let is_listed_active = self.is_final
+                && self.listing.get(&group).is_some_and(|it| it.has_members == Some(true));
             if let Ok(read) = &mut result {
                 read.consumed =
                     consumed.remove(&group).or_else(|| is_listed_active.then(BTreeSet::new));

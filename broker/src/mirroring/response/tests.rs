@@ -42,20 +42,20 @@ fn restarted() -> Cursor {
 }
 
 fn cause(mut cursor: Cursor, log: &MirrorLog, data: &PartitionData) -> String {
-    cursor.on_response(log, data, Duration::from_secs(60)).unwrap_err().cause
+    cursor.on_response(log, data).unwrap_err().cause
 }
 
 #[test]
 fn restart_fetches_the_last_batch_again_and_appends_only_the_rest() {
     let (mut cursor, log) = (restarted(), log(10));
     assert_eq!(cursor.position(&log).0, Offset(9));
-    let appends = cursor.on_response(&log, &data(0..12, &[]), Duration::ZERO).unwrap();
+    let appends = cursor.on_response(&log, &data(0..12, &[])).unwrap();
     assert!(appends.headers.is_empty() && !cursor.is_verified());
 
     let next = batch(10, 4, "b");
     let partial = batch(12, 4, "c").slice(..70);
     let response = data(0..14, &[batch(8, 3, "a"), next.clone(), partial]);
-    let appends = cursor.on_response(&log, &response, Duration::ZERO).unwrap();
+    let appends = cursor.on_response(&log, &response).unwrap();
     assert!(cursor.is_verified() && appends.gap.is_empty());
     assert_eq!(appends.batches, next);
 }
@@ -92,7 +92,7 @@ fn deleted_range_is_skipped_up_to_the_batch_that_holds_the_sources_start() {
         let (mut cursor, log) = (restarted(), log(10));
         cursor.on_out_of_range(&log, Offset(start)).unwrap();
         assert_eq!(cursor.position(&log).0, Offset(start));
-        let gap = cursor.on_response(&log, &response, Duration::ZERO).unwrap().gap;
+        let gap = cursor.on_response(&log, &response).unwrap().gap;
         (!gap.is_empty()).then_some(gap.start.0..gap.end.0)
     };
     assert_eq!(gap(51, data(51..60, &[batch(50, 3, "b")])), Some(10..50));
@@ -103,23 +103,17 @@ fn deleted_range_is_skipped_up_to_the_batch_that_holds_the_sources_start() {
 }
 
 #[test]
-fn compacted_range_stops_a_mirror_that_is_later_than_the_tombstone_retention() {
+fn compacted_range_after_copied_records_may_have_had_tombstones() {
     let response = data(0..30, &[batch(20, 3, "b")]);
-    let compacted =
-        |end, retention_ms| MirrorLog { tombstone_retention_ms: Some(retention_ms), ..log(end) };
-    assert!(
-        cause(Cursor::default(), &compacted(10, 59_999), &response).contains("missed tombstones")
-    );
-    for log in [compacted(10, 60_000), compacted(0, 1), compacted(20, 1)] {
-        let appends = Cursor::default().on_response(&log, &response, Duration::from_secs(60));
-        assert_eq!(appends.unwrap().headers.len(), 1);
-    }
+    let suspects =
+        |end| Cursor::default().on_response(&log(end), &response).unwrap().may_lack_tombstones;
+    assert_eq!([0, 10, 20].map(suspects), [false, true, false]);
 }
 
 #[test]
 fn missing_epoch_is_filled_in_and_a_falling_or_local_one_is_refused() {
     let response = |epoch| data(0..12, &[batch(10, epoch, "b")]);
-    let appends = Cursor::default().on_response(&log(10), &response(-1), Duration::ZERO);
+    let appends = Cursor::default().on_response(&log(10), &response(-1));
     assert_eq!(appends.unwrap().batches, batch(10, 3, "b"));
     assert!(cause(Cursor::default(), &log(10), &response(2)).contains("falls from 3 to 2"));
     assert!(cause(Cursor::default(), &log(10), &response(100)).contains("overtaken"));

@@ -1,10 +1,11 @@
 //! `ottla acl add`.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use clap::{ArgGroup, Args, ValueEnum};
-use client::Admin;
-use protocol::acl::{Acl, HostPattern, Operation, Permission, ResourceType, WILDCARD};
+use client::{Admin, admin::ConfigResource};
+use protocol::acl::{Acl, AclFilter, HostPattern, Operation, Permission, ResourceType, WILDCARD};
+use tokio::time::timeout;
 
 use super::{
     explain,
@@ -12,6 +13,11 @@ use super::{
     print, report,
 };
 use crate::{Context, Error, connect::Connect, output::Output};
+
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+
+/// The time that the lookups for a warning may take.
+const LOOKUP_TIME_MAX: Duration = Duration::from_secs(2);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -68,6 +74,8 @@ impl Add {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let acls = self.acls()?;
         let admin = Admin::new(self.connect.cluster(false).await?);
+        let closed =
+            timeout(LOOKUP_TIME_MAX, Box::pin(open_resource(&admin, &acls))).await.ok().flatten();
         let results = admin.create_acls(&acls).await;
         let results = results.map_err(|error| explain(error, Operation::Alter))?;
         let (mut added, mut failures) = (Vec::new(), Vec::new());
@@ -78,6 +86,13 @@ impl Add {
             }
         }
         if !added.is_empty() {
+            if let Some(Acl { resource_type, resource_name, .. }) = closed {
+                context.warn(format!(
+                    "the cluster sets {ALLOW_EVERYONE}, and this is the first ACL for {resource_type} \
+                     {resource_name:?}: users without an Allow have now lost their access to it; \
+                     `ottla acl remove` with the same flags undoes this"
+ ));
+            }
             print(&mut context, &self.output, added)?;
         }
         report(&mut context, failures)
@@ -124,4 +139,16 @@ impl Add {
         }
         clients
     }
+}
+
+/// One of `acls` whose resource has been open to everyone for lack of an ACL.
+async fn open_resource<'a>(admin: &Admin, acls: &'a [Acl]) -> Option<&'a Acl> {
+    let broker = admin.describe_cluster().await.ok()?.brokers.first()?.broker_id;
+    let configs = admin.describe_configs(&ConfigResource::Broker(broker)).await.ok()?;
+    // Kafka lists the key only if it is set, and hides its value.
+    configs.iter().find(|it| it.name == ALLOW_EVERYONE && it.value.as_deref() != Some("false"))?;
+    let existing = admin.describe_acls(&AclFilter::default()).await.ok()?;
+    acls.iter().find(|new| {
+        !existing.iter().any(|it| it.covers_resource(new.resource_type, &new.resource_name))
+    })
 }

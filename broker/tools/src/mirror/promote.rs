@@ -7,13 +7,16 @@ use std::time::Duration;
 use clap::Args;
 use client::{Admin, Cluster};
 use metadata::config::MirrorConfig;
-use protocol::api::{describe_mirrors::DescribedMirror, manage_mirror::PROMOTE};
+use protocol::api::{
+    describe_mirrors::{BLOCKING, DescribedMirror, MirrorComparison},
+    manage_mirror::{ManageMirrorRequest, PROMOTE},
+};
 use serde::Serialize;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::history::{Ending, History};
 use super::{
-    Target,
+    ComparisonView, Target,
     selection::{POLL_INTERVAL, Selection, is_outage, pattern},
     view::{PartitionView, names, problems, seconds},
 };
@@ -28,14 +31,20 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 /// long. Until then, the responding broker's metadata may be stale.
 const ABSENCE_MAX: Duration = Duration::from_secs(10);
 
+/// The default limit of the wait for a dry run's checks, which read all of the source's metadata.
+const CHECK_WAIT: Duration = Duration::from_secs(60);
+
 const EXAMPLES: &str = "\
 Stop the source's producers and consumers first. The brokers wait until the source is quiet, nothing
 lags, no transaction is open and no copied group has members. They then copy the group offsets once
-more. The command waits for 300 s, or for --timeout. The promotion goes on without it.
+more, and compare both clusters. A difference that would lose records or positions, or widen access,
+holds the promotion until it is gone or accepted. The command waits for 300 s, or for --timeout.
+The promotion goes on without it.
 
 Examples:
   ottla mirror promote old-kafka --dry-run
   ottla mirror promote old-kafka --topics 'billing-.*'
+  ottla mirror promote old-kafka --accept group:retired-app
   ottla mirror promote old-kafka --cancel";
 
 #[derive(Debug, Args)]
@@ -44,11 +53,14 @@ pub(super) struct Promote {
     /// Promote only the topics whose whole name matches [default: all, which ends the mirror].
     #[arg(long, value_name = "REGEX", value_parser = pattern)]
     topics: Option<String>,
-    /// Show the topics and the current obstacles, and change nothing.
+    /// Promote despite the difference with this name. Repeat the flag for several.
+    #[arg(long, value_name = "DIFFERENCE")]
+    accept: Vec<String>,
+    /// Make every check once, and show the comparison and the obstacles.
     #[arg(long)]
     dry_run: bool,
     /// End the promotion in progress. Its topics stay read-only.
-    #[arg(long, conflicts_with_all = ["topics", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["topics", "accept", "dry_run"])]
     pub(super) cancel: bool,
     #[command(flatten)]
     pub(super) target: Target,
@@ -62,6 +74,7 @@ struct Report {
     partitions: usize,
     /// Only a dry run has any.
     obstacles: Vec<String>,
+    comparison: ComparisonView,
 }
 
 /// A promotion that the controller has accepted.
@@ -76,6 +89,8 @@ struct Promotion<'a> {
     absent_since: Option<Instant>,
     /// The latest reasons to wait.
     waits: Vec<String>,
+    /// The latest comparison while the promotion was in progress.
+    comparison: MirrorComparison,
 }
 
 impl Promote {
@@ -83,7 +98,7 @@ impl Promote {
         let Target { name, connect, output } = &self.target;
         connect.announce(&mut context);
         let report = if self.dry_run {
-            connect.within(self.plan()).await?
+            Box::pin(self.plan()).await?
         } else {
             let limit = connect.timeout.explicit().unwrap_or(WAIT_LIMIT);
             let deadline = Instant::now() + limit;
@@ -101,20 +116,55 @@ impl Promote {
                 );
             }
             let outcome = if promotion.was_done { "already-writable" } else { "promoted" };
-            Report::new(outcome, &promotion.selection, &mirror, Vec::new())
+            // Below metadata.version 6 the last check is not stored. An earlier one may be that of other topics.
+            let is_stored = !mirror.promoted.counts.is_empty()
+                && (!promotion.was_done || promotion.selection.is_whole());
+            promotion.comparison.differences.retain(|it| it.severity != BLOCKING);
+            let comparison = if is_stored { &mirror.promoted } else { &promotion.comparison };
+            Report::new(outcome, &promotion.selection, &mirror, comparison, Vec::new())
         };
         ignore_broken_pipe(output.print_text(&mut *context.output, &report, Report::text))
     }
 
-    async fn plan(&self) -> Result<Report, Error> {
-        let admin = self.target.admin().await?;
-        let mirror = self.target.describe(&admin).await?;
-        let selection = Selection::new(self.topics.as_deref(), &mirror)?;
-        // The controller would refuse these two, which are listed with the other obstacles instead.
-        if !mirror.is_paused && mirror.promotion.is_none() {
-            self.target.manage(&admin, &selection.request(&mirror.name, PROMOTE, true)).await?;
+    fn request(&self, selection: &Selection) -> ManageMirrorRequest {
+        ManageMirrorRequest {
+            accepted: self.accept.clone(),
+            ..selection.request(&self.target.name, PROMOTE, self.dry_run)
         }
-        Ok(Report::new("dry-run", &selection, &mirror, obstacles(&selection, &mirror)))
+    }
+
+    async fn plan(&self) -> Result<Report, Error> {
+        let target = &self.target;
+        let validating = async {
+            let admin = target.admin().await?;
+            let mirror = target.describe(&admin).await?;
+            let selection = Selection::new(self.topics.as_deref(), &mirror)?;
+            // The controller would refuse these two, which are listed with the other obstacles instead.
+            let is_refused =
+                mirror.is_paused || mirror.promotion.is_some() && !selection.is_promoting(&mirror);
+            if !is_refused {
+                target.manage(&admin, &self.request(&selection)).await?;
+            }
+            Ok((admin, mirror, selection, is_refused))
+        };
+        let (admin, mut mirror, selection, is_refused) = target.connect.within(validating).await?;
+        let mut found = obstacles(&selection, &mirror);
+        if !is_refused && !mirror.is_stopped {
+            let limit = target.connect.timeout.explicit().unwrap_or(CHECK_WAIT);
+            let checked = timeout(
+                limit,
+                admin.check_mirror_promotion(&target.name, selection.text(), &self.accept),
+            )
+            .await;
+            let checked = checked.map_err(|_| {
+                Error::Cluster(format!("the checks have not ended within {} s", limit.as_secs()))
+            })?;
+            mirror = checked.map_err(|error| super::explain(error, &target.name, "Alter"))?;
+            if !mirror.comparison.counts.is_empty() || !mirror.promotion_waits.is_empty() {
+                found.clone_from(&mirror.promotion_waits);
+            }
+        }
+        Ok(Report::new("dry-run", &selection, &mirror, &mirror.comparison, found))
     }
 
     async fn start(&self) -> Result<Promotion<'_>, Error> {
@@ -128,8 +178,7 @@ impl Promote {
         let before = target.describe(&admin).await?;
         updated?;
         let mut selection = Selection::new(self.topics.as_deref(), &before)?;
-        let response =
-            target.manage(&admin, &selection.request(&target.name, PROMOTE, false)).await?;
+        let response = target.manage(&admin, &self.request(&selection)).await?;
         let was_done = response.topics.is_empty()
             && selection.is_stopped(&before)
             && !selection.is_promoting(&before);
@@ -137,8 +186,17 @@ impl Promote {
             true => selection.include_earlier(),
             false => history.clear(),
         }
-        let (absent_since, waits) = (None, Vec::new());
-        Ok(Promotion { target, cluster, selection, history, was_done, absent_since, waits })
+        let (absent_since, waits, comparison) = Default::default();
+        Ok(Promotion {
+            target,
+            cluster,
+            selection,
+            history,
+            was_done,
+            absent_since,
+            waits,
+            comparison,
+        })
     }
 }
 
@@ -155,7 +213,10 @@ impl Promotion<'_> {
             }
             if self.waits != noted && Instant::now() >= next_note_at {
                 for wait in self.waits.iter().filter(|wait| !noted.contains(*wait)) {
-                    context.note(format!("waiting: {}", printable(wait)));
+                    context.note(format!(
+                        "waiting: {}",
+                        ComparisonView::of(&self.comparison).explain(wait)
+                    ));
                 }
                 (noted, next_note_at) = (self.waits.clone(), Instant::now() + NOTE_INTERVAL);
             }
@@ -191,7 +252,7 @@ impl Promotion<'_> {
             return Err(Error::Cluster(format!("the promotion of mirror {name} was cancelled")));
         }
         if !is_stopped {
-            self.waits = mirror.promotion_waits;
+            (self.waits, self.comparison) = (mirror.promotion_waits, mirror.comparison);
             return Ok(None);
         }
         let unwritable = self.selection.unwritable(&mirror);
@@ -218,7 +279,8 @@ impl Promotion<'_> {
     }
 }
 
-/// The conditions for a promotion that a description shows not to hold.
+/// The conditions for a promotion that a description shows not to hold. A paused mirror, or a broker of 0.2.0,
+/// gives no more.
 pub(super) fn obstacles(selection: &Selection, mirror: &DescribedMirror) -> Vec<String> {
     let mut obstacles = Vec::new();
     if mirror.is_paused {
@@ -254,11 +316,19 @@ impl Report {
         outcome: &'static str,
         selection: &Selection,
         mirror: &DescribedMirror,
+        comparison: &MirrorComparison,
         obstacles: Vec<String>,
     ) -> Self {
         let partitions = selection.topics(mirror).map(|topic| topic.partitions.len()).sum();
         let topics = selection.names(mirror);
-        Self { mirror: mirror.name.clone(), outcome, topics, partitions, obstacles }
+        Self {
+            mirror: mirror.name.clone(),
+            outcome,
+            topics,
+            partitions,
+            obstacles,
+            comparison: ComparisonView::of(comparison),
+        }
     }
 
     fn text(&self) -> String {
@@ -274,16 +344,14 @@ impl Report {
             _ => format!("Already writable: {subject}."),
         }];
         lines.extend(self.topics.iter().map(|topic| format!("  {}", printable(topic))));
-        lines.extend(self.obstacles.iter().map(|it| format!("obstacle: {}", printable(it))));
+        lines.extend(self.comparison.lines());
+        let others = self.obstacles.iter().filter(|it| !self.comparison.explains(it));
+        lines.extend(others.map(|it| format!("obstacle: {}", printable(it))));
         if self.outcome != "dry-run" {
             lines.push(super::NEXT_STEPS.to_owned());
         } else {
             lines.extend(self.obstacles.is_empty().then(|| "No obstacle is visible.".to_owned()));
-            lines.push(
-                "The promotion itself also checks that no copied group has members in the source.\n\
-                 This was a dry run: nothing was changed."
-                    .to_owned(),
-            );
+            lines.push("This was a dry run: nothing was changed.".to_owned());
         }
         lines.join("\n") + "\n"
     }

@@ -53,6 +53,10 @@ impl Selection {
         }
     }
 
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
     pub(super) fn is_whole(&self) -> bool {
         self.text == MirrorRecord::ALL_TOPICS
     }

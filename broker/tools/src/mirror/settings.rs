@@ -59,6 +59,12 @@ pub(super) struct Alter {
     /// Reset a mirror.* key to its default. Repeat the flag for several.
     #[arg(long, value_name = "KEY")]
     delete_config: Vec<String>,
+    /// Delete the copies of the topics that --topics or --exclude now leave out.
+    #[arg(long)]
+    pub(super) delete_topics: bool,
+    /// Dismiss a stored finding: deleted-keys:TOPIC or skipped:TOPIC. Repeat the flag for several.
+    #[arg(long, value_name = "DIFFERENCE")]
+    pub(super) accept: Vec<String>,
     #[command(flatten)]
     pub(super) target: Target,
 }
@@ -122,7 +128,7 @@ impl Alter {
                 return Err(Error::Usage(format!("{} is both set and deleted", printable(key))));
             }
         }
-        if keys.is_empty() {
+        if keys.is_empty() && self.accept.is_empty() {
             return Err(Error::Usage("there is nothing to change".to_owned())
                 .with_tip("`ottla mirror alter --help` lists the settings"));
         }

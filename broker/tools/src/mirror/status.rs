@@ -128,7 +128,7 @@ pub(super) fn text(view: &MirrorView, has_partitions: bool) -> String {
     if has_partitions && !view.topics.is_empty() {
         text.push_str(&format!("\n{}", partitions_table(view)));
     }
-    let mut notes = String::new();
+    let mut notes: String = view.comparison.lines().into_iter().map(|line| line + "\n").collect();
     if let skipped @ 1.. = totals.skipped_offsets {
         notes.push_str(&format!(
             "skipped: the source's retention deleted {skipped} offsets before they were copied\n"
@@ -137,7 +137,8 @@ pub(super) fn text(view: &MirrorView, has_partitions: bool) -> String {
     if let Some(pattern) = &view.promotion {
         notes.push_str(&format!("promoting the topics that match {}\n", printable(pattern)));
     }
-    notes.extend(view.promotion_waits.iter().map(|wait| format!("waiting: {}\n", printable(wait))));
+    let waits = view.promotion_waits.iter().filter(|wait| !view.comparison.explains(wait));
+    notes.extend(waits.map(|wait| format!("waiting: {}\n", printable(wait))));
     for problem in &view.problems {
         let remedy = printable(&problem.failure.remedy);
         notes.push_str(&format!("problem: {}\n  remedy: {remedy}\n", problem.summary()));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use protocol::api::describe_mirrors::{DescribedMirror, MirrorPartition, MirrorTopic};
 use serde::Serialize;
 
-use super::settings::BOOTSTRAP_SERVERS;
+use super::{ComparisonView, settings::BOOTSTRAP_SERVERS};
 use crate::printable;
 
 /// The most topics or partitions that one line of text names.
@@ -27,6 +27,8 @@ pub(super) struct MirrorView {
     pub(super) promotion_waits: Vec<String>,
     pub(super) problems: Vec<Problem>,
     pub(super) topics: Vec<TopicView>,
+    /// That of the promotion, once the mirror has stopped.
+    pub(super) comparison: ComparisonView,
 }
 
 #[derive(Serialize)]
@@ -106,6 +108,11 @@ impl MirrorView {
             promotion_waits: mirror.promotion_waits.clone(),
             problems: problems(mirror),
             topics: topics.collect(),
+            comparison: ComparisonView::of(if mirror.is_stopped {
+                &mirror.promoted
+            } else {
+                &mirror.comparison
+            }),
         }
     }
 }

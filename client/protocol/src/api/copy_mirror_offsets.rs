@@ -3,6 +3,7 @@
 //!
 //! The request holds no offsets. The broker reads them from the source, so a late request is harmless.
 
+use super::describe_mirrors::MirrorComparison;
 use crate::{ErrorCode, PartitionIndex, TopicId, Uuid};
 
 crate::api! {
@@ -13,6 +14,8 @@ crate::api! {
         name: String { 0.. },
         mirror_id: Uuid { 0.. },
         topics: Vec<TopicId> { 0.. },
+        /// The names of the accepted differences, which are no reason to wait.
+        accepted: Vec<String> { 0.., tag 0 },
     }
 
     /// The result.
@@ -22,5 +25,7 @@ crate::api! {
         shards: Vec<PartitionIndex> { 0.. },
         /// The reasons why the copied offsets may not be final, such as a group with members in the source.
         waits: Vec<String> { 0.. },
+        /// Of the groups in these shards.
+        comparison: MirrorComparison { 0.., tag 0 },
     }
 }

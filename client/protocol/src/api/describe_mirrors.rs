@@ -4,6 +4,13 @@
 use super::manage_mirror::MirrorConfigEntry;
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
+/// A difference that stops a promotion until it is accepted by its name.
+pub const BLOCKING: i8 = 0;
+/// A difference that loses nothing, or a comparison that the source does not allow.
+pub const WARNING: i8 = 1;
+/// A difference that the operator has accepted, or that the mirror's settings ask for.
+pub const ACCEPTED: i8 = 2;
+
 crate::api! {
     key DescribeMirrors, versions 0..=0, flexible 0..;
 
@@ -13,6 +20,11 @@ crate::api! {
         name: Option<String> { 0.. },
         /// Between brokers: describes only this broker's own work, and the partitions that it leads.
         is_local: bool { 0.. },
+        /// A pattern of topics. The broker first makes every check of their promotion, and responds with the results in
+        /// `promotion_waits` and `comparison`. It needs `name`, and Alter on the cluster.
+        dry_run: Option<String> { 0.., tag 0 },
+        /// The names of the differences that the dry run takes as accepted.
+        accepted: Vec<String> { 0.., tag 1 },
     }
 
     /// The mirrors, by name.
@@ -40,6 +52,50 @@ crate::api! {
         problems: Vec<MirrorProblem> { 0.. },
         /// By name.
         topics: Vec<MirrorTopic> { 0.. },
+        /// Of the read-only topics, as of the latest copies.
+        comparison: MirrorComparison { 0.., tag 0 },
+        /// The last check of the last promotion; empty after a failover.
+        promoted: MirrorComparison { 0.., tag 1 },
+    }
+
+    struct MirrorComparison {
+        /// A kind that is not compared yet has no entry.
+        counts: Vec<MirrorCount> { 0.. },
+        /// The most severe first.
+        differences: Vec<MirrorDifference> { 0.. },
+    }
+
+    struct MirrorCount {
+        /// `topics`, `records`, `groups`, `configs` or `acls`.
+        kind: String { 0.. },
+        copied: i64 { 0.. },
+        left_out: i64 { 0.. },
+    }
+
+    struct MirrorDifference {
+        /// `KIND` or `KIND:SUBJECT`.
+        name: String { 0.. },
+        /// A constant of this module.
+        severity: i8 { 0.. },
+        cause: String { 0.. },
+        remedy: String { 0.. },
+    }
+
+    struct MirrorFindings {
+        /// Rises with each change.
+        version: i32 { 0.. },
+        /// The source may have compacted the offsets below this one before they were copied. 0 = the keys were never
+        /// compared with the source's; -1 = they were compared since.
+        unverified_end: Offset { 0.., default 0 },
+        /// The keys that the copy has, and the source has deleted.
+        deleted_keys: i64 { 0.. },
+        /// Identifies those keys, also once they are accepted.
+        keys_digest: i64 { 0.. },
+        /// Whether the source has compacted away the marker of a transaction that is open in the copy.
+        lacks_marker: bool { 0.. },
+        /// The offsets that the source deleted before they were copied, and the end of the last ones.
+        skipped_offsets: i64 { 0.. },
+        skipped_end: Offset { 0.., default 0 },
     }
 
     struct MirrorProblem {
@@ -83,9 +139,13 @@ crate::api! {
         open_transactions: i32 { 0.. },
         /// The copied transactions that this leader has aborted after a failover.
         aborted_transactions: i32 { 0.. },
-        /// The offsets that the source's retention deleted before this leader could copy them.
+        /// The offsets that the source's retention deleted before they were copied.
         skipped_offsets: i64 { 0.. },
         /// Why the partition is not being copied.
         problem: Option<MirrorProblem> { 0.. },
+        log_start_offset: Offset { 0.., tag 0, default 0 },
+        findings: MirrorFindings { 0.., tag 1 },
+        /// Whether the keys have yet to be compared with the source's.
+        awaits_key_check: bool { 0.., tag 2 },
     }
 }

@@ -37,6 +37,10 @@ crate::api! {
         validate_only: bool { 0.. },
         /// The id that the source has reported. The broker that receives the request sets it.
         source_cluster_id: Option<String> { 0.. },
+        /// Names of differences. A promotion goes on despite them, and a change dismisses the stored ones.
+        accepted: Vec<String> { 0.., tag 0 },
+        /// Whether a change deletes the read-only topics that it deselects. Otherwise it is refused.
+        deletes_topics: bool { 0.., tag 1 },
     }
 
     /// The result.

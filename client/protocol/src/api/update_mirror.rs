@@ -1,8 +1,12 @@
 //! UpdateMirror (key 10062, an Ottla extension): a mirror's coordinator has the controller apply the changes
 //! that it has found in the source.
 
-use super::{create_acls::AclCreation, manage_mirror::MirrorConfigEntry};
-use crate::{ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid};
+use super::{
+    create_acls::AclCreation,
+    describe_mirrors::{MirrorComparison, MirrorFindings},
+    manage_mirror::MirrorConfigEntry,
+};
+use crate::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName, Uuid};
 
 crate::api! {
     key UpdateMirror, versions 0..=0, flexible 0..;
@@ -19,6 +23,10 @@ crate::api! {
         /// Completes the promotion in progress, if these are exactly its read-only topics. The request then has
         /// no other change.
         promoted: Option<Vec<PromotedTopic>> { 0.. },
+        /// The result of that promotion's last check.
+        comparison: MirrorComparison { 0.., tag 0 },
+        /// From the partitions' leaders.
+        findings: Vec<PartitionFindings> { 0.., tag 1 },
     }
 
     /// The result.
@@ -38,6 +46,14 @@ crate::api! {
         source_leader_epoch: LeaderEpoch { 0.. },
         /// The topic configs to set or remove.
         configs: Vec<MirrorConfigEntry> { 0.. },
+    }
+
+    struct PartitionFindings {
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
+        leader_epoch: LeaderEpoch { 0.. },
+        /// With the version of the findings that they replace.
+        findings: MirrorFindings { 0.. },
     }
 
     struct PromotedTopic {

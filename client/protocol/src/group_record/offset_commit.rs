@@ -35,5 +35,8 @@ crate::versioned! {
         topic_id: TopicId { 4.., tag 0 },
         /// An Ottla extension: a mirror copied the offset from its source.
         is_copied: bool { 4.., tag 10460 },
+        /// An Ottla extension, on a mirror topic: the offset from which the group was moved back, until it has reached
+        /// that offset again; 0 = none.
+        rewound_from: Offset { 4.., tag 10461, default Offset(0) },
     }
 }

@@ -112,6 +112,15 @@ crate::versioned! {
         initializing_topics: Vec<TopicPartitionsInfo> { 0.. },
         initialized_topics: Vec<TopicPartitionsInfo> { 0.. },
         deleting_topics: Vec<DeletingTopic> { 0.. },
+        /// Ottla's extension, for mirror topics.
+        mirrored_starts: Vec<MirroredStart> { 0.., tag 10460 },
+    }
+
+    struct MirroredStart {
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
+        /// The start offset that the mirror has copied last; -1 = an administrator has set another since.
+        offset: Offset { 0.. },
     }
 
     struct TopicPartitionsInfo {

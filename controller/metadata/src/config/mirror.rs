@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{ConfigDef, NamePattern, Overrides, topic_key};
+use super::{ConfigDef, Effect, NamePattern, Overrides, topic_key};
 use crate::{generation::reports::INTERNAL_TOPICS, record::MirrorConfigEntry};
 
 const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
@@ -98,6 +98,7 @@ pub struct MirrorConfig {
     /// The included and the excluded names.
     topics: [NamePattern; 2],
     groups: [NamePattern; 2],
+    includes_groups: bool,
     excluded_configs: NamePattern,
 }
 
@@ -157,6 +158,7 @@ impl MirrorConfig {
             quiet_period: time("mirror.promote.quiet.ms"),
             topics: ["mirror.topics.include", "mirror.topics.exclude"].map(pattern),
             groups: ["mirror.groups.include", "mirror.groups.exclude"].map(pattern),
+            includes_groups: !value("mirror.groups.include").text().is_empty(),
             excluded_configs: pattern("mirror.topic.properties.exclude"),
         }
     }
@@ -175,11 +177,29 @@ impl MirrorConfig {
         included.matches(group_id) && !excluded.matches(group_id)
     }
 
+    /// Whether `mirror.groups.exclude`, or an empty `mirror.groups.include`, leaves a group out on purpose.
+    #[must_use]
+    pub fn excludes_group(&self, group_id: &str) -> bool {
+        !self.includes_groups || self.groups[1].matches(group_id)
+    }
+
+    /// Whether `mirror.topics.exclude` leaves a topic out.
+    #[must_use]
+    pub fn excludes_topic(&self, name: &str) -> bool {
+        self.topics[1].matches(name)
+    }
+
+    /// Whether the mirror's settings replace the source's value of a topic key, or leave it out.
+    #[must_use]
+    pub fn overrides_config(&self, key: &str) -> bool {
+        self.topic_configs.contains_key(key) || self.excluded_configs.matches(key)
+    }
+
     /// Whether a topic key follows the source. Vendors' keys, throttles, and the keys of durability
     /// and of tiered storage never do.
     #[must_use]
     pub fn copies_config(&self, key: &str) -> bool {
-        topic_key(key).is_some()
+        topic_key(key).is_some_and(|def| !matches!(def.effect, Effect::Ignored(_)))
             && !UNCOPIED_TOPIC_KEYS.iter().any(|prefix| key.starts_with(prefix))
             && !self.excluded_configs.matches(key)
     }
@@ -269,7 +289,8 @@ fn is_address(text: &str) -> bool {
 
 /// Whether a client would read a file because of this setting. A broker's files, such as its own key
 /// store, must not serve as a mirror's credentials, nor be sent to the source as a token.
-fn names_file(key: &str, value: &str) -> bool {
+#[must_use]
+pub fn names_file(key: &str, value: &str) -> bool {
     let is_file_url = value.trim().get(..5).is_some_and(|it| it.eq_ignore_ascii_case("file:"));
     key.ends_with(".location")
         || key.ends_with(".url") && is_file_url

@@ -17,7 +17,7 @@ use super::{Decision, Refusal};
 use crate::{
     ClusterImage, MetadataVersion,
     acl::text_bytes,
-    record::{AclRecord, RemoveAclRecord},
+    record::{AclRecord, MirrorAclRecord, RemoveAclRecord},
 };
 
 /// The limit on a cluster's ACLs. Every node holds them in memory, and a snapshot in one message.
@@ -44,9 +44,12 @@ impl ClusterImage {
     /// Decides CreateAcls. Each ACL has its own result, and one that exists is no error.
     pub fn create_acls(&self, request: CreateAclsRequest) -> Decision<CreateAclsResponse> {
         let (mut added, mut bytes) = (BTreeSet::new(), self.acls().text_bytes());
+        let mut released = BTreeSet::new();
         let create = |creation: AclCreation| -> Result<(), Refusal> {
             let acl = self.valid_acl(creation)?;
             if self.acls().contains(&acl) || added.contains(&acl) {
+                // The ACL is now the administrator's, and stays when a mirror's source removes it.
+                released.extend(self.mirrors().copiers_of(&acl).map(|id| (id, acl.clone())));
                 return Ok(());
             }
             let limit = if added.len() == ACLS_PER_REQUEST_MAX {
@@ -71,7 +74,10 @@ impl ClusterImage {
             }
         };
         let results = request.creations.into_iter().map(create).map(result).collect();
-        let records = added.into_iter().map(|acl| AclRecord(acl).into()).collect();
+        let released = released.into_iter().map(|(mirror_id, acl)| {
+            MirrorAclRecord { mirror_id, acl: AclRecord(acl), is_copied: false }.into()
+        });
+        let records = added.into_iter().map(|acl| AclRecord(acl).into()).chain(released).collect();
         Decision { records, response: CreateAclsResponse { results, ..Default::default() } }
     }
 
@@ -170,6 +176,7 @@ impl<'a> Deletion<'a> {
             );
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
+        image.check_unmirrored_acls(&matching)?;
         self.listed += matching.len();
         self.acls.extend(matching.iter().copied());
         Ok(matching)

@@ -50,6 +50,16 @@ impl ClusterImage {
         request: &IncrementalAlterConfigsRequest,
         settings: &Settings,
     ) -> Decision<IncrementalAlterConfigsResponse> {
+        self.change_configs(request, false, settings)
+    }
+
+    /// Only a topic's mirror may change the configs that it copies.
+    pub(super) fn change_configs(
+        &self,
+        request: &IncrementalAlterConfigsRequest,
+        is_mirror: bool,
+        settings: &Settings,
+    ) -> Decision<IncrementalAlterConfigsResponse> {
         let mut requested: BTreeMap<_, usize> = BTreeMap::new();
         for resource in &request.resources {
             *requested.entry((resource.resource_type, &resource.resource_name)).or_default() += 1;
@@ -62,7 +72,7 @@ impl ClusterImage {
             // A duplicated resource gets a single result.
             let altered = match requested.remove(&key) {
                 None => continue,
-                Some(1) => self.alter_resource(resource, &after, &mut counts, settings),
+                Some(1) => self.alter_resource(resource, &after, is_mirror, &mut counts, settings),
                 Some(_) => Err(Refusal::new(
                     ErrorCode::InvalidRequest,
                     "Each resource must appear at most once.",
@@ -171,6 +181,7 @@ impl ClusterImage {
         &self,
         request: &AlterConfigsResource,
         after: &Self,
+        is_mirror: bool,
         counts: &mut groups_and_clients::ResourceCounts,
         settings: &Settings,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
@@ -198,6 +209,9 @@ impl ClusterImage {
                 });
                 validate_topic(&Layers { topic: &checked, ..layers })?;
                 let topic = self.topics().get(&resource.name).expect("the resource was resolved");
+                if !is_mirror {
+                    self.check_unmirrored_configs(topic, current, &desired)?;
+                }
                 remote_log =
                     after.remote_log_change((&topic.name, topic.id), &desired, settings)?;
             }

@@ -2,18 +2,21 @@
 //! coordinator finds in the source, and `acls` the ACLs among them. This file has the stop, which
 //! both a failover and a promotion end in.
 
+mod acl_plan;
 mod acls;
+mod findings;
 mod manage;
 #[cfg(test)]
 mod tests;
 mod update;
 
+pub use acl_plan::MirrorAclPlan;
 use protocol::{ErrorCode, Uuid};
 
 use super::Refusal;
 use crate::{
     ClusterImage, MetadataRecord, MetadataVersion, Topic,
-    config::NamePattern,
+    config::{NamePattern, Overrides},
     record::{MirrorRecord, MirrorTopicRecord},
 };
 
@@ -40,6 +43,34 @@ impl ClusterImage {
         stopped.map(MetadataRecord::from).chain([next_epoch(mirror).into()]).collect()
     }
 
+    /// Refuses an administrator's change to a topic config that the topic's mirror would undo.
+    pub(super) fn check_unmirrored_configs(
+        &self,
+        topic: &Topic,
+        current: &Overrides,
+        desired: &Overrides,
+    ) -> Result<(), Refusal> {
+        let Some(mirror) = self.mirrors().copier_of(topic.id) else { return Ok(()) };
+        let (name, config) = (&mirror.name, mirror.config());
+        let mut changed = current
+            .keys()
+            .chain(desired.keys())
+            .filter(|key| current.get(*key) != desired.get(*key));
+        match changed
+            .find(|key| config.copies_config(key) || config.topic_configs.contains_key(*key))
+        {
+            None => Ok(()),
+            Some(key) => Err(Refusal::new(
+                ErrorCode::PolicyViolation,
+                format!(
+                    "Mirror '{name}' sets {key} of this topic, and would undo the change. Change it in the \
+                 source, use `ottla mirror alter {name} --topic-config {key}=VALUE`, or add the key to \
+                 mirror.topic.properties.exclude."
+                ),
+            )),
+        }
+    }
+
     /// Why mirrors prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
     pub(super) fn mirror_downgrade_blocker(&self, level: i16) -> Option<String> {
         if level >= MetadataVersion::MIRRORING.level() {
@@ -59,7 +90,9 @@ impl ClusterImage {
 }
 
 fn next_epoch(mirror: MirrorRecord) -> MirrorRecord {
-    MirrorRecord { epoch: mirror.epoch.saturating_add(1), ..mirror }
+    // An acceptance ends with its promotion.
+    let accepted = if mirror.promotion.is_some() { mirror.accepted } else { Vec::new() };
+    MirrorRecord { epoch: mirror.epoch.saturating_add(1), accepted, ..mirror }
 }
 
 fn matching<'a>(mut topics: Vec<&'a Topic>, pattern: &str) -> Result<Vec<&'a Topic>, Refusal> {

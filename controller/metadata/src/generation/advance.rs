@@ -96,6 +96,7 @@ impl ClusterImage {
                     mirror.epoch = advanced_epoch(mirror.epoch, steps)
                         .ok_or(AdvanceError::Overflow("a mirror's epoch"))?;
                     (mirror.is_paused, mirror.promotion) = (!mirror.is_stopped(), None);
+                    mirror.accepted.clear();
                 }
                 _ => {}
             }

@@ -5,11 +5,14 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{TopicId, Uuid, acl::Acl};
+use protocol::{PartitionIndex, TopicId, Uuid, acl::Acl, api::describe_mirrors::MirrorFindings};
 
 use crate::{
     MetadataRecord,
-    record::{AclRecord, MirrorAclRecord, MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord},
+    record::{
+        AclRecord, MirrorAclRecord, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord,
+        RemoveMirrorRecord,
+    },
 };
 
 /// The mirrors by name, and their topics by id.
@@ -17,6 +20,7 @@ use crate::{
 pub struct Mirrors {
     by_name: BTreeMap<String, Arc<MirrorRecord>>,
     topics: Arc<BTreeMap<TopicId, Arc<MirrorTopicRecord>>>,
+    partitions: Arc<BTreeMap<(TopicId, PartitionIndex), MirrorPartitionRecord>>,
     /// By mirror id. No set is empty, and the cluster has each of the ACLs.
     acls: BTreeMap<Uuid, Arc<BTreeSet<Acl>>>,
 }
@@ -61,6 +65,18 @@ impl Mirrors {
         self.topic(topic_id).is_some_and(|topic| !topic.is_stopped)
     }
 
+    /// The mirror that copies a read-only topic.
+    #[must_use]
+    pub fn copier_of(&self, topic_id: TopicId) -> Option<&Arc<MirrorRecord>> {
+        self.get(&self.topic(topic_id).filter(|topic| !topic.is_stopped)?.mirror)
+    }
+
+    /// The stored findings about a partition.
+    #[must_use]
+    pub fn findings(&self, key: (TopicId, PartitionIndex)) -> MirrorFindings {
+        self.partitions.get(&key).map(|it| it.findings.clone()).unwrap_or_default()
+    }
+
     /// The ACLs that a mirror has created, in order. An ACL that an administrator created first, or
     /// has deleted since, is not among them.
     pub fn copied_acls(&self, mirror_id: Uuid) -> impl Iterator<Item = &Acl> {
@@ -81,7 +97,8 @@ impl Mirrors {
                 MirrorAclRecord { mirror_id, acl: AclRecord(acl.clone()), is_copied: true }.into()
             })
         });
-        mirrors.chain(topics).chain(acls)
+        let partitions = self.partitions.values().map(|it| it.clone().into());
+        mirrors.chain(topics).chain(partitions).chain(acls)
     }
 
     pub(super) fn set(&mut self, record: &MirrorRecord) {
@@ -104,6 +121,20 @@ impl Mirrors {
 
     pub(super) fn remove_topic(&mut self, topic_id: TopicId) {
         Arc::make_mut(&mut self.topics).remove(&topic_id);
+        Arc::make_mut(&mut self.partitions).retain(|(id, _), _| *id != topic_id);
+    }
+
+    pub(super) fn set_partition(&mut self, record: &MirrorPartitionRecord) {
+        Arc::make_mut(&mut self.partitions)
+            .insert((record.topic_id, record.partition), record.clone());
+    }
+
+    /// After a downgrade. The leaders then compare the keys again.
+    pub(super) fn drop_findings(&mut self) {
+        self.partitions = Arc::default();
+        for mirror in self.by_name.values_mut().map(Arc::make_mut) {
+            (mirror.accepted, mirror.promoted) = Default::default();
+        }
     }
 
     pub(super) fn set_acl(&mut self, record: &MirrorAclRecord) {

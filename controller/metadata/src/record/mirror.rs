@@ -2,11 +2,13 @@
 
 pub use protocol::api::manage_mirror::MirrorConfigEntry;
 use protocol::{
-    Context, DecodeError, LeaderEpoch, Reader, Sink, Stored, Timestamp, TopicId, Uuid, Wire,
+    Context, DecodeError, LeaderEpoch, PartitionIndex, Reader, Sink, Stored, Timestamp, TopicId,
+    Uuid, Wire,
+    api::describe_mirrors::{MirrorComparison, MirrorFindings},
 };
 
 use super::AclRecord;
-use crate::config::{MirrorConfig, is_public_mirror_key};
+use crate::config::{MirrorConfig, NamePattern, is_public_mirror_key};
 
 protocol::stored! {
     /// The whole state of one mirror. It replaces the record with the same name.
@@ -26,6 +28,10 @@ protocol::stored! {
         /// The patterns of the completed promotions and failovers. The mirror creates no matching
         /// topic.
         stopped_topics: Vec<String> { 0.. },
+        /// The names of the differences that the promotion in progress accepts, sorted.
+        accepted: Vec<String> { 0.., tag 0 },
+        /// The last check of the last promotion; empty after a failover.
+        promoted: MirrorComparison { 0.., tag 1 },
     }
 
     /// Deletes a mirror. The records of its stopped topics stay, and so do its ACLs.
@@ -52,9 +58,18 @@ protocol::stored! {
         /// Whether a promotion or a failover has made the topic writable.
         is_stopped: bool { 0.. },
     }
+
+    /// The findings about one partition of a mirror topic. They last as long as the topic.
+    type 94, versions 0..=0;
+    MirrorPartitionRecord {
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
+        findings: MirrorFindings { 0.. },
+    }
 }
 
 impl Eq for MirrorRecord {}
+impl Eq for MirrorPartitionRecord {}
 
 impl MirrorRecord {
     /// The pattern of a promotion or a failover of the whole mirror.
@@ -64,6 +79,12 @@ impl MirrorRecord {
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.stopped_topics.iter().any(|pattern| pattern == Self::ALL_TOPICS)
+    }
+
+    /// The compiled `stopped_topics`.
+    #[must_use]
+    pub fn stopped_patterns(&self) -> Vec<NamePattern> {
+        self.stopped_topics.iter().flat_map(|it| NamePattern::new(it)).collect()
     }
 
     /// The parsed configuration. Each call compiles its patterns.

@@ -141,6 +141,9 @@ metadata::config_keys! {
     /// `SCRAM-SHA-512=[name=admin,password=secret]`. Give every initial controller the same. It is
     /// read only when a controller is formatted, or formats itself.
     "ottla.scram.initial.users": Password = null;
+    /// The `config.providers` that may supply a mirror's credentials, which then stay out of the
+    /// metadata. Each needs `allowed.paths` or `allowlist.pattern`.
+    "ottla.mirror.config.providers": List = "";
     /// The time within which a new connection to a SASL listener must log in, in milliseconds.
     "ottla.sasl.login.timeout.ms": Int = "10000", at_least(1);
     /// The number of metadata log entries between two snapshots.

@@ -4,16 +4,16 @@ use std::{ops::Range, sync::Arc};
 
 use base::runtime::{blocking, observer::Event};
 use bytes::Bytes;
-use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
+use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction};
 use replica::{Fetch, FetchIsolation, Follower, Operation, Served, ServedBy};
 use storage::Slice;
 use tokio::time::Instant;
 
-use crate::fetch_session::CachedOffsets;
 use crate::{
-    fetch_session::FetchPartition,
-    partition::{FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts},
+    fetch_session::{CachedOffsets, FetchPartition},
+    partition::{FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts, Records},
     purgatory::session_watch::{PartitionWatch, Reader},
+    stored_batches::StoredBatches,
 };
 
 /// The follower that sent a Fetch request, and when.
@@ -175,6 +175,39 @@ impl Partition {
         match bounds.leader_epoch == leader_epoch {
             true => Ok(bounds.log_start_offset..bounds.up_to),
             false => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+
+    /// Reads whole batches for the leader's own use: at least one, if there is any. An offset outside of the log gives none.
+    pub async fn read_batches(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        offset: Offset,
+        bytes_max: usize,
+        isolation: FetchIsolation,
+    ) -> Result<(Bytes, Vec<AbortedTransaction>), ErrorCode> {
+        let spec = ReadSpec {
+            offset,
+            bytes_max,
+            min_one_batch: true,
+            isolation,
+            served_by: ServedBy::Leader,
+            follower: None,
+            log_start_offset: Offset(-1),
+            current_leader_epoch: leader_epoch,
+            last_fetched_epoch: LeaderEpoch(-1),
+            // The batches' headers are needed, so the bytes cannot stay in their file.
+            shortcuts: ReadShortcuts::default(),
+        };
+        let records = match self.read(&spec).map(|read| read.records) {
+            Ok(Some(located)) => self.read_records(located).await,
+            other => other.map(|_| Records::default()),
+        };
+        match records {
+            Ok(Records { batches: StoredBatches::Buffer(bytes), aborted }) => Ok((bytes, aborted)),
+            Ok(_) => unreachable!("a read without shortcuts returns a buffer"),
+            Err(ErrorCode::OffsetOutOfRange) => Ok(Default::default()),
+            Err(error) => Err(error),
         }
     }
 

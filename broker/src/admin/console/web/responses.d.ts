@@ -339,6 +339,10 @@ export interface Mirror extends MirrorProgress {
   wait_count: number
   problems: MirrorProblem[]
   problem_count: number
+  comparison: {
+    counts: { kind: string, copied: number, left_out: number }[]
+    differences: { name: string, severity: 'blocking' | 'warning' | 'accepted', cause: string, remedy: string }[]
+  }
   read_only_topics: number
   offsets_age_ms: number | null
 }

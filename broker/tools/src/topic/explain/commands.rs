@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::topic::partition_list::PartitionList;
+use crate::{printable::shell_word, topic::partition_list::PartitionList};
 
 /// The arguments that every suggested command repeats.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +51,7 @@ impl Commands {
     fn for_topic(&self, action: &str, flags: &[String]) -> String {
         let topic = match self.topic.starts_with('-') {
             true => flag("--topic", &self.topic),
-            false => quote(&self.topic),
+            false => shell_word(&self.topic),
         };
         let mut words = vec![format!("ottla topic {action}"), topic];
         words.extend_from_slice(flags);
@@ -72,15 +72,7 @@ impl Commands {
 
 /// A value that starts with a dash must be attached to its flag.
 fn flag(name: &str, value: &str) -> String {
-    format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quote(value))
-}
-
-fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.,:/".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, shell_word(value))
 }
 
 #[cfg(test)]

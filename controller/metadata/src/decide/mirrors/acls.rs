@@ -3,14 +3,18 @@
 use std::collections::BTreeSet;
 
 use protocol::{
-    Uuid,
-    acl::{Acl, ResourceType},
+    ErrorCode, Uuid,
+    acl::{Acl, Permission, ResourceType},
     api::create_acls::{AclCreation, CreateAclsRequest},
 };
 
-use super::invalid;
+use super::{
+    acl_plan::{Allows, Scope},
+    invalid,
+};
 use crate::{
-    ACLS_MAX, ACLS_PER_REQUEST_MAX, ClusterImage, Decision, MetadataRecord, Refusal, Topic,
+    ACLS_MAX, ACLS_PER_REQUEST_MAX, ClusterImage, Decision, MetadataRecord, Refusal,
+    config::MirrorConfig,
     record::{AclRecord, MirrorAclRecord, RemoveAclRecord},
 };
 
@@ -24,6 +28,27 @@ impl ClusterImage {
     pub fn mirror_lacks_acl(&self, mirror_id: Uuid, acl: &Acl) -> bool {
         let copiers: Vec<_> = self.mirrors().copiers_of(acl).collect();
         !self.acls().contains(acl) || !copiers.is_empty() && !copiers.contains(&mirror_id)
+    }
+
+    /// Refuses an administrator's deletion of ACLs that a mirror would copy again.
+    pub(in crate::decide) fn check_unmirrored_acls(&self, acls: &[&Acl]) -> Result<(), Refusal> {
+        for mirror in self
+            .mirrors()
+            .iter()
+            .filter(|it| !it.is_stopped() && MirrorConfig::enables_acls(&it.configs))
+        {
+            if let Some(acl) =
+                acls.iter().find(|acl| self.mirrors().copiers_of(acl).any(|id| id == mirror.id))
+            {
+                let name = &mirror.name;
+                let message = format!(
+                    "Mirror '{name}' would copy the ACL {acl} again. Remove it in the source, add a Deny \
+                     here, or first run `ottla mirror alter {name} --config mirror.acls.enable=false`."
+                );
+                return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+            }
+        }
+        Ok(())
     }
 
     /// The records that make `acls` the mirror's ACLs. One refused ACL refuses them all, because an
@@ -49,22 +74,27 @@ impl ClusterImage {
                 is_copied,
             })
         };
-        let [read_only, stopped] = [false, true].map(|it| self.mirror_topics(mirror_id, it));
-        let removal = |acl: &Acl| {
+        let scope = Scope::new(self, mirror_id);
+        // A Deny stays as long as an Allow that it limits outlasts the source's.
+        let kept =
+            Allows::new(self.acls().iter().filter(|acl| scope.stays(acl) && !wanted.contains(acl)));
+        let (mut records, mut replacements) = (Vec::new(), BTreeSet::new());
+        for acl in self.mirrors().copied_acls(mirror_id).filter(|acl| !wanted.contains(acl)) {
             let is_shared = self.mirrors().copiers_of(acl).any(|id| id != mirror_id);
-            // The applications of a promoted topic depend on its ACLs.
-            let is_promoted = covers_any(acl, &stopped) && !covers_any(acl, &read_only);
-            match is_shared || is_promoted {
-                true => copy(acl, false),
-                false => RemoveAclRecord(acl.clone()).into(),
+            let is_needed =
+                acl.permission == Permission::Deny && kept.limited_by(acl).next().is_some();
+            if is_shared || is_needed || scope.stays(acl) {
+                records.push(copy(acl, false));
+            } else {
+                records.push(RemoveAclRecord(acl.clone()).into());
+                replacements.extend(scope.replacements(acl));
             }
-        };
-        let gone = self.mirrors().copied_acls(mirror_id).filter(|acl| !wanted.contains(acl));
-        let mut records: Vec<_> = gone.map(removal).collect();
+        }
         let mut image = self.clone();
         records.iter().for_each(|record| image.replay(record));
 
-        let missing: Vec<_> = wanted.iter().filter(|acl| !self.acls().contains(acl)).collect();
+        let missing: Vec<_> =
+            wanted.union(&replacements).filter(|acl| !self.acls().contains(acl)).collect();
         for acls in missing.chunks(ACLS_PER_REQUEST_MAX) {
             let creations = acls.iter().map(|acl| Acl::clone(acl).into()).collect();
             let Decision { records: created, response } =
@@ -82,13 +112,4 @@ impl ClusterImage {
         records.extend(new.map(|acl| copy(acl, true)));
         Ok(records)
     }
-}
-
-/// Whether an ACL applies to one of `topics`, which are sorted by name.
-fn covers_any(acl: &Acl, topics: &[&Topic]) -> bool {
-    let position = topics.partition_point(|topic| topic.name.as_str() < acl.resource_name.as_str());
-    // The wildcard sorts before every valid name.
-    topics
-        .get(position)
-        .is_some_and(|it| acl.covers_resource(ResourceType::Topic, it.name.as_str()))
 }

@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
     ErrorCode,
-    api::manage_mirror::{
-        ALTER, CANCEL_PROMOTION, CREATE, DELETE, DELETE_WITH_TOPICS, FAIL_OVER,
-        ManageMirrorRequest, ManageMirrorResponse, MirrorConfigEntry, PAUSE, PROMOTE, RESUME,
+    api::{
+        describe_mirrors::MirrorComparison,
+        manage_mirror::{
+            ALTER, CANCEL_PROMOTION, CREATE, DELETE, DELETE_WITH_TOPICS, FAIL_OVER,
+            ManageMirrorRequest, ManageMirrorResponse, MirrorConfigEntry, PAUSE, PROMOTE, RESUME,
+        },
     },
 };
 
@@ -25,6 +28,9 @@ use crate::{
 const MIRRORS_MAX: usize = 64;
 
 const NAME_LENGTH_MAX: usize = 100;
+
+/// The most topics that a refusal names.
+const NAMED_TOPICS_MAX: usize = 10;
 
 /// The limits on a mirror's `stopped_topics`, which are compiled for each search for new topics. The
 /// whole mirror can always be stopped.
@@ -55,8 +61,8 @@ impl ClusterImage {
         }
         response.mirror_epoch = match records.last() {
             Some(MetadataRecord::Mirror(mirror)) => mirror.epoch,
-            Some(_) => -1,
-            None => self.mirrors().get(&request.name).map_or(-1, |mirror| mirror.epoch),
+            Some(MetadataRecord::RemoveMirror(_)) => -1,
+            _ => self.mirrors().get(&request.name).map_or(-1, |mirror| mirror.epoch),
         };
         Decision { records, response }
     }
@@ -86,7 +92,7 @@ impl ClusterImage {
                      deleted."
                 )));
             }
-            ALTER => changed.configs = self.altered_configs(mirror, request, context.settings)?,
+            ALTER => return self.alter_mirror(mirror, request, context.settings),
             PAUSE if mirror.promotion.is_some() => return Err(promotion_in_progress(mirror)),
             PAUSE | RESUME => changed.is_paused = request.action == PAUSE,
             // A success would hide that the promotion has completed.
@@ -135,6 +141,53 @@ impl ClusterImage {
             configs,
             ..MirrorRecord::default()
         })
+    }
+
+    /// The selection only decides which topics are created, so a topic that leaves it would still be copied.
+    fn alter_mirror(
+        &self,
+        mirror: &MirrorRecord,
+        request: &ManageMirrorRequest,
+        settings: &Settings,
+    ) -> Outcome<'_> {
+        let changed = MirrorRecord {
+            configs: self.altered_configs(mirror, request, settings)?,
+            ..mirror.clone()
+        };
+        let (before, after) = (mirror.config(), changed.config());
+        let mut deselected = self.mirror_topics(mirror.id, false);
+        deselected.retain(|it| {
+            before.selects_topic(it.name.as_str()) && !after.selects_topic(it.name.as_str())
+        });
+        if !deselected.is_empty() && !request.deletes_topics {
+            let names = deselected.iter().take(NAMED_TOPICS_MAX).map(|it| it.name.as_str());
+            return Err(invalid(format!(
+                "The change leaves out {} topic(s) that the mirror already copies, such as {}. Add \
+                 `--delete-topics` to delete their copies in this cluster, or first keep them with \
+                 `ottla mirror failover {} --topics REGEX`.",
+                deselected.len(),
+                Vec::from_iter(names).join(", "),
+                mirror.name
+            )));
+        }
+        let mut records = self.dismiss_findings(mirror, &request.accepted)?;
+        records.extend(self.removals(&deselected, settings)?);
+        records.extend((changed != *mirror).then(|| next_epoch(changed).into()));
+        Ok((records, deselected))
+    }
+
+    fn removals(
+        &self,
+        topics: &[&Topic],
+        settings: &Settings,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        if !topics.is_empty() && !settings.delete_topic_enable {
+            return Err(Refusal::new(
+                ErrorCode::TopicDeletionDisabled,
+                "Topic deletion is disabled.",
+            ));
+        }
+        Ok(topics.iter().flat_map(|topic| self.topic_removal(topic.id)).collect())
     }
 
     fn altered_configs(
@@ -206,8 +259,9 @@ impl ClusterImage {
         if request.action == FAIL_OVER {
             return Ok((self.fail_over(mirror, pattern, &topics)?, topics));
         }
+        let accepts_more = self.accept_differences(&mut mirror, &request.accepted)?;
         if is_promoting {
-            return Ok((Vec::new(), topics));
+            return Ok((Vec::from_iter(accepts_more.then(|| next_epoch(mirror).into())), topics));
         }
         if mirror.promotion.is_some() {
             return Err(promotion_in_progress(&mirror));
@@ -238,6 +292,7 @@ impl ClusterImage {
                 records.push(mirror.clone().into());
             }
         }
+        mirror.promoted = MirrorComparison::default();
         records.extend(self.stop_topics(mirror, pattern, topics));
         Ok(records)
     }
@@ -252,11 +307,9 @@ impl ClusterImage {
                 topics.len(),
                 first.name
             ))),
-            Some(_) if !settings.delete_topic_enable => {
-                Err(Refusal::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."))
-            }
+
             _ => {
-                let removals = topics.iter().flat_map(|topic| self.topic_removal(topic.id));
+                let removals = self.removals(&topics, settings)?.into_iter();
                 Ok((removals.chain([RemoveMirrorRecord { name }.into()]).collect(), topics))
             }
         }
@@ -279,6 +332,9 @@ fn check_request(request: &ManageMirrorRequest) -> Result<(), Refusal> {
     }
     if topics.is_some() && ![PROMOTE, CANCEL_PROMOTION, FAIL_OVER].contains(action) {
         return Err(invalid("Only a promotion or a failover takes a pattern of topics."));
+    }
+    if !request.accepted.is_empty() && ![ALTER, PROMOTE].contains(action) {
+        return Err(invalid("Only a promotion or a change of a mirror accepts differences."));
     }
     check_mirror_entries(configs).map_err(invalid_config)
 }

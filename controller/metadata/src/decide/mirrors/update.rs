@@ -10,6 +10,7 @@ use protocol::{
     api::{
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        describe_mirrors::MirrorComparison,
         incremental_alter_configs::{
             AlterConfigsResource, AlterableConfig, DELETE, IncrementalAlterConfigsRequest, SET,
         },
@@ -22,7 +23,6 @@ use protocol::{
 use super::{invalid, matching};
 use crate::{
     ClusterImage, DecideContext, Decision, MetadataRecord, Refusal, ResourceType, Settings, Topic,
-    config::NamePattern,
     decide::new_partitions::PARTITIONS_PER_REQUEST_MAX,
     generation::advance::advanced_epoch,
     record::{MirrorRecord, MirrorTopicRecord, PartitionChangeRecord},
@@ -37,6 +37,9 @@ const TOPICS_MAX: usize = 100_000;
 /// A request raises the epochs of no further topic once it has this many records.
 const RAISED_PER_REQUEST_MAX: usize = 10_000;
 
+/// The most differences that are kept from the last check of a promotion.
+const STORED_DIFFERENCES_MAX: usize = 100;
+
 impl ClusterImage {
     /// Decides an UpdateMirror request. Each topic succeeds or fails on its own. The ACLs change all
     /// together or not at all; their error is that of the response, and the topics still change.
@@ -49,9 +52,10 @@ impl ClusterImage {
         let mut update = Update { image: self.clone(), records: Vec::new(), refused: Vec::new() };
         let result = self.running_mirror(request).and_then(|mirror| {
             if let Some(promoted) = &request.promoted {
-                update.records = self.complete_promotion(mirror, promoted)?;
+                update.records = self.complete_promotion(mirror, promoted, &request.comparison)?;
                 return Ok(());
             }
+            update.add(self.store_findings(mirror, &request.findings)?);
             update.copy_topics(mirror, &request.topics, now, context);
             if let Some(acls) = &request.acls {
                 update.records.extend(update.image.copy_acls(mirror.id, acls)?);
@@ -86,6 +90,7 @@ impl ClusterImage {
         &self,
         mirror: &MirrorRecord,
         promoted: &[PromotedTopic],
+        comparison: &MirrorComparison,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let pattern = mirror.promotion.as_deref();
         let pattern =
@@ -96,7 +101,12 @@ impl ClusterImage {
         if checked != topics.iter().map(|topic| (topic.id, partition_count(topic))).collect() {
             return Err(outdated("The topics or partitions of the promotion have changed."));
         }
-        Ok(self.stop_topics(MirrorRecord { promotion: None, ..mirror.clone() }, pattern, &topics))
+        let mut completed = MirrorRecord { promotion: None, ..mirror.clone() };
+        if self.stores_mirror_findings() {
+            completed.promoted = comparison.clone();
+            completed.promoted.differences.truncate(STORED_DIFFERENCES_MAX);
+        }
+        Ok(self.stop_topics(completed, pattern, &topics))
     }
 }
 
@@ -213,8 +223,7 @@ impl Update {
         };
         let resources = known.iter().filter(|it| !it.configs.is_empty()).map(resource).collect();
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-        let Decision { records, response } =
-            self.image.incremental_alter_configs(&request, settings);
+        let Decision { records, response } = self.image.change_configs(&request, true, settings);
         self.add(records);
         for result in response.responses {
             let name = result.resource_name.as_str().into();
@@ -230,8 +239,7 @@ impl Update {
         context: &mut DecideContext<'_>,
     ) {
         let config = mirror.config();
-        let stopped_topics: Vec<_> =
-            mirror.stopped_topics.iter().flat_map(|it| NamePattern::new(it)).collect();
+        let stopped_topics = mirror.stopped_patterns();
         let existing = self.image.mirrors().topics_of(mirror.id).count();
         let (mut request, mut sources) = (CreateTopicsRequest::default(), BTreeMap::new());
         for (source, epoch) in new {
@@ -329,6 +337,6 @@ fn too_many_topics() -> Refusal {
     Refusal::new(ErrorCode::PolicyViolation, message)
 }
 
-fn outdated(message: &str) -> Refusal {
+pub(super) fn outdated(message: &str) -> Refusal {
     Refusal::new(ErrorCode::InvalidUpdateVersion, message)
 }

@@ -13,8 +13,9 @@ import {
   badge, empty, figures, filterField, heading, loaded, muted, name, notice, section, toolbar,
 } from '../widgets.js'
 
+const LISTED_MAX = 20
 const TIME_HINT = 'The time since the copy was last known to be complete'
-const SKIPPED_HINT = "Offsets that the source's retention deleted before the current leader could copy them"
+const SKIPPED_HINT = "Offsets that the source's retention deleted before they were copied"
 
 /** @type {Column<MirrorRow>[]} */
 const PROGRESS = [
@@ -81,9 +82,27 @@ function summary(mirror) {
       ['Behind by', duration(mirror.lag_ms)],
       ['Group offsets', duration(mirror.offsets_age_ms), 'since their last copy'],
     ]),
+    comparison(mirror.comparison),
     list('warning', 'Problems', items, mirror.problem_count),
     list('info', 'The promotion waits', waits.map(sentence), mirror.wait_count),
   )
+}
+
+/** @param {Mirror['comparison']} compared */
+function comparison({ counts, differences }) {
+  /** @param {string} severity @param {Tone} tone @param {string} title */
+  const those = (severity, tone, title) => {
+    const all = differences.filter((it) => it.severity === severity)
+    return list(tone, title, all.slice(0, LISTED_MAX).map((it) => [h('code', {}, it.name), explain(it)]), all.length)
+  }
+  /** @param {string} kind */
+  const label = (kind) => `Copied ${kind === 'acls' ? 'ACLs' : kind}`
+  return [
+    counts.length > 0 && figures(counts.map((it) => [label(it.kind), integer(it.copied), `${integer(it.left_out)} left out`])),
+    those('blocking', 'critical', 'Differences that stop a promotion'),
+    those('warning', 'warning', 'Other differences'),
+    those('accepted', 'info', 'Accepted differences'),
+  ]
 }
 
 /** @param {Tone} tone @param {string} title @param {Child[]} items @param {number} total */
@@ -94,9 +113,9 @@ function list(tone, title, items, total) {
   return total > 0 && notice(tone, [h('strong', {}, title), lines, rest])
 }
 
-/** @param {MirrorProblem} problem */
+/** @param {Omit<MirrorProblem, 'topic'>} problem */
 function explain({ cause, remedy }) {
-  return [h('div', {}, sentence(cause)), h('div', {}, muted(sentence(remedy)))]
+  return [h('div', {}, sentence(cause)), remedy !== '' && h('div', {}, muted(sentence(remedy)))]
 }
 
 /** @param {Mirror} mirror */

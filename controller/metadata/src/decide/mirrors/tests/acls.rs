@@ -1,7 +1,7 @@
 //! The ACLs that a mirror copies and removes.
 
 use protocol::{
-    acl::{Acl, CLUSTER_NAME, Operation, ResourceType},
+    acl::{Acl, CLUSTER_NAME, Operation, Permission, ResourceType},
     api::{create_acls::CreateAclsRequest, delete_acls::DeleteAclsRequest},
 };
 
@@ -13,6 +13,12 @@ fn acl(name: &str) -> Acl {
     name.strip_suffix('+').map_or_else(|| allow(name), |prefix| allow(prefix).prefixed())
 }
 
+fn deny(name: &str) -> Acl {
+    let mut acl = acl(name);
+    acl.permission = Permission::Deny;
+    acl
+}
+
 impl TestCluster {
     /// Returns the resource names of the cluster's ACLs.
     fn set_acls(&mut self, mirror: &str, names: &[&str]) -> String {
@@ -20,6 +26,25 @@ impl TestCluster {
         let response = self.update(&UpdateMirrorRequest { acls, ..self.update_of(mirror) });
         assert_eq!(response.error_code, ErrorCode::None, "{response:?}");
         Vec::from_iter(self.image.acls().iter().map(|acl| &*acl.resource_name)).join(" ")
+    }
+
+    /// Plans and copies a source's ACLs. Returns the plan.
+    fn follow(&mut self, source: &[Acl]) -> crate::MirrorAclPlan {
+        let plan = self.image.plan_mirror_acls(&self.mirror(), &source.iter().cloned().collect());
+        let acls = Some(plan.wanted.iter().cloned().map(Into::into).collect());
+        assert_eq!(
+            self.update(&UpdateMirrorRequest { acls, ..self.update_of("m") }).error_code,
+            ErrorCode::None
+        );
+        plan
+    }
+
+    fn may_read(&self, of: ResourceType, name: &str) -> bool {
+        let access = protocol::acl::Access::new("User:alice", Operation::Read, of, name);
+        let has = |permission| {
+            self.image.acls().iter().any(|it| it.applies_to(&access) && it.permission == permission)
+        };
+        has(Permission::Allow) && !has(Permission::Deny)
     }
 
     fn create_acl(&mut self, name: &str) {
@@ -40,7 +65,7 @@ fn mirror_removes_only_the_acls_that_it_has_created() {
     assert_eq!(cluster.set_acls("m", &["a", "b", "c"]), "a b c");
     assert!(cluster.image.mirrors().copied_acls(cluster.mirror().id).eq(&[acl("b"), acl("c")]));
     cluster.delete_acl("b");
-    cluster.delete_acl("c");
+    assert!(cluster.image.acls().contains(&acl("b")), "the mirror would undo the deletion");
     cluster.create_acl("c");
     assert_eq!(cluster.set_acls("m", &["a", "b", "c"]), "a b c");
     assert_eq!(cluster.set_acls("m", &[]), "a c");
@@ -63,7 +88,7 @@ fn acls_of_only_stopped_topics_stay() {
     let mut cluster = mirroring(&["a1", "a2", "b1"]);
     cluster.set_acls("m", &["*", "a+", "a1", "a2", "b+"]);
     cluster.succeed(&action(FAIL_OVER, Some(".1")));
-    assert_eq!(cluster.set_acls("m", &[]), "a1 b");
+    assert_eq!(cluster.set_acls("m", &[]), "a1 b b1");
 }
 
 #[test]
@@ -77,4 +102,42 @@ fn one_refused_acl_refuses_all_but_no_topic() {
         assert_eq!(cluster.update(&request).error_code, ErrorCode::InvalidRequest);
         assert!(cluster.image.acls().iter().eq(&[acl("a")]) && cluster.image.topics().len() == 1);
     }
+}
+
+#[test]
+fn deny_of_an_excluded_name_comes_and_stays_with_its_allow() {
+    let mut cluster = mirroring(&["a1", "b1"]);
+    cluster.follow(&[acl("*"), deny("__x+"), acl("a+"), deny("a-secret")]);
+    assert!(!cluster.may_read(ResourceType::Topic, "__x1"));
+    cluster.succeed(&action(FAIL_OVER, Some("a1")));
+    cluster.follow(&[]);
+    let topics = ["a1", "a2", "a-secret", "b1"];
+    assert_eq!(
+        topics.map(|it| cluster.may_read(ResourceType::Topic, it)),
+        [true, true, false, false]
+    );
+}
+
+#[test]
+fn moved_application_keeps_its_group_and_is_not_fenced() {
+    let mut cluster = mirroring(&["a", "b"]);
+    let on_group =
+        |permission, user| Acl::new(permission, user, Operation::Read, ResourceType::Group, "g");
+    let bobs = on_group(Permission::Allow, "User:bob");
+    cluster.follow(&[acl("a"), on_group(Permission::Allow, "User:alice"), bobs.clone()]);
+    cluster.succeed(&action(FAIL_OVER, Some("a")));
+    cluster.follow(&[deny("a"), on_group(Permission::Deny, "User:alice")]);
+    assert!(
+        cluster.may_read(ResourceType::Topic, "a") && cluster.may_read(ResourceType::Group, "g")
+    );
+    assert!(!cluster.image.acls().contains(&bobs));
+}
+
+#[test]
+fn later_wildcard_deny_spares_the_moved_topic_and_is_named() {
+    let mut cluster = mirroring(&["a", "b"]);
+    cluster.follow(&[acl("*")]);
+    cluster.succeed(&action(FAIL_OVER, Some("a")));
+    assert_eq!(cluster.follow(&[acl("*"), deny("*")]).missing_denies, [deny("*")]);
+    assert_eq!(["a", "b"].map(|it| cluster.may_read(ResourceType::Topic, it)), [true, false]);
 }

@@ -1,0 +1,123 @@
+//! The stored findings of a mirror's partitions, and an administrator's acceptance of differences.
+
+use std::collections::BTreeSet;
+
+use protocol::{
+    ErrorCode, PartitionIndex, TopicId,
+    api::{describe_mirrors::MirrorFindings, update_mirror::PartitionFindings},
+};
+
+use super::{invalid, update::outdated};
+use crate::{
+    ClusterImage, MetadataRecord, MetadataVersion, Refusal,
+    record::{MirrorPartitionRecord, MirrorRecord},
+};
+
+/// The limit on the names that one promotion accepts, with their separators.
+const ACCEPTED_BYTES_MAX: usize = 256 << 10;
+
+impl ClusterImage {
+    /// Whether `metadata.version` can store a mirror's findings and accepted differences.
+    #[must_use]
+    pub fn stores_mirror_findings(&self) -> bool {
+        self.metadata_version() >= MetadataVersion::MIRROR_FINDINGS
+    }
+
+    /// Only the current leader changes a partition's findings, and only if it has seen their last version.
+    pub(super) fn store_findings(
+        &self,
+        mirror: &MirrorRecord,
+        changes: &[PartitionFindings],
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let store = |change: &PartitionFindings| {
+            self.check_findings_level()?;
+            let key = (change.topic_id, change.partition);
+            let is_current = self.mirrors().copier_of(key.0).is_some_and(|it| it.id == mirror.id)
+                && self
+                    .topics()
+                    .partition(key.0, key.1)
+                    .is_some_and(|it| it.leader_epoch == change.leader_epoch)
+                && self.mirrors().findings(key).version == change.findings.version;
+            match is_current {
+                true => Ok(next_version(key, change.findings.clone())),
+                false => Err(outdated("The partition's leader or findings have changed.")),
+            }
+        };
+        changes.iter().map(store).collect()
+    }
+
+    /// The records that dismiss the stored findings with these names.
+    pub(super) fn dismiss_findings(
+        &self,
+        mirror: &MirrorRecord,
+        names: &[String],
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let (mut image, mut records) = (self.clone(), Vec::new());
+        for name in BTreeSet::from_iter(names) {
+            self.check_findings_level()?;
+            let (kind, topic) = name.split_once(':').unwrap_or_default();
+            let unknown = || {
+                invalid(format!(
+                    "{name:?} is no stored finding of this mirror: expected deleted-keys:TOPIC or skipped:TOPIC. \
+                 Accept other differences with `ottla mirror promote --accept`."
+                ))
+            };
+            let is_own = |id| self.mirrors().copier_of(id).is_some_and(|it| it.id == mirror.id);
+            let topic = self.topics().get(topic).filter(|it| is_own(it.id)).ok_or_else(unknown)?;
+            for key in topic.partitions().map(|(index, _)| (topic.id, index)) {
+                let mut findings = image.mirrors().findings(key);
+                let count = match kind {
+                    "deleted-keys" => &mut findings.deleted_keys,
+                    "skipped" => &mut findings.skipped_offsets,
+                    _ => return Err(unknown()),
+                };
+                if std::mem::take(count) > 0 {
+                    let record = next_version(key, findings);
+                    image.replay(&record);
+                    records.push(record);
+                }
+            }
+        }
+        Ok(records)
+    }
+
+    /// Adds to the differences that the mirror's promotion accepts. Returns whether any is new.
+    pub(super) fn accept_differences(
+        &self,
+        mirror: &mut MirrorRecord,
+        names: &[String],
+    ) -> Result<bool, Refusal> {
+        let all: BTreeSet<_> = mirror.accepted.iter().chain(names).cloned().collect();
+        if all.len() == mirror.accepted.len() {
+            return Ok(false);
+        }
+        self.check_findings_level()?;
+        if all.iter().map(|name| name.len() + 1).sum::<usize>() > ACCEPTED_BYTES_MAX {
+            return Err(invalid(format!(
+                "The accepted names can have at most {ACCEPTED_BYTES_MAX} bytes."
+            )));
+        }
+        mirror.accepted = all.into_iter().collect();
+        Ok(true)
+    }
+
+    fn check_findings_level(&self) -> Result<(), Refusal> {
+        let (level, needed) = (self.metadata_version(), MetadataVersion::MIRROR_FINDINGS);
+        if level >= needed {
+            return Ok(());
+        }
+        let message = format!(
+            "The cluster is at metadata.version {level}, and accepting a difference needs level {needed}. \
+             Upgrade every node, and then run `ottla cluster upgrade`."
+        );
+        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+    }
+}
+
+fn next_version(
+    (topic_id, partition): (TopicId, PartitionIndex),
+    mut findings: MirrorFindings,
+) -> MetadataRecord {
+    findings.version = findings.version.wrapping_add(1);
+    MirrorPartitionRecord { topic_id, partition, findings }.into()
+}
