@@ -3,12 +3,14 @@
 
 mod batches;
 mod from_kafka;
+mod from_kafka_3;
 mod operator;
 mod secured;
 mod standby;
 mod views;
 
 pub(crate) use from_kafka::move_from_kafka;
+pub(crate) use from_kafka_3::move_from_kafka_3;
 pub(crate) use standby::standby;
 
 use std::time::Duration;

@@ -117,6 +117,7 @@ const STEPS: &[Step] = &[
     Step { name: "security: runbooks", level: Full, run: clients::security::runbooks },
     Step { name: "import from Apache Kafka", level: Full, run: crate::import::check },
     Step { name: "mirroring: move from Kafka", level: Full, run: mirroring::move_from_kafka },
+    Step { name: "mirroring: Kafka 3.5", level: Full, run: mirroring::move_from_kafka_3 },
     Step { name: "mirroring: standby", level: Full, run: mirroring::standby },
     Step { name: "application: message copier", level: Full, run: applications::message_copier },
     Step { name: "application: Kafka Streams", level: Full, run: applications::streams },

@@ -73,6 +73,8 @@ fn upgrade(
             .context("with the release's bucket")?;
     }
 
+    let mirror = || level_5_features::start_mirror(&cli, released, directory);
+    let source = has_every_feature.then(mirror).transpose().context("with the release's mirror")?;
     // The active controller is second: it first leads an upgraded follower, and then a released
     // and an upgraded voter have to elect its successor together.
     let controller = serde_json::from_value(cli.json("cluster quorum")?["leader"].take())?;
@@ -106,11 +108,12 @@ fn upgrade(
     transactions::check(&cli).context("after the upgrade")?;
     context.log.note("one transaction committed, and one aborted")?;
     load.await_progress(RECORDS_PER_PHASE).context("after the transactions")?;
-    if has_every_feature {
+    if let Some(source) = source {
         cli.run("cluster upgrade")?;
         (1..=NODES).try_for_each(|id| restart_with(&mut nodes, id, &ottla, &mut load))?;
         metadata_version::check_no_damage(&nodes, &cli, &topic).context("at the latest level")?;
         level_5_features::check_bucket(&nodes, &cli)?;
+        level_5_features::promote_mirror(&cli, &source)?;
         return check_history(load).map(Outcome::Passed);
     }
     if is_first_release {
@@ -135,7 +138,7 @@ fn upgrade(
     };
     level_5_features::use_tiered_storage(&mut nodes, &cli, &topic, &mut load)
         .context("with a bucket")?;
-    level_5_features::use_mirror(&cli, released, directory).context("with a mirror")?;
+    level_5_features::promote_mirror(&cli, &mirror()?).context("with a mirror")?;
     context.log.note("the journal, tiered storage and a mirror of the release work")?;
     load.await_progress(RECORDS_PER_PHASE)?;
     let summary = check_history(load)?;

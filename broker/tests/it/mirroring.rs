@@ -1,5 +1,6 @@
 //! Mirroring between two clusters, most of them single nodes.
 
+mod comparing;
 mod copying;
 mod failures;
 mod following;

@@ -42,7 +42,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 const ENDLESS_RETENTION_MS: i64 = 3_600_000;
 
 /// The last version of Produce in transaction protocol 1.
-const PRODUCE_VERSION: i16 = 11;
+pub(super) const PRODUCE_VERSION: i16 = 11;
 
 type Offsets = BTreeMap<TopicPartition, Offset>;
 
@@ -85,7 +85,11 @@ async fn check_converged(mirror: &Mirror, source_starts: &Offsets, ends: &Offset
     let Mirror { source, target, .. } = mirror;
     let (described, partitions) = (mirror.describe().await?, mirror.partitions());
     for problem in &described.problems {
-        let is_justified = problem.topic.as_ref().is_some_and(|name| is_orphaned(mirror, name));
+        let is_justified = problem.topic.as_ref().is_some_and(|name| {
+            is_orphaned(mirror, name)
+                || problem.cause.contains("missed tombstones")
+                    && source.topic_config(name).delete_retention_ms < ENDLESS_RETENTION_MS
+        });
         ensure!(is_justified, "the mirror reports {problem:?}");
     }
     for at in mirror.source_partitions() {
@@ -118,9 +122,10 @@ async fn check_converged(mirror: &Mirror, source_starts: &Offsets, ends: &Offset
         };
         ensure!(settings(&copy) == settings(&original), "{at} has {copy:?}, not {original:?}");
         if let Some(problem) = &found.problem {
-            let may_miss_tombstones =
-                is_compacted && original.delete_retention_ms < ENDLESS_RETENTION_MS;
-            ensure!(may_miss_tombstones, "{at} reports {problem:?}");
+            let may_miss_marker = is_compacted
+                && problem.cause.contains("transaction")
+                && original.delete_retention_ms < ENDLESS_RETENTION_MS;
+            ensure!(may_miss_marker, "{at} reports {problem:?}");
             continue;
         }
         let end = ends.get(at).copied().min(Some(source.observer.committed_end(at)));
@@ -132,7 +137,7 @@ async fn check_converged(mirror: &Mirror, source_starts: &Offsets, ends: &Offset
     Ok(())
 }
 
-async fn offsets_of(cluster: &Cluster, group: &str) -> Result<Offsets> {
+pub(super) async fn offsets_of(cluster: &Cluster, group: &str) -> Result<Offsets> {
     let offsets = Admin::new(cluster.clone()).list_consumer_group_offsets(&group.into()).await?;
     Ok(offsets.into_iter().map(|(at, committed)| (at, committed.offset)).collect())
 }

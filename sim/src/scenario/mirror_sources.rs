@@ -19,7 +19,7 @@ use super::{
     checks::eventually,
     compaction,
     group_fixture::require,
-    mirror_checks::{check_visible_records, wait_for_mirror},
+    mirror_checks::{check_visible_records, source_ends, wait_for_mirror, wait_for_promotion},
     partition_fixture::{PartitionFixture, reliable_options, sleep_up_to, topic},
     transaction_fixture::three_brokers_with_transactions,
     unclean::{make_one_replica_lag, start_and_elect_uncleanly, start_without_guarantee},
@@ -29,7 +29,7 @@ use crate::{
     entity::{Rng, task_rng},
     history::History,
     machine::Machine,
-    property::MIRROR_CONVERGES,
+    property::{MIRROR_CONVERGES, PROMOTION_LOSES_NOTHING},
     workload::{Flush, consume::read_without_history, mirror::Mirror},
     world::World,
 };
@@ -174,9 +174,26 @@ pub(super) async fn mirror_stops_after_a_missed_tombstone(world: World) -> Resul
     }
     drop(cut);
     mirror.resume().await?;
-    // Until then, the problem may be that the source is unreachable.
-    sleep(Duration::from_secs(10)).await;
-    expect_stop_and_copy_again(&mirror, fixture.partition).await
+    mirror.promote(None).await?;
+    let (topic, expected) =
+        (&fixture.partition.topic, format!("deleted-keys:{}", fixture.partition.topic));
+    // The finding outlasts its leader.
+    for _ in 0..2 {
+        let is_reported = async || {
+            let found = mirror.blocking_differences().await?;
+            ensure!(found == [expected.as_str()], "the differences are {found:?}");
+            Ok(())
+        };
+        eventually(MIRROR_CONVERGES, REPORT_TIME_MAX, is_reported).await?;
+        replace_leader(&world, &fixture.partition).await?;
+    }
+    mirror.copy_again(topic).await?;
+    wait_for_promotion(&mirror, &source_ends(&mirror), &[]).await?;
+    require(
+        !has_key(&mirror.target_cluster).await?,
+        PROMOTION_LOSES_NOTHING,
+        "the deleted key is back",
+    )
 }
 
 /// The source's addresses lead to another cluster, which has a longer topic of the same name. The mirror continues

@@ -10,6 +10,7 @@ mod mirror;
 pub(super) mod monitoring;
 pub(super) mod plan;
 pub(super) mod presets;
+mod reconciliation;
 mod records;
 mod restore;
 mod security;

@@ -8,7 +8,7 @@ use metadata::record::MirrorRecord;
 use protocol::{
     ErrorCode, TopicName, TopicPartition,
     api::{
-        describe_mirrors::DescribedMirror,
+        describe_mirrors::{BLOCKING, DescribedMirror},
         manage_mirror::{
             ALTER, CREATE, FAIL_OVER, ManageMirrorRequest, MirrorConfigEntry, PAUSE, PROMOTE,
             RESUME,
@@ -136,6 +136,12 @@ impl Mirror {
     pub(crate) async fn promote(&self, topics: Option<&str>) -> Result<()> {
         let has_begun = |it: &MirrorRecord| it.promotion.is_some() || !it.stopped_topics.is_empty();
         self.repeat(request(PROMOTE, topics), has_begun).await
+    }
+
+    /// The names of the differences that stop a promotion.
+    pub(crate) async fn blocking_differences(&self) -> Result<Vec<String>> {
+        let differences = self.describe().await?.comparison.differences.into_iter();
+        Ok(differences.filter(|it| it.severity == BLOCKING).map(|it| it.name).collect())
     }
 
     /// Makes all topics writable.

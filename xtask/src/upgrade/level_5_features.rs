@@ -46,7 +46,9 @@ pub(super) fn use_tiered_storage(
     cli.run(&format!("topic alter {topic} --config {}", configs.join(" --config ")))?;
     let first = format!("{topic}-0/{:020}.log", 0);
     let is_tiered = || Ok((1..=NODES).all(|id| !nodes.node(id).data_dir().join(&first).exists()));
-    wait::until(format_args!("{first} has left the disks"), WAIT_MAX, is_tiered)
+    wait::until(format_args!("{first} has left the disks"), WAIT_MAX, is_tiered)?;
+    // Hundreds of tiny remote segments would take all the time of these debug builds.
+    cli.run(&format!("topic alter {topic} --config segment.ms=30000")).map(drop)
 }
 
 /// The bucket that the release began has gained an id, and still has all records for a restore.
@@ -65,21 +67,26 @@ pub(super) fn check_bucket(nodes: &Cluster, cli: &Cli) -> Result<()> {
     Ok(())
 }
 
-/// Moves a topic from a node that still runs the release.
-pub(super) fn use_mirror(cli: &Cli, released: &Path, directory: &Path) -> Result<()> {
+/// Starts to copy a topic from a node that runs the release, and returns that node.
+pub(super) fn start_mirror(cli: &Cli, released: &Path, directory: &Path) -> Result<Node> {
     let mut node = Node::single(released, &directory.join("source"), [""; 0])?;
     node.start()?;
     let source = Cli::new(released, node.bootstrap());
     source.run("topic create moved")?;
     source.run_with_input("produce moved", "copied\n")?;
-    let flags = "--config mirror.promote.quiet.ms=500";
+    let flags = "--topics moved --config mirror.promote.quiet.ms=500";
     cli.run(&format!("mirror create old --source {} {flags}", node.bootstrap()))?;
     wait::until("the mirror topic exists", WAIT_MAX, || {
         Ok(cli.run("topic describe moved").is_ok())
     })?;
+    Ok(node)
+}
+
+pub(super) fn promote_mirror(cli: &Cli, source: &Node) -> Result<()> {
+    Cli::new(&cli.ottla, source.bootstrap()).run_with_input("produce moved", "later\n")?;
     cli.run("mirror promote old")?;
     cli.run_with_input("produce moved", "local\n")?;
     let records = cli.run("consume moved --from-beginning --exit")?;
-    ensure!(records == "copied\nlocal\n", "the promoted topic has {records:?}");
+    ensure!(records == "copied\nlater\nlocal\n", "the promoted topic has {records:?}");
     Ok(())
 }

@@ -76,7 +76,9 @@ fn secured_source_needs_only_read_rights_and_its_credentials_stay_hidden() {
         "super.users=User:admin;User:ANONYMOUS",
     ]);
     let files = tempfile::tempdir().unwrap();
-    let settings = |name, user, password| write_settings(&files.path().join(name), user, password);
+    let settings = |name: &str, user: &str, password: &str| {
+        write_settings(&files.path().join(name), user, password)
+    };
     from.command_config = Some(settings("admin", "admin", "a").into());
     create_orders(&from);
     from.run_with_input("user set mirror -m SCRAM-SHA-256", PASSWORD).unwrap();
@@ -84,7 +86,16 @@ fn secured_source_needs_only_read_rights_and_its_credentials_stay_hidden() {
         |rights: &str| run(&from, &format!("acl add --allow mirror --operation {rights}"), 0);
     grant("describe --topic orders --group billing");
 
-    let (destination, to) = start(&["ottla.admin.listener=127.0.0.1:0"]);
+    let secrets = files.path().join("secrets");
+    fs::create_dir(&secrets).unwrap();
+    fs::write(secrets.join("password"), format!("{PASSWORD}\n")).unwrap();
+    let (destination, to) = start(&[
+        "ottla.admin.listener=127.0.0.1:0",
+        "config.providers=dir",
+        "config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider",
+        &format!("config.providers.dir.param.allowed.paths={}", secrets.display()),
+        "ottla.mirror.config.providers=dir",
+    ]);
     run(&to, "config set broker-loggers 1 root=TRACE", 0);
     let create = format!("mirror create m --source {} {SHORT_INTERVALS}", source.address());
     let wrong = settings("wrong", "mirror", WRONG_PASSWORD);
@@ -106,6 +117,16 @@ fn secured_source_needs_only_read_rights_and_its_credentials_stay_hidden() {
 
     // The stored credentials must not go to another address, so this one is tried without them.
     shown.push(run(&to, &format!("mirror alter m --source {}", source.address()), 2));
+    let refer = |name, directory: &Path, file, code| {
+        let file = settings(name, "mirror", &format!("${{dir:{}:{file}}}", directory.display()));
+        run(&to, &format!("mirror alter m --source-config {file}"), code)
+    };
+    assert!(
+        refer("outside", &files.path().join("admin"), "client.properties", 2)
+            .contains("allowed.paths")
+    );
+    shown.push(refer("inside", &secrets, "password", 0));
+
     let line = destination.wait_for_log(&["metrics are on http://"]);
     let console = line.split_once("http://").unwrap().1.split('/').next().unwrap();
     let routes = ["/api/mirrors", "/api/cluster", "/api/events", "/metrics"];

@@ -13,6 +13,7 @@ use tokio::{select, task::JoinHandle, time::sleep};
 use super::{
     Feature, Plan, Site,
     presets::MIRROR_SOURCE,
+    reconciliation,
     transactions::{Applications, COMPACTED, Running},
 };
 use crate::{
@@ -54,6 +55,7 @@ pub(super) struct SourceClients {
     applications: Running,
     changes: SourceChanges,
     unclean_writer: Option<UncleanTopicWriter>,
+    others: JoinHandle<()>,
     stop: StopSignal,
 }
 
@@ -61,6 +63,7 @@ impl SourceClients {
     async fn finish(self) -> Result<Bookmarks> {
         self.stop.stop();
         let ((), bookmarks) = try_join(self.applications.finish(), self.changes.finish()).await?;
+        self.others.await.context("a client of the source was cancelled")?;
         if let Some(writer) = self.unclean_writer {
             writer.finish().await?;
         }
@@ -94,6 +97,7 @@ impl<'a> Migration<'a> {
             (has_client("recreation", 0.25), has_client("unclean writer", 0.4));
         let stop = StopSignal::default();
         let clients = SourceClients {
+            others: reconciliation::start(&source, &target.plan, &stop).await?,
             applications: applications.start(&source),
             changes: SourceChanges::start(from, flush, events, recreates).await?,
             unclean_writer: match is_unclean {
@@ -108,7 +112,7 @@ impl<'a> Migration<'a> {
             [(COMPACTED, expires_tombstones), (SCRATCH, recreates), (UNCLEAN, is_unclean)];
         let doubtful = doubtful.into_iter().filter_map(|(name, is)| is.then_some(name)).collect();
 
-        let mut configs = Vec::new();
+        let mut configs = reconciliation::security_configs(&source.plan, &target.plan);
         if target.faults.flush == Flush::BeforeAcknowledging {
             configs.push(("mirror.topic.config.flush.messages", "1"));
         }
@@ -221,12 +225,19 @@ impl<'a> Migration<'a> {
         let bookmarks = clients.finish().await?;
         let is_committed = || convergence::check_all_committed(&source.world.cast).is_ok();
         source.world.wait_for("the source's last records to commit", is_committed).await?;
+        let reset = reconciliation::reset_and_delete(mirror).await?;
+        let stopped = reconciliation::maybe_write_below_min_isr(mirror).await?;
         let mut ends = source_ends(mirror);
         ends.retain(|at, _| !doubtful.contains(&at.topic.as_str()));
         let names: Vec<_> = ends.keys().map(|at| at.topic.as_str()).collect();
         let pattern = (!doubtful.is_empty()).then(|| names.join("|"));
         mirror.resume().await?;
         mirror.promote(pattern.as_deref()).await?;
+        if let Some(follower) = stopped {
+            sleep_up_to(10_000).await;
+            follower.start();
+            convergence::wait_for_replication(source.world.clone()).await?;
+        }
         let links = async {
             let restoring = async move {
                 sleep_up_to(3_000).await;
@@ -237,7 +248,12 @@ impl<'a> Migration<'a> {
         };
         try_join3(links, source.run_period(STOP_FAULT_TIME), target.run_period(STOP_FAULT_TIME))
             .await?;
-        wait_for_promotion(mirror, &ends, GROUPS).await?;
+        select! {
+            biased;
+            Err(error) = Box::pin(reconciliation::copy_again_if_asked(mirror)) => return Err(error),
+            result = Box::pin(wait_for_promotion(mirror, &ends, GROUPS)) => result?,
+        }
+        Box::pin(reconciliation::check(mirror, &reset)).await?;
         mirror.fail_over().await?;
         Ok(bookmarks)
     }

@@ -24,14 +24,14 @@ const MOVES: &str = "Reassign Throttle? MoveLogDir? Decommission? ChangeVoters? 
 const ELECTIONS: &str = "Elect SlowDown";
 const DAMAGE: &str = "FileDamage BitRot? Kill? PowerLoss? Wipe? Restart? Election? Cut? SlowDisk?";
 const SLIPS: &str = "FileSlip DecayEverywhere? ForgottenDisk? FullDisk? Kill? PowerLoss? Election";
-const MIRRORED: &str = "Pipeline Compaction Tiering?";
+const MIRRORED: &str = "Pipeline Compaction Tiering? Security? Elect?";
 const SINGLE: &str = "SingleNode Records TopicAdmin Kill KillWhileStarting KillWithinChange Restart \
                       Cut Reset Silence SlowLink SlowDisk ClockJump";
 const POWER: &str = "PowerLoss PowerLossWhileStarting PowerLossWithinChange";
 
 pub(super) const MIRROR_SOURCE: Preset = Preset {
     seconds: &[15],
-    choices: &["Transactions Pipeline Tiering? Journal? Reassign?", FAULTS],
+    choices: &["Transactions Pipeline Tiering? Journal? Reassign? Security?", FAULTS],
 };
 
 impl Preset {

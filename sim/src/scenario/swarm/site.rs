@@ -86,7 +86,7 @@ impl Site {
         let internal = [
             (OFFSETS, plan.has_any(readers) || plan.has(Feature::Pipeline) || plan.has_mirror()),
             (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore")),
-            (SHARE_STATE, plan.has(Feature::ShareGroup)),
+            (SHARE_STATE, plan.has_any("ShareGroup MirrorPromotion")),
         ];
         let internal: Vec<_> = internal.iter().filter(|it| it.1).map(|it| it.0).collect();
         create_coordinator_topics(&world, &cluster, flush, &internal).await?;
