@@ -82,6 +82,7 @@ mod remote_logs;
 mod repair;
 mod report_disk_usage;
 mod request_context;
+mod resume_dead_letters;
 mod sasl_authenticate;
 mod sasl_handshake;
 mod share_fetch;

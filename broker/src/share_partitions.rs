@@ -4,6 +4,7 @@
 //! This layer performs the I/O, and `coordinator::share` has the rules. Locks are taken in this order:
 //! the sessions, one session, the loaded share-partitions, one share-partition.
 
+mod dead_letter_batch;
 mod dead_letters;
 mod fetch;
 mod handle;
@@ -23,17 +24,21 @@ use base::{
 };
 use client::env::{Clock, Entropy};
 use coordinator::share::{AcknowledgeType, Acknowledgements, DeliveryConfig, Refusal};
-use metadata::config::ShareDelivery;
-use protocol::{ErrorCode, GroupId, MemberId, PartitionIndex, TopicId, sync::Mutex};
-use replica_manager::Partitions;
-
-use crate::coordinators::share::{DEAD_LETTERS_FROM, ShareCoordinator, share_version};
 pub(crate) use fetch::FetchLimits;
 pub(crate) use handle::PendingWrite;
 use handle::{Attachment, SharePartitionHandle};
+use metadata::config::ShareDelivery;
+use protocol::{
+    ErrorCode, GroupId, MemberId, PartitionIndex, TopicId,
+    api::resume_dead_letters::ResumedPartition, sync::Mutex,
+};
 pub(crate) use read::LogRead;
+use replica_manager::Partitions;
 use sessions::ShareSessions;
 pub(crate) use sessions::{SessionRequest, ShareSession};
+use tokio::time::Instant;
+
+use crate::coordinators::share::{DEAD_LETTERS_FROM, ShareCoordinator, share_version};
 
 /// A partition, identified by its topic's id.
 pub(crate) type PartitionKey = (TopicId, PartitionIndex);
@@ -192,6 +197,24 @@ impl SharePartitionManager {
             Some((it.key.group_id.clone(), it.partition.name().clone(), count))
         };
         loaded.iter().filter_map(count).collect()
+    }
+
+    /// Loads share-partitions. Each then stays loaded until its dead letters are written.
+    pub(crate) fn resume_dead_letters(self: &Arc<Self>, partitions: &[ResumedPartition]) {
+        let keys = partitions.iter().map(|it| (&it.group_id, (it.topic_id, it.partition)));
+        let unloaded = keys.filter(|(group, key)| self.find(group, *key).is_none());
+        let attached: Vec<_> = unloaded.flat_map(|(group, key)| self.attach(group, key)).collect();
+        let deadline = Instant::now() + self.config.share.write_timeout;
+        tokio::spawn(async move {
+            for attachment in attached {
+                let _failed = PendingWrite {
+                    handle: Arc::clone(&attachment.handle),
+                    version: attachment.version,
+                }
+                .wait(deadline)
+                .await;
+            }
+        });
     }
 
     fn find(&self, group: &GroupId, key: PartitionKey) -> Option<Arc<SharePartitionHandle>> {

@@ -365,6 +365,8 @@ scenarios! {
         share_groups::loaded_share_member_expires,
         share_groups::altered_share_offset_replaces_the_loaded_state,
         share_groups::rejected_record_waits_for_its_dead_letter_topic,
+        share_groups::dead_letters_resume_without_a_consumer,
+        share_groups::locks_outlast_the_removal_of_a_follower,
     }
     TIERED_STORAGE on (tiered_storage::three_brokers_with_bucket) {
         tiered_storage::produce_and_tail_reads_outlast_a_store_outage,

@@ -10,6 +10,8 @@ const CLIENT_REASON_CHARS_MAX: usize = 255;
 pub enum GroupEvent {
     /// A classic group's members must rejoin, or a consumer group has a new epoch.
     RebalanceStarted {
+        /// The group's type, as ListGroups names it.
+        group_type: &'static str,
         /// The group.
         group: GroupId,
         /// The generation or group epoch that ends.

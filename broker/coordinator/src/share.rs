@@ -4,10 +4,12 @@
 
 mod acknowledgement;
 mod acquisition;
+mod log_epochs;
 mod partition;
 mod range_map;
 mod state_request;
 mod stored_records;
+mod stored_state;
 #[cfg(test)]
 mod tests;
 
@@ -15,8 +17,11 @@ use protocol::ErrorCode;
 
 pub use acknowledgement::{AcknowledgeType, Acknowledgements};
 pub use acquisition::{AcquireLimits, LogBatch};
+pub use log_epochs::truncation_offset;
 pub use partition::{DeadLetter, DeliveryConfig, SharePartition};
-pub use state_request::{NO_SEQUENCE, NO_START_OFFSET, StateRequest};
+pub use state_request::{NO_SEQUENCE, NO_START_OFFSET, StateRequest, StateWrite};
+pub use stored_records::{changed_batches, pending_dead_letters};
+pub use stored_state::StoredState;
 
 /// The reason for refusing a request. A refused request changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

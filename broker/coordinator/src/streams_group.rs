@@ -150,7 +150,7 @@ impl StreamsGroup {
         reason: impl Fn(&MemberId) -> &'static str,
         effects: &mut EffectsBuilder,
     ) {
-        effects.events.extend(removal_events(&self.id, self.epoch(), leaving, reason));
+        effects.events.extend(removal_events("streams", &self.id, self.epoch(), leaving, reason));
         let tombstones = leaving.iter().flat_map(|member_id| self.member_tombstones(member_id));
         tombstones.for_each(|record| effects.append(record));
         let epoch = GroupEpoch(self.epoch().0 + 1);

@@ -51,6 +51,7 @@ pub use replica::{
     TimestampAndOffset, TransactionMarker, VerificationGuard,
 };
 use replica::{Phase, Refusal};
+pub use role::Leadership;
 pub(crate) use state::{PartitionState, index_entry, log_config};
 pub(crate) use status::log_extent;
 pub use status::{ReplicaStatus, ReplicaUsage};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol::{
     DecodeError, Versioned,
     group_record::CoordinatorRecord,
-    share_record::{ShareSnapshotKey, ShareSnapshotValue},
+    share_record::{ShareChangeKey, ShareChangeValue, ShareSnapshotKey, ShareSnapshotValue},
     transaction_record::{TransactionLogKey, TransactionLogValue},
 };
 
@@ -49,6 +49,9 @@ impl InternalTopic {
             }
             (Self::ShareGroupState, 0) => {
                 record::<ShareSnapshotKey, ShareSnapshotValue>("ShareSnapshot", key, value)
+            }
+            (Self::ShareGroupState, 10000) => {
+                record::<ShareChangeKey, ShareChangeValue>("ShareChange", key, value)
             }
             _ => Ok(None),
         };

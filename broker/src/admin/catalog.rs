@@ -324,6 +324,9 @@ metrics! {
         /// Groups by `type` (`classic`, `consumer`, `share` or `streams`) and `state`, such as `Stable`.
         /// A pair without groups has no series.
         GROUPS_BY_TYPE: Gauge = "ottla_groups" { type, state };
+        /// Rebalances that this coordinator has started, by the group's `type`. Kafka has one metric for each
+        /// type, such as `streams-group-rebalance-count`.
+        GROUP_REBALANCES: Counter = "ottla_group_rebalances" { type };
         /// Records between a consumer or Streams group's committed offset and the partition's high
         /// watermark.
         CONSUMER_GROUP_LAG: Gauge = "kafka_consumergroup_lag" { consumergroup, topic, partition };
@@ -353,6 +356,11 @@ metrics! {
         DEAD_LETTERS: Counter = "ottla_share_dead_letters";
         /// Failed attempts to write dead letters. The records stay unfinished, and the write is retried.
         DEAD_LETTER_FAILURES: Counter = "ottla_share_dead_letter_failures";
+        /// Records that wait for their dead letters. The group's coordinator reports it while there are any.
+        DEAD_LETTERS_PENDING: Gauge =
+            "ottla_share_group_pending_dead_letters" { consumergroup, topic, partition };
+        /// 1 if those records fill `share.partition.max.record.locks`, so that no new record is delivered.
+        SHARE_GROUP_STOPPED: Gauge = "ottla_share_group_stopped" { consumergroup, topic, partition };
     }
 
     "Brokers: transactions" {

@@ -110,6 +110,8 @@ async fn describe(
                 partition.leader_epoch = progress.leader_epoch;
                 partition.start_offset = progress.start_offset;
                 partition.lag = progress.lag.unwrap_or(-1);
+                partition.pending_dead_letters = progress.pending_dead_letters;
+                partition.is_stopped = progress.is_stopped;
             }
             Ok(None) => {}
             Err(error) => partition.error_code = error,

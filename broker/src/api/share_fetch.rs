@@ -135,9 +135,6 @@ async fn try_fetch(
                 |error_code: &_| PartitionData { error_code: *error_code, ..empty_partition(*key) };
             authorized.inspect_err(|error| drop(partitions.insert(*key, fail(error)))).is_ok()
         });
-        // No partition starves the others of `max_records` and `max_bytes`.
-        let first = usize::try_from(epoch).unwrap_or(0).checked_rem(keys.len()).unwrap_or(0);
-        keys.rotate_left(first);
         let is_denied = keys.is_empty() && !partitions.is_empty();
         let deadline = if is_denied { received_at } else { received_at + wait_max };
         let limits = limits(broker, &request, received_at, deadline);
@@ -315,6 +312,7 @@ fn limits(
             records_max: request.max_records.into(),
             is_exact: request.share_acquire_mode == ACQUIRE_MODE_RECORD_LIMIT,
             batch_size: request.batch_size.into(),
+            has_other_records: false,
         },
         bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
         bytes_max,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use base::security::{Operation, Resource};
-use coordinator::share::{NO_START_OFFSET, Refusal, StateRequest};
+use coordinator::share::{NO_START_OFFSET, Refusal, StateRequest, StateWrite};
 use protocol::{
     ErrorCode, PartitionIndex,
     api::{
@@ -94,14 +94,20 @@ handler!(
         state_epoch: value.state_epoch,
         start_offset: value.start_offset,
         state_batches: value.state_batches,
+        log_epochs: value.log_epochs,
     }
 );
 
 handler!(
     write::{WriteShareGroupStateRequest, WriteShareGroupStateResponse, WriteStateResult},
-    |write::PartitionData { state_epoch, leader_epoch, start_offset, state_batches, .. }| {
-        StateRequest::Write { state_epoch, leader_epoch, start_offset, batches: state_batches }
-    },
+    |data: write::PartitionData| StateRequest::Write(StateWrite {
+        state_epoch: data.state_epoch,
+        leader_epoch: data.leader_epoch,
+        start_offset: data.start_offset,
+        batches: data.state_batches,
+        log_epochs: data.log_epochs,
+        truncate_to: Some(data.truncate_to).filter(|offset| offset.0 >= 0),
+    }),
     Served::without_value
 );
 
@@ -122,5 +128,8 @@ handler!(
         leader_epoch: value.leader_epoch,
         start_offset: value.start_offset,
         delivery_complete_count: value.delivery_complete_count,
+        archiving_batches: Vec::from_iter(
+            value.state_batches.into_iter().filter(|it| it.delivery_state == read::DELIVERY_STATE_ARCHIVING)
+        ),
     }
 );

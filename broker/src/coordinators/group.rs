@@ -47,6 +47,7 @@ pub(crate) struct GroupCoordinator {
     topics: Arc<ArcSwap<KnownTopics>>,
     configs: Arc<ArcSwap<KnownGroupConfigs>>,
     pub(crate) share_state: Arc<ShareStateSender>,
+    pub(crate) rebalances: Arc<event_log::Rebalances>,
 }
 
 impl GroupCoordinator {
@@ -58,7 +59,7 @@ impl GroupCoordinator {
     ) -> Self {
         let active_controller = Arc::clone(&cluster.active_controller);
         let share_state = Arc::new(ShareStateSender { cluster, coordinator: share_coordinator });
-        let topics = Arc::default();
+        let (topics, rebalances) = (Arc::default(), Arc::default());
         let configs = KnownGroupConfigs { node: Arc::clone(config), image: Arc::default() };
         let configs = Arc::new(ArcSwap::from_pointee(configs));
         let shard_config = GroupShardConfig {
@@ -66,6 +67,7 @@ impl GroupCoordinator {
             topics: Arc::clone(&topics),
             configs: Arc::clone(&configs),
             share_state: Arc::clone(&share_state),
+            rebalances: Arc::clone(&rebalances),
         };
         let context = ShardContext {
             clock: Arc::clone(&env.clock),
@@ -79,6 +81,7 @@ impl GroupCoordinator {
             topics,
             configs,
             share_state,
+            rebalances,
         }
     }
 

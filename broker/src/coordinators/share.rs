@@ -1,6 +1,7 @@
 //! The share coordinator: stores the state of share-partitions in `__share_group_state`, and passes
 //! requests to the broker that coordinates a share-partition.
 
+mod dead_letters;
 mod remote;
 mod shard;
 
@@ -12,16 +13,17 @@ use base::{
     runtime::Env,
 };
 use coordinator::share::{Refusal, StateRequest};
-use metadata::{ClusterImage, Feature};
+use dead_letters::Leaders;
+use metadata::{ClusterImage, Feature, MetadataVersion};
 use protocol::{
     ErrorCode, TopicPartition,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
 };
 use replica_manager::partition::Partition;
+use shard::ShareShard;
 use tokio::time::timeout;
 
 use super::runtime::{CoordinatorRuntime, ShardContext};
-use shard::ShareShard;
 
 /// The topic that holds the state of share-partitions.
 pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
@@ -36,7 +38,7 @@ pub(crate) type StateResult = Result<Option<ShareSnapshotValue>, Refusal>;
 pub(crate) struct ShareCoordinator {
     runtime: CoordinatorRuntime<ShareShard>,
     cluster: Arc<ClusterView>,
-    channel: BrokerChannel,
+    channel: Arc<BrokerChannel>,
     write_timeout: Duration,
 }
 
@@ -51,9 +53,12 @@ impl ShareCoordinator {
             commit_timeout: config.share.write_timeout,
         };
         let net = Arc::clone(&env.net);
+        let channel =
+            Arc::new(BrokerChannel::new(config, Arc::clone(&cluster), net, "share-state"));
+        let leaders = Leaders { cluster: Arc::clone(&cluster), channel: Arc::clone(&channel) };
         Self {
-            runtime: CoordinatorRuntime::new((), context, Arc::clone(&env.stores)),
-            channel: BrokerChannel::new(config, Arc::clone(&cluster), net, "share-state"),
+            runtime: CoordinatorRuntime::new(leaders, context, Arc::clone(&env.stores)),
+            channel,
             cluster,
             write_timeout: config.share.write_timeout,
         }
@@ -67,7 +72,13 @@ impl ShareCoordinator {
     ) -> StateResult {
         let shard =
             self.runtime.shard_for(&self.cluster.metadata.image(), &coordinator_key(key))?;
-        shard.submit(|shard, request_id, now| shard.decide(request_id, key, request, now)).await?
+        let decided = shard
+            .submit(|shard, request_id, now| shard.decide(request_id, key, request, now))
+            .await??;
+        if decided.needs_sync {
+            shard.sync().await?;
+        }
+        Ok(decided.value)
     }
 
     /// Sends a request once to the share-partition's coordinator, which may be this broker. After an
@@ -109,6 +120,11 @@ impl ShareCoordinator {
 /// that skip their records.
 pub(crate) fn share_version(image: &ClusterImage) -> i16 {
     image.features().level(Feature::SHARE_VERSION.name)
+}
+
+/// Whether all brokers read changes and log epochs, and wait for a previous leader's lease.
+pub(crate) fn has_state_changes(image: &ClusterImage) -> bool {
+    image.metadata_version() >= MetadataVersion::SHARE_STATE_CHANGES
 }
 
 /// The key of FindCoordinator for a share-partition.

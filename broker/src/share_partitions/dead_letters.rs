@@ -3,11 +3,11 @@
 //! A record is finished only once its copy is committed. While that fails, it counts as unfinished, and
 //! in the end stops its partition. Kafka drops it instead. A retry or a failover may copy it twice.
 
-use std::{collections::BTreeMap, convert::Infallible, pin::pin};
+use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc};
 
-use base::{metrics::count, runtime::blocking};
+use base::{config::topic_config, metrics::count, runtime::blocking};
 use bytes::Bytes;
-use coordinator::share::DeadLetter;
+use coordinator::share::{DeadLetter, StateRequest};
 use metadata::ConfigResource;
 use protocol::{
     ErrorCode, Offset, PartitionIndex, TopicName,
@@ -18,13 +18,16 @@ use protocol::{
         produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
     },
     bug, limit,
-    records::{Batch, BatchBuilder, BatchOptions, DECOMPRESSED_BYTES_MAX, Record},
+    records::{Batch, DECOMPRESSED_BYTES_MAX, Record},
     variation::Limit,
 };
 use replica_manager::partition::FetchIsolation;
+use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::{
+    PendingWrite,
+    dead_letter_batch::{DeadLetterBatch, FORMS},
     read::LogRead,
     task::{ATTEMPTS_PER_WARNING, Task},
 };
@@ -52,7 +55,7 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
     loop {
         let mut stored = pin!(handle.stored.notified());
         stored.as_mut().enable();
-        // After a failure the records are tried one by one, so that one that is too large for the topic
+        // After a failure the records are tried one by one, so that one that the topic refuses
         // holds back no other.
         let records_max = if failures == 0 { RECORDS_MAX.get() } else { 1 };
         let next =
@@ -85,6 +88,7 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
         from = offset.plus(i64::from(letters.len() == 1));
         failures = failures.saturating_add(1);
         task.back_off(failures, index).await;
+        check_state_exists(task).await?;
     }
 }
 
@@ -99,36 +103,49 @@ async fn copy(
     prepare_topic(task, topic).await?;
     let mut records =
         if copies_records { read_records(task, letters).await? } else { BTreeMap::new() };
-    let (mut batch, now) = (BatchBuilder::new(), manager.clock.now());
-    letters.retain(|letter| {
-        let fits = batch.size_in_bytes() < BYTES_MAX.get();
-        if fits {
-            let missing = || Record {
-                offset: letter.offset,
-                timestamp: now,
-                key: None,
-                value: None,
-                headers: Vec::new(),
-            };
-            let mut record = records.remove(&letter.offset).unwrap_or_else(missing);
-            record.headers.extend(error_headers(task, letter));
-            batch.append(
-                record.timestamp,
-                record.key.as_deref(),
-                record.value.as_deref(),
-                &record.headers,
-            );
+    let limit = topic_config::resolve(&manager.config, &manager.cluster.metadata.image(), topic)
+        .max_message_bytes as usize;
+    let mut batch = DeadLetterBatch {
+        group: task.handle.key.group_id.clone(),
+        partition: task.handle.partition.name().clone(),
+        copies_records,
+        letters: letters.iter().map(|letter| (*letter, records.remove(&letter.offset))).collect(),
+        now: manager.clock.now(),
+    };
+    batch.limit(limit.min(BYTES_MAX.get()));
+    letters.truncate(batch.letters.len());
+    let batch = Arc::new(batch);
+    // Only a record that is too large on its own is omitted.
+    for form in FORMS.into_iter().filter(|form| form.is_some() || batch.letters.len() == 1) {
+        let encoded = Arc::clone(&batch);
+        let bytes =
+            blocking::spawn(move || encoded.encode(form)).await.expect("encoding does not panic");
+        if bytes.len() > limit {
+            continue;
         }
-        fits
-    });
+        match produce(task, topic, bytes).await? {
+            ErrorCode::None => {
+                manager.counters.dead_letters.add(count(letters.len()));
+                return Ok(());
+            }
+            // Also `segment.bytes`, the topic's own codec and `max.decompressed.message.bytes` limit the size.
+            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => {}
+            ErrorCode::InvalidRecord if form != FORMS[0] && form.is_some() => {}
+            error => return Err(error.to_string()),
+        }
+    }
+    Err("the dead letter is too large for the topic".to_owned())
+}
+
+async fn produce(task: &Task<'_>, topic: &str, batch: Bytes) -> Result<ErrorCode, String> {
+    let manager = task.manager;
     let image = manager.cluster.metadata.owned_image();
     let topic = image.topics().get(topic).ok_or("the topic does not exist")?;
     let count_of_topic = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX).max(1);
     let index = PartitionIndex(task.handle.key.partition.0 % count_of_topic);
     let leader =
         topic.partition(index).and_then(|it| it.leader).ok_or("the partition has no leader")?;
-    let data =
-        PartitionProduceData { index, records: Some(batch.finish(&BatchOptions::default())) };
+    let data = PartitionProduceData { index, records: Some(batch) };
     let request = ProduceRequest {
         transactional_id: None,
         acks: -1,
@@ -142,13 +159,20 @@ async fn copy(
     let mut response =
         manager.channel.call(leader, &request).await.map_err(|error| error.to_string())?;
     let result = response.responses.pop().and_then(|mut topic| topic.partition_responses.pop());
-    match result.map_or(ErrorCode::UnknownServerError, |result| result.error_code) {
-        ErrorCode::None => {
-            manager.counters.dead_letters.add(count(letters.len()));
-            Ok(())
-        }
-        error => Err(error.to_string()),
+    Ok(result.map_or(ErrorCode::UnknownServerError, |result| result.error_code))
+}
+
+/// Ends the retries of a group that was deleted or reset, either of which clears the stored leader epoch. A summary
+/// may be stale, so a write decides: it closes the share-partition if it is fenced.
+async fn check_state_exists(Task { manager, handle }: &Task<'_>) -> Result<(), ErrorCode> {
+    let summary = manager.coordinator.call(&handle.key, StateRequest::Summarize).await;
+    if summary.is_ok_and(|it| it.is_none_or(|it| it.leader_epoch != handle.leader_epoch)) {
+        let config = manager.settings(&handle.key.group_id).delivery;
+        let version = handle.update(&config, |it, _| it.request_write())?.unwrap_or(0);
+        let write = PendingWrite { handle: Arc::clone(handle), version };
+        let _unavailable = write.wait(Instant::now() + manager.config.share.write_timeout).await;
     }
+    Ok(())
 }
 
 /// Checks that the topic accepts dead letters, and creates it if the broker may.
@@ -201,7 +225,7 @@ async fn read_records(
     let read =
         handle.read(first, BYTES_MAX.get(), isolation).await.map_err(|error| error.to_string())?;
     let Some(end) = read.end_offset() else {
-        let readable = handle.partition.readable_offsets(handle.leader_epoch, isolation);
+        let readable = handle.readable_offsets(isolation);
         let log_start_offset = readable.map_err(|error| error.to_string())?.start;
         if first >= log_start_offset {
             return Err("the record is not below the high watermark yet".to_owned());
@@ -241,23 +265,4 @@ fn decode(
         end = batch.offsets.end;
     }
     Ok((records, end))
-}
-
-/// Kafka's headers, which name the record's origin and the reason.
-fn error_headers(task: &Task<'_>, letter: &DeadLetter) -> [(String, Option<Bytes>); 6] {
-    let message = match letter.is_rejected {
-        true => "Offset rejected by client.",
-        false => "Offset delivery count exceeded the threshold.",
-    };
-    let header =
-        |(name, value): (&str, String)| (format!("__dlq.errors.{name}"), Some(value.into()));
-    [
-        ("topic", task.handle.partition.topic().to_string()),
-        ("partition", task.handle.key.partition.to_string()),
-        ("offset", letter.offset.to_string()),
-        ("group", task.handle.key.group_id.to_string()),
-        ("delivery.count", letter.deliveries.to_string()),
-        ("message", message.to_owned()),
-    ]
-    .map(header)
 }

@@ -8,9 +8,10 @@ use base::{
 };
 use bytes::Bytes;
 use coordinator::share::{AcquireLimits, SharePartition};
+use futures_util::{FutureExt as _, future::select_all};
 use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords, bug};
 use replica::ServedBy;
-use replica_manager::partition::{FetchIsolation, FetchWaiter};
+use replica_manager::partition::{FetchIsolation, FetchWaiter, PendingRead};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -59,6 +60,8 @@ struct Fetch<'a> {
     memory: &'a MemoryBudget,
     /// Lowered as records are acquired.
     limits: FetchLimits,
+    /// The downloads that the last pass has started. No other partition waits for them.
+    downloads: Vec<PendingRead>,
 }
 
 impl SharePartitionManager {
@@ -82,7 +85,15 @@ impl SharePartitionManager {
             true => FetchIsolation::ReadCommitted,
             false => FetchIsolation::ReadUncommitted,
         };
-        let mut fetch = Fetch { manager: self, session, settings, isolation, memory, limits };
+        let mut fetch = Fetch {
+            manager: self,
+            session,
+            settings,
+            isolation,
+            memory,
+            limits,
+            downloads: Vec::new(),
+        };
         // An empty response tells the member that `latest` is resolved, so it waits for the load.
         let loading_deadline =
             limits.deadline.max(limits.received_at + self.config.share.write_timeout);
@@ -90,11 +101,21 @@ impl SharePartitionManager {
             let waiter = FetchWaiter::new(1);
             let is_loading = fetch.pass(&attached, &waiter, &mut results).await;
             let deadline = if is_loading { loading_deadline } else { limits.deadline };
+            let deadline = fetch
+                .downloads
+                .iter()
+                .map(|it| limits.received_at + it.wait_max)
+                .fold(deadline, Ord::max);
             let now = Instant::now();
             if !results.is_empty() || now >= deadline || session.has_ended() {
                 return results;
             }
-            let _elapsed = timeout(deadline - now, waiter.woken()).await;
+            let events = fetch
+                .downloads
+                .drain(..)
+                .map(|it| it.loaded)
+                .chain([waiter.woken().map(drop).boxed()]);
+            let _elapsed = timeout(deadline - now, select_all(events)).await;
         }
     }
 }
@@ -146,7 +167,7 @@ impl Fetch<'_> {
         waiter: &Arc<FetchWaiter>,
     ) -> Result<Readiness, ErrorCode> {
         let (handle, config) = (&attachment.handle, &self.settings.delivery);
-        let readable = handle.partition.readable_offsets(handle.leader_epoch, self.isolation)?;
+        let readable = handle.readable_offsets(self.isolation)?;
         let next_read = |it: &SharePartition| it.next_read(self.limits.acquire.records_max, config);
         let status = |it: &SharePartition| {
             (it.is_stored(attachment.version), it.start_offset(), next_read(it))
@@ -180,13 +201,13 @@ impl Fetch<'_> {
 
     /// The readable bytes from `offset` to `end`, counted no further than `min_bytes`.
     async fn bytes_towards_min(
-        &self,
+        &mut self,
         handle: &SharePartitionHandle,
         offset: Offset,
         end: Offset,
     ) -> usize {
-        match handle.read(offset, self.limits.bytes_min, self.isolation).await {
-            Ok(read) if read.end_offset().is_none_or(|read_end| read_end >= end) => {
+        match handle.try_read(offset, self.limits.bytes_min, self.isolation).await {
+            Ok(Ok(read)) if read.end_offset().is_none_or(|read_end| read_end >= end) => {
                 read.bytes.len()
             }
             _ => self.limits.bytes_min,
@@ -199,8 +220,13 @@ impl Fetch<'_> {
         waiter: &Arc<FetchWaiter>,
     ) -> Result<Option<Fetched>, ErrorCode> {
         let (handle, config) = (&attachment.handle, &self.settings.delivery);
+        if self.limits.acquire.has_other_records
+            && handle.inspect(|it| it.is_next_suspect(config))? == Some(true)
+        {
+            return Ok(None);
+        }
         // A deposed leader would deliver records whose accept its successor has confirmed.
-        if !bug!(DeposedLeaderDelivers) && !handle.confirm_since(self.limits.received_at).await {
+        if !bug!(DeposedLeaderDelivers) && !handle.may_deliver(self.limits.received_at).await {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let mut record_bytes = handle.reading.lock().await;
@@ -225,19 +251,23 @@ impl Fetch<'_> {
             return Ok(None);
         };
         let records = read.slice(first.first_offset, last.last_offset);
-        let offsets: i64 = acquired.iter().map(|it| it.last_offset.0 - it.first_offset.0 + 1).sum();
+        if !self.limits.acquire.has_other_records {
+            *self.session.cursor.lock() = Some(handle.partition.key());
+        }
+        let offsets = self.limits.acquire.deduct(&acquired, config);
         self.manager.counters.acquired.add(offsets.unsigned_abs());
         handle.partition.count_sent(records.len(), false);
         self.limits.bytes_max = self.limits.bytes_max.saturating_sub(records.len());
-        self.limits.acquire.records_max =
-            if self.limits.bytes_max == 0 { 0 } else { self.limits.acquire.records_max - offsets };
+        if self.limits.bytes_max == 0 {
+            self.limits.acquire.records_max = 0;
+        }
         Ok(Some(Fetched { records, acquired, permit: self.memory.acquire_up_to(read.bytes.len()) }))
     }
 
     /// Reads the batches of `offsets`, and few others. Only a read's size can be limited, so that is
     /// estimated from the last read's bytes per record, and raised if it falls short.
     async fn read(
-        &self,
+        &mut self,
         handle: &SharePartitionHandle,
         offsets: Range<Offset>,
         record_bytes: &mut usize,
@@ -246,9 +276,16 @@ impl Fetch<'_> {
         let bytes_max = self.limits.bytes_max.min(self.memory.free_bytes() / FREE_MEMORY_DIVISOR);
         let estimate = record_bytes.saturating_mul(span(offsets.start, offsets.end));
         let mut bytes = estimate.saturating_add(estimate / 2).min(bytes_max);
+        let mut read = LogRead::new(Bytes::new(), Vec::new());
         loop {
             let _reserved = self.memory.acquire_up_to(bytes);
-            let read = handle.read(offsets.start, bytes, self.isolation).await?;
+            read = match handle.try_read(offsets.start, bytes, self.isolation).await? {
+                Ok(read) => read,
+                Err(download) => {
+                    self.downloads.push(download);
+                    return Ok(read);
+                }
+            };
             let Some((first, end)) = read.batches.first().zip(read.end_offset()) else {
                 return Ok(read);
             };

@@ -1,26 +1,34 @@
 //! A loaded share-partition: its state machine under a lock, and the requests that wait for it. It lasts
-//! for one leader epoch at most.
+//! no longer than the leadership.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{ops::Range, pin::pin, sync::Arc, time::Duration};
 
+use controller::failure_detection::LEADERSHIP_LEASE;
 use coordinator::share::{DeliveryConfig, SharePartition};
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, bug, share_record::ShareSnapshotKey, sync::Mutex,
 };
-use replica_manager::partition::{FetchIsolation, FetchWaiter, FetchWaiters, Partition};
+use replica_manager::partition::{
+    FetchIsolation, FetchWaiter, FetchWaiters, Leadership, Partition,
+};
 use tokio::{
     sync::Notify,
-    time::{Instant, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 
 use super::SharePartitionManager;
-use crate::coordinators::runtime::Lease;
+use crate::coordinators::{runtime::Lease, share::has_state_changes};
 
 #[derive(Debug)]
 pub(super) struct SharePartitionHandle {
     pub(super) key: ShareSnapshotKey,
     pub(super) partition: Arc<Partition>,
+    /// The epoch of the load, which all writes have.
     pub(super) leader_epoch: LeaderEpoch,
+    /// See [`has_state_changes`]. Without it, the share-partition lasts for one epoch, and has no lease.
+    pub(super) has_state_changes: bool,
+    /// The end of the previous leader's lease, until which it may deliver any record.
+    confirms_from: Instant,
     /// The high watermark when the first fetch arrived, which `latest` stands for.
     pub(super) first_high_watermark: Offset,
     lease: Lease,
@@ -77,7 +85,7 @@ impl SharePartitionHandle {
         group_id: GroupId,
         partition: Arc<Partition>,
     ) -> Result<Self, ErrorCode> {
-        let leader_epoch = partition.leader_epoch();
+        let Leadership { first_epoch, epoch: leader_epoch, started_at } = partition.leadership()?;
         let readable = partition.readable_offsets(leader_epoch, FetchIsolation::ReadUncommitted)?;
         let (topic_id, index) = partition.key();
         let controller = Arc::clone(&manager.cluster.active_controller);
@@ -88,6 +96,12 @@ impl SharePartitionHandle {
             lease: Lease::new(Arc::clone(&partition), controller, session_timeout, false),
             partition,
             leader_epoch,
+            has_state_changes: has_state_changes(&manager.cluster.metadata.image()),
+            confirms_from: if first_epoch > LeaderEpoch(0) {
+                started_at + LEADERSHIP_LEASE
+            } else {
+                started_at
+            },
             first_high_watermark: readable.end,
             started_at: Instant::now(),
             state: Mutex::default(),
@@ -96,6 +110,20 @@ impl SharePartitionHandle {
             timers_changed: Notify::new(),
             stored: Notify::new(),
         })
+    }
+
+    /// The partition's leader epoch, while the leadership of the load lasts.
+    pub(super) fn current_epoch(&self) -> Result<LeaderEpoch, ErrorCode> {
+        let Leadership { first_epoch, epoch, .. } = self.partition.leadership()?;
+        let is_same = self.leader_epoch >= if self.has_state_changes { first_epoch } else { epoch };
+        is_same.then_some(epoch).ok_or(ErrorCode::NotLeaderOrFollower)
+    }
+
+    pub(super) fn readable_offsets(
+        &self,
+        isolation: FetchIsolation,
+    ) -> Result<Range<Offset>, ErrorCode> {
+        self.partition.readable_offsets(self.current_epoch()?, isolation)
     }
 
     /// Reads the state machine. `None` during loading.
@@ -144,11 +172,15 @@ impl SharePartitionHandle {
         Ok(Some(result))
     }
 
-    /// Whether no successor had loaded this share-partition at `instant`. A later write shows that, since
-    /// the load would have fenced it, so a fetch with acknowledgements needs no further confirmation.
-    pub(super) async fn confirm_since(&self, instant: Instant) -> bool {
+    /// Whether no successor had confirmed an acknowledgement at `instant`. A successor waits for the end of the
+    /// lease. A later write shows it too, since the successor's load would have fenced that write.
+    pub(super) async fn may_deliver(&self, instant: Instant) -> bool {
         let is_written = self.state.lock().written_at.is_some_and(|at| at >= instant);
-        is_written || self.lease.confirm_since(instant).await
+        is_written
+            || match self.has_state_changes {
+                true => self.lease.covers(instant).await,
+                false => self.lease.confirm_since(instant).await,
+            }
     }
 
     /// Wakes `waiter` when there may be more to acquire, other than by an append.
@@ -167,7 +199,7 @@ impl SharePartitionHandle {
 impl Attachment {
     /// `None` if the share-partition is closed, or about to be.
     pub(super) fn new(handle: &Arc<SharePartitionHandle>) -> Option<Self> {
-        let is_leader = handle.partition.is_leader_in(handle.leader_epoch);
+        let is_leader = handle.current_epoch().is_ok();
         let mut state = handle.state.lock();
         if state.closed.is_some() || !is_leader {
             return None;
@@ -190,11 +222,14 @@ impl Drop for Attachment {
 }
 
 impl PendingWrite {
-    /// Waits until the version is stored.
+    /// Waits until the version is stored, and no previous leader delivers records.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER; COORDINATOR_NOT_AVAILABLE at `deadline`. It may still be stored later.
     pub(crate) async fn wait(self, deadline: Instant) -> Result<(), ErrorCode> {
+        if Instant::now() < self.handle.confirms_from {
+            sleep_until(self.handle.confirms_from).await;
+        }
         loop {
             let mut stored = pin!(self.handle.stored.notified());
             stored.as_mut().enable();

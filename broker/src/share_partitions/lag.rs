@@ -3,7 +3,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use coordinator::share::StateRequest;
+use coordinator::share::{StateRequest, pending_dead_letters};
 use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, limit,
@@ -24,11 +24,19 @@ pub(crate) struct Progress {
     pub(crate) start_offset: Offset,
     /// The number of unfinished offsets. `None` if the partition's leader did not respond.
     pub(crate) lag: Option<i64>,
+    pub(crate) pending_dead_letters: i64,
+    /// Whether those records fill the limit on unfinished ones, so that no new record is delivered.
+    pub(crate) is_stopped: bool,
 }
 
 impl Progress {
     /// Deleted records don't count, although only a fetch stores that.
-    fn new(value: &ShareSnapshotValue, log: Option<&Range<Offset>>) -> Self {
+    fn new(
+        value: &ShareSnapshotValue,
+        log: Option<&Range<Offset>>,
+        unfinished_max: impl FnOnce() -> i64,
+    ) -> Self {
+        let pending_dead_letters = pending_dead_letters(&value.state_batches);
         let lag = |log: &Range<Offset>| {
             let finished = i64::from(value.delivery_complete_count.max(0));
             (log.end.0 - value.start_offset.0 - finished).min(log.end.0 - log.start.0).max(0)
@@ -37,6 +45,8 @@ impl Progress {
             leader_epoch: value.leader_epoch,
             start_offset: log.map_or(value.start_offset, |log| value.start_offset.max(log.start)),
             lag: log.map(lag),
+            pending_dead_letters,
+            is_stopped: pending_dead_letters > 0 && pending_dead_letters >= unfinished_max(),
         }
     }
 }
@@ -66,8 +76,9 @@ impl SharePartitionManager {
         for (index, summary) in summaries {
             let Ok(value) = summary else { continue };
             let started = value.filter(|value| value.start_offset >= Offset(0));
-            results[index] =
-                Ok(started.map(|it| Progress::new(&it, bounds.get(&partitions[index]))));
+            let unfinished_max = || self.settings(&keys[index].group_id).delivery.unfinished_max;
+            results[index] = Ok(started
+                .map(|it| Progress::new(&it, bounds.get(&partitions[index]), unfinished_max)));
         }
         results
     }

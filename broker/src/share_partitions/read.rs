@@ -8,7 +8,7 @@ use protocol::{
     ErrorCode, Offset, api::fetch::AbortedTransaction, fetching::AbortedTransactions,
     records::Batches,
 };
-use replica_manager::partition::FetchIsolation;
+use replica_manager::partition::{FetchIsolation, PendingRead};
 
 use super::SharePartitionHandle;
 
@@ -68,8 +68,24 @@ impl SharePartitionHandle {
         bytes_max: usize,
         isolation: FetchIsolation,
     ) -> Result<LogRead, ErrorCode> {
-        let (bytes, aborted) =
-            self.partition.read_batches(self.leader_epoch, offset, bytes_max, isolation).await?;
+        let (bytes, aborted) = self
+            .partition
+            .read_batches(self.current_epoch()?, offset, bytes_max, isolation)
+            .await?;
         Ok(LogRead::new(bytes, aborted))
+    }
+
+    /// Like [`Self::read`], without waiting for the object store.
+    pub(super) async fn try_read(
+        &self,
+        offset: Offset,
+        bytes_max: usize,
+        isolation: FetchIsolation,
+    ) -> Result<Result<LogRead, PendingRead>, ErrorCode> {
+        let read = self
+            .partition
+            .try_read_batches(self.current_epoch()?, offset, bytes_max, isolation)
+            .await?;
+        Ok(read.map(|(bytes, aborted)| LogRead::new(bytes, aborted)))
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct ShareSession {
     /// Stops a waiting fetch from acquiring records that nobody would release.
     has_ended: AtomicBool,
     partitions: Mutex<BTreeMap<PartitionKey, Option<Arc<Attachment>>>>,
+    /// The first partition with records in the last response that had any.
+    pub(super) cursor: Mutex<Option<PartitionKey>>,
 }
 
 #[derive(Debug)]
@@ -100,12 +102,13 @@ impl ShareSessions {
         let stale = self.entries.get(&key).filter(|_| bug!(OldConnectionEndsShareSession));
         let connection = stale.map_or(request.connection, |entry| entry.connection);
         if is_initial {
-            self.remove(&key);
+            let cursor = self.remove(&key).and_then(|old| *old.cursor.lock());
             let session = Arc::new(ShareSession {
                 group: key.0.clone(),
                 member: key.1.clone(),
                 has_ended: AtomicBool::new(false),
                 partitions: Mutex::default(),
+                cursor: Mutex::new(cursor),
             });
             let entry =
                 Entry { session, next_epoch: request.epoch, connection: 0, partition_count: 0 };
@@ -146,8 +149,19 @@ impl ShareSessions {
 }
 
 impl ShareSession {
+    /// The partitions, from the one after the cursor. Each comes first in turn, however the member's other
+    /// requests and empty partitions fall in between.
     pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
-        self.partitions.lock().keys().copied().collect()
+        let mut keys: Vec<_> = self.partitions.lock().keys().copied().collect();
+        let first = match *self.cursor.lock() {
+            Some(cursor) => keys.partition_point(|key| *key <= cursor),
+            // Members that fetch only once, each with a new random id, must not all start at the same partition.
+            None => {
+                self.member.as_str().bytes().map(usize::from).sum::<usize>() % keys.len().max(1)
+            }
+        };
+        keys.rotate_left(first);
+        keys
     }
 
     pub(super) fn has_ended(&self) -> bool {

@@ -5,10 +5,13 @@ use std::{sync::Arc, time::Duration};
 
 use base::runtime::Timer;
 use client::backoff::Backoff;
-use coordinator::share::{SharePartition, StateRequest};
+use coordinator::share::{
+    SharePartition, StateRequest, StateWrite, changed_batches, truncation_offset,
+};
 use metadata::config::ShareOffsetReset;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, bug, share_record::ShareSnapshotValue, sometimes,
+    ErrorCode, LeaderEpoch, Offset, Timestamp, api::read_share_group_state::LogEpoch, bug,
+    share_record::ShareSnapshotValue, sometimes,
 };
 use replica::ServedBy;
 use replica_manager::partition::{FetchIsolation, FetchWaiter, OffsetSpec};
@@ -23,6 +26,10 @@ const RETRY_BACKOFF: Backoff =
 
 /// A request that keeps failing is logged as a warning once in this many attempts.
 pub(super) const ATTEMPTS_PER_WARNING: u32 = 60;
+
+/// The number of the log's leader epochs that the state keeps. A log that has lost them all is truncated no
+/// later than at the start of the oldest.
+const LOG_EPOCHS_MAX: usize = 8;
 
 /// The client then refreshes its metadata, and its next fetch loads the share-partition again.
 const RELOAD: ErrorCode = ErrorCode::NotLeaderOrFollower;
@@ -67,8 +74,8 @@ impl Task<'_> {
         loop {
             // No append wakes this waiter, but a change of the replica's role does.
             let waiter = FetchWaiter::new(i64::MAX);
-            let log = self.handle.partition.commit_state(&waiter, (LeaderEpoch(-1), Offset(0)));
-            if log.leadership.is_none_or(|(epoch, _)| epoch != self.handle.leader_epoch) {
+            self.handle.partition.commit_state(&waiter, (LeaderEpoch(-1), Offset(0)));
+            if self.handle.current_epoch().is_err() {
                 return;
             }
             waiter.woken().await;
@@ -77,33 +84,86 @@ impl Task<'_> {
 
     async fn load_and_store(&self) -> Result<std::convert::Infallible, ErrorCode> {
         let (handle, leader_epoch) = (self.handle, self.handle.leader_epoch);
-        let state_epoch = self.load().await?;
+        let ShareSnapshotValue { state_epoch, state_batches: mut stored, .. } = self.load().await?;
         loop {
-            let (mut version, started_at) = (0, Instant::now());
+            let (mut written, started_at) = (None, Instant::now());
             let write = || {
                 let unstored = |it: &SharePartition| {
                     (!it.is_stored(it.version())).then(|| (it.version(), it.to_stored()))
                 };
-                let (start_offset, batches);
-                (version, (start_offset, batches)) = handle.inspect(unstored).ok()???;
+                let Some((version, (start_offset, all))) = handle.inspect(unstored)?.flatten()
+                else {
+                    return Ok(None);
+                };
                 sometimes!("a share-partition stores its state");
-                Some(StateRequest::Write { state_epoch, leader_epoch, start_offset, batches })
+                let (batches, log_epochs) = (changed_batches(&stored, &all), self.log_epochs()?);
+                written = Some((version, all));
+                Ok(Some(StateRequest::Write(StateWrite {
+                    state_epoch,
+                    leader_epoch,
+                    start_offset,
+                    batches,
+                    log_epochs,
+                    truncate_to: None,
+                })))
             };
             self.call(write).await?;
-            if version == 0 {
-                handle.version_raised.notified().await;
-            } else {
+            if let Some((version, all)) = written {
+                stored = all;
                 handle.state.lock().written_at = Some(started_at);
                 self.stored(version);
+            } else {
+                handle.version_raised.notified().await;
             }
         }
     }
 
-    /// Returns the state epoch.
-    async fn load(&self) -> Result<i32, ErrorCode> {
-        let leader_epoch = self.handle.leader_epoch;
-        let stored =
-            self.call(|| Some(StateRequest::Read { leader_epoch })).await?.ok_or(RELOAD)?;
+    fn log_epochs(&self) -> Result<Vec<LogEpoch>, ErrorCode> {
+        if !self.handle.has_state_changes {
+            return Ok(Vec::new());
+        }
+        loop {
+            if let Some(epochs) =
+                self.handle.partition.latest_epochs(self.handle.current_epoch()?, LOG_EPOCHS_MAX)
+            {
+                return Ok(epochs
+                    .into_iter()
+                    .map(|(epoch, start_offset)| LogEpoch { epoch, start_offset })
+                    .collect());
+            }
+        }
+    }
+
+    /// Reads the stored state, and first drops any part that refers to records which the log has lost.
+    async fn read_state(&self) -> Result<ShareSnapshotValue, ErrorCode> {
+        let (handle, leader_epoch) = (self.handle, self.handle.leader_epoch);
+        let read = async || {
+            self.call(|| Ok(Some(StateRequest::Read { leader_epoch }))).await?.ok_or(RELOAD)
+        };
+        let stored = read().await?;
+        if !handle.has_state_changes {
+            return Ok(stored);
+        }
+        let end_of = |epoch| handle.partition.epoch_end_offset(handle.current_epoch()?, epoch);
+        let Some(offset) = truncation_offset(&stored, end_of).map_err(|_| RELOAD)? else {
+            return Ok(stored);
+        };
+        sometimes!("a share-partition's state is truncated");
+        let write = StateWrite {
+            state_epoch: stored.state_epoch,
+            leader_epoch,
+            log_epochs: self.log_epochs()?,
+            truncate_to: Some(offset),
+            ..StateWrite::default()
+        };
+        let (group, partition) = (&handle.key.group_id, handle.partition.name());
+        warn!(?group, %partition, %offset, "the log has lost records of a share group; delivering from where it diverges");
+        self.call(|| Ok(Some(StateRequest::Write(write.clone())))).await?;
+        read().await
+    }
+
+    async fn load(&self) -> Result<ShareSnapshotValue, ErrorCode> {
+        let stored = self.read_state().await?;
         let settings = self.manager.settings(&self.handle.key.group_id);
         sometimes!("a share-partition loads unfinished records", !stored.state_batches.is_empty());
         let is_new = stored.start_offset < Offset(0);
@@ -120,7 +180,7 @@ impl Task<'_> {
         if !is_new || bug!(LatestStartOffsetNotStored) {
             self.stored(version);
         }
-        Ok(stored.state_epoch)
+        Ok(stored)
     }
 
     async fn first_start_offset(&self, reset: ShareOffsetReset) -> Result<Offset, ErrorCode> {
@@ -158,13 +218,13 @@ impl Task<'_> {
     /// Sends the current `request` to the share coordinator, until it succeeds or there is none.
     async fn call(
         &self,
-        mut request: impl FnMut() -> Option<StateRequest>,
+        mut request: impl FnMut() -> Result<Option<StateRequest>, ErrorCode>,
     ) -> Result<Option<ShareSnapshotValue>, ErrorCode> {
         let (group, partition) = (&self.handle.key.group_id, self.handle.partition.name());
         let mut attempts = 0_u32;
         loop {
             let index = self.manager.cluster.metadata.index();
-            let Some(request) = request() else { return Ok(None) };
+            let Some(request) = request()? else { return Ok(None) };
             let is_read = matches!(request, StateRequest::Read { .. });
             let error = match self.manager.coordinator.call(&self.handle.key, request).await {
                 Ok(value) => return Ok(value),

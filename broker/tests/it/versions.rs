@@ -70,6 +70,7 @@ use protocol::{
         read_share_group_state_summary::ReadShareGroupStateSummaryRequest,
         remove_raft_voter::RemoveRaftVoterRequest,
         renew_delegation_token::RenewDelegationTokenRequest,
+        resume_dead_letters::ResumeDeadLettersRequest,
         scrub_replica::ScrubReplicaRequest,
         share_acknowledge::ShareAcknowledgeRequest,
         share_fetch::ShareFetchRequest,
@@ -336,6 +337,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ManageRemoteLogsRequest::default()).await;
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
+    call_at_every_version(&mut c, ResumeDeadLettersRequest::default()).await;
     call_at_every_version(&mut c, DescribeHistoryRequest::default()).await;
 }
 

@@ -85,6 +85,7 @@ pub mod remove_raft_voter;
 pub mod renew_delegation_token;
 pub mod report_disk_usage;
 pub mod report_manifests;
+pub mod resume_dead_letters;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 pub mod scrub_replica;

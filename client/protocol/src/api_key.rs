@@ -182,6 +182,8 @@ api_keys! {
     ReportManifests = 10_065,
     /// Ottla's extension: gives a restored topic its source's objects, or gives up a lost object store.
     ManageRemoteLogs = 10_066,
+    /// Ottla's extension, between brokers: loads share-partitions that have pending dead letters.
+    ResumeDeadLetters = 10_067,
 }
 
 impl ApiKey {

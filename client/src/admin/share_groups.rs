@@ -33,6 +33,10 @@ pub struct SharePartitionOffset {
     pub start_offset: Option<Offset>,
     /// The number of unfinished offsets, if the brokers know it (KIP-1226).
     pub lag: Option<i64>,
+    /// The number of records that wait for their dead letters. Only Ottla reports it.
+    pub pending_dead_letters: i64,
+    /// Whether those records keep the partition from delivering new ones.
+    pub is_stopped: bool,
 }
 
 impl Admin {
@@ -93,6 +97,8 @@ impl Admin {
                             Ok(()) => SharePartitionOffset {
                                 start_offset: Some(entry.start_offset).filter(|it| it.0 >= 0),
                                 lag: Some(entry.lag).filter(|lag| *lag >= 0),
+                                pending_dead_letters: entry.pending_dead_letters,
+                                is_stopped: entry.is_stopped,
                             },
                             // An offline or deleted partition must not hide the others.
                             Err(error) if error.indicates_stale_metadata() => Default::default(),

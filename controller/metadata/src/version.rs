@@ -51,6 +51,8 @@ impl MetadataVersion {
     pub const STORE_IDENTITY: Self = Self(6);
     /// The first level that stores a mirror's findings, and the differences that a promotion accepts.
     pub const MIRROR_FINDINGS: Self = Self(6);
+    /// The first level at which a share-partition's state is stored as changes, with the epochs of its log.
+    pub const SHARE_STATE_CHANGES: Self = Self(6);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join;
+use protocol::api::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
 use protocol::{
     Offset, PartitionIndex,
     api::{
@@ -251,5 +254,57 @@ pub(super) async fn rejected_record_waits_for_its_dead_letter_topic(world: World
     settle().await;
     Queue::create_dead_letter_topic(&fixture.cluster, Flush::Sometime).await?;
     drop(worker);
+    fixture.finish().await
+}
+
+/// The leader dies with pending dead letters, and nobody fetches from its successor.
+pub(super) async fn dead_letters_resume_without_a_consumer(world: World) -> Result<()> {
+    let fixture = ShareFixture::start(world.clone(), DEAD_LETTERS).await?;
+    fixture.write(3).await?;
+    let mut worker = fixture.acquire("worker", 0..3).await?;
+    fixture.acknowledge(&mut worker, 0..3, ACKNOWLEDGE_REJECT).await?;
+    drop(worker);
+    let leader = world.leader(&fixture.partition).await?;
+    fixture.kill_leader(&fixture.partition).await?;
+    settle().await;
+    leader.start();
+    leader.wait_until_serving().await?;
+    Queue::create_dead_letter_topic(&fixture.cluster, Flush::Sometime).await?;
+    let are_written = async || {
+        let letters = fixture.queue.dead_letters(&fixture.cluster).await?;
+        ensure!(letters.len() >= 3, "the dead letters are {letters:?}");
+        Ok(())
+    };
+    eventually(GROUP_PROGRESS, STEP_TIME_MAX, are_written).await?;
+    fixture.finish().await
+}
+
+/// The end of a reassignment bumps the leader epoch, although the leader stays.
+pub(super) async fn locks_outlast_the_removal_of_a_follower(world: World) -> Result<()> {
+    let fixture = ShareFixture::start(world.clone(), QueueSettings::DEFAULT).await?;
+    fixture.write(4).await?;
+    let (mut holder, at) = (fixture.acquire("holder", 0..2).await?, &fixture.partition);
+    let (epoch, replicas) = (
+        world.cast.leader_epoch_of(at),
+        vec![world.leader(at).await?.id(), fixture.share_coordinator.id()],
+    );
+    let partitions =
+        vec![ReassignablePartition { partition_index: at.partition, replicas: Some(replicas) }];
+    let topics = vec![ReassignableTopic { name: at.topic.clone(), partitions }];
+    fixture
+        .cluster
+        .any()
+        .await?
+        .call(&AlterPartitionReassignmentsRequest { topics, ..Default::default() })
+        .await?;
+    world.wait_for("a new leader epoch", || world.cast.leader_epoch_of(at) > epoch).await?;
+    world.wait_for_metadata_propagation().await?;
+    let mut other = fixture.session("other").await?;
+    fixture.expect(&mut other, (2..4, 1), ONE_RECORD_HOLDER).await?;
+    as_violation(
+        ONE_RECORD_HOLDER,
+        fixture.acknowledge(&mut holder, 0..2, ACKNOWLEDGE_ACCEPT).await,
+    )?;
+    drop((holder, other));
     fixture.finish().await
 }

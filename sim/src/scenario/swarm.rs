@@ -1,6 +1,7 @@
 //! The swarm. A seed draws a few features, workloads, operations and faults, and runs them together. Each
 //! workload brings its own checks. Afterwards the healed cluster must converge, become idle, and waste nothing.
 
+mod changing_queues;
 mod costs;
 mod divergence;
 mod groups;
@@ -57,6 +58,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("ClassicGroup ConsumerGroup", |part| Box::pin(groups::consume(part))),
     ("Offsets", |part| Box::pin(groups::commit_offsets(part))),
     ("ShareGroup", |part| Box::pin(groups::share(part))),
+    ("ChangingQueues", |part| Box::pin(changing_queues::run(part))),
     ("StreamsGroup", |part| Box::pin(groups::stream(part))),
     ("Security", |part| Box::pin(security::change_access(part))),
     ("Misdirect", |part| Box::pin(security::run_strangers(part))),

@@ -89,6 +89,20 @@ impl QueueSettings {
         }
     }
 
+    /// Configures a group.
+    pub(crate) async fn apply(self, world: &World, cluster: &Cluster, group: &str) -> Result<()> {
+        tracing::debug!(target: "sim", "{self:?}");
+        let resources = vec![AlterConfigsResource {
+            resource_type: RESOURCE_GROUP,
+            resource_name: group.to_owned(),
+            configs: self.to_configs(),
+        }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let results = cluster.any().await?.call(&request).await?.responses;
+        ensure!(results.iter().all(|it| it.error_code.is_none()), "group settings: {results:?}");
+        world.wait_for_metadata_propagation().await
+    }
+
     fn to_configs(self) -> Vec<AlterableConfig> {
         let mut configs = vec![
             ("share.record.lock.duration.ms", self.lock.as_millis().to_string()),
@@ -129,16 +143,7 @@ impl Queue {
         topic: &TopicName,
         settings: QueueSettings,
     ) -> Result<Self> {
-        tracing::debug!(target: "sim", "{settings:?}");
-        let resources = vec![AlterConfigsResource {
-            resource_type: RESOURCE_GROUP,
-            resource_name: GROUP.to_owned(),
-            configs: settings.to_configs(),
-        }];
-        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-        let results = cluster.any().await?.call(&request).await?.responses;
-        ensure!(results.iter().all(|it| it.error_code.is_none()), "group settings: {results:?}");
-        world.wait_for_metadata_propagation().await?;
+        settings.apply(world, cluster, GROUP).await?;
         let topic_id = world.cast.image().topics().get(topic.as_str()).context("no such topic")?.id;
         let (world, topic) = (world.clone(), topic.clone());
         Ok(Self { world, topic, topic_id, settings, history: QueueHistory::default() })

@@ -438,6 +438,18 @@ groups:
             its members, and links to the record.
           runbook: docs/operate/monitor.md#share-groups
 
+      - alert: OttlaShareGroupStopped
+        expr: max by (cluster, consumergroup, topic) (ottla_share_group_stopped{job="ottla"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Dead letters stop share group {{ $labels.consumergroup }} on {{ $labels.topic }}"
+          description: >-
+            A partition delivers no new record until its dead letters are written. Its leader logs the cause, in
+            the line "dead-letter write keeps failing".
+          runbook: docs/operate/monitor.md#share-groups
+
       - alert: OttlaDeadLetterWritesFailing
         expr: rate(ottla_share_dead_letter_failures_total{job="ottla"}[2m]) > 0
         for: 5m

@@ -70,7 +70,12 @@ impl ClassicGroup {
     /// Enters PreparingRebalance, in which all members must rejoin.
     pub(super) fn prepare_rebalance(&mut self, cause: Cause, effects: &mut EffectsBuilder) {
         let (group, generation) = (self.id.clone(), self.generation_id.0);
-        effects.events.push(GroupEvent::RebalanceStarted { group, generation, cause });
+        effects.events.push(GroupEvent::RebalanceStarted {
+            group_type: "classic",
+            group,
+            generation,
+            cause,
+        });
         if let State::CompletingRebalance { .. } = self.state {
             self.reset_assignment(ErrorCode::RebalanceInProgress, effects);
         }

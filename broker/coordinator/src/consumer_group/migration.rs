@@ -228,7 +228,7 @@ impl ConsumerGroup {
         now: Now,
         events: &mut Vec<GroupEvent>,
     ) -> Vec<CoordinatorRecord> {
-        events.extend(removal_events(&self.id, self.epoch, &leaving, reason));
+        events.extend(removal_events("consumer", &self.id, self.epoch, &leaving, reason));
         let downgraded = self.downgrade(&leaving, topics, config, now);
         downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics))
     }

@@ -150,7 +150,12 @@ impl<'a> Update<'a> {
                 () => Cause::of(&self.member_id, "a member changed its subscription or assignor"),
             };
             let (group, generation) = (self.group.id.clone(), self.epoch.0);
-            events.push(GroupEvent::RebalanceStarted { group, generation, cause });
+            events.push(GroupEvent::RebalanceStarted {
+                group_type: "consumer",
+                group,
+                generation,
+                cause,
+            });
             self.epoch = GroupEpoch(self.epoch.0 + 1);
             self.records.push(self.group.epoch_record(self.epoch, hash));
         }

@@ -100,6 +100,7 @@ impl<M: MemberMetadata> Members<M> {
 
 /// The events for the removal of members, which ends `epoch`.
 pub(crate) fn removal_events(
+    group_type: &'static str,
     group_id: &GroupId,
     epoch: GroupEpoch,
     leaving: &BTreeSet<&MemberId>,
@@ -108,6 +109,7 @@ pub(crate) fn removal_events(
     let causes = || leaving.iter().map(|member_id| Cause::of(member_id, reason(member_id)));
     let removed = |cause| GroupEvent::MemberRemoved { group: group_id.clone(), cause };
     let started = |cause| GroupEvent::RebalanceStarted {
+        group_type,
         group: group_id.clone(),
         generation: epoch.0,
         cause,

@@ -30,6 +30,19 @@ pub struct AcquireLimits {
     pub is_exact: bool,
     /// A range of this size in the result is not joined with the next batch.
     pub batch_size: i64,
+    /// Whether the response has records of another partition. It then takes no suspect one.
+    pub has_other_records: bool,
+}
+
+impl AcquireLimits {
+    /// Lowers the limits by one partition's records, and returns their number. Suspect ones end the response.
+    pub fn deduct(&mut self, acquired: &[AcquiredRecords], config: &DeliveryConfig) -> i64 {
+        let count = acquired.iter().map(|it| len(&(it.first_offset..it.last_offset)) + 1).sum();
+        let has_suspects = acquired.iter().any(|it| it.delivery_count > suspect_from(config));
+        self.records_max = if has_suspects { 0 } else { self.records_max - count };
+        self.has_other_records |= count > 0;
+        count
+    }
 }
 
 /// The delivery count of a record that can be acquired now.
@@ -61,6 +74,14 @@ impl SharePartition {
         Some(read.start..read.end.plus(-(count - records_max).max(0)))
     }
 
+    /// Whether the next record to acquire needs a response of its own.
+    pub fn is_next_suspect(&self, config: &DeliveryConfig) -> bool {
+        self.records
+            .iter()
+            .find_map(|(_, state)| acquirable(state))
+            .is_some_and(|it| it >= suspect_from(config))
+    }
+
     /// Acquires records of `batches`, which a read from `from` has returned. Offsets without a
     /// deliverable record are finished on the way.
     pub fn acquire(
@@ -86,6 +107,7 @@ impl SharePartition {
             for (mut range, deliveries) in self.candidates(offsets, new_max, limits, config) {
                 let is_suspect = deliveries >= suspect_from(config);
                 match acquired.first().map(|first| first.delivery_count - 1) {
+                    None if is_suspect && limits.has_other_records => return acquired,
                     None if is_suspect => {
                         let size = self.isolated_size(&range, offsets, deliveries, config);
                         (limits.records_max, limits.is_exact) =

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A change takes effect at once, and is never rolled back. It raises the *version*, and the caller
-//! stores the whole state until that succeeds or this leader is fenced. An acknowledgement is confirmed,
+//! writes the state until that succeeds or this leader is fenced. An acknowledgement is confirmed,
 //! and a dead letter is copied, only once its version is stored. Locks and back-offs are not stored.
 
 use std::{ops::Range, time::Duration};
@@ -72,7 +72,7 @@ pub struct DeadLetter {
     pub is_rejected: bool,
 }
 
-/// One group's delivery state for one partition, during one leader epoch.
+/// One group's delivery state for one partition, while one broker leads it.
 #[derive(Clone, Debug)]
 pub struct SharePartition {
     /// Invariant: the first range is not finished.

@@ -87,6 +87,12 @@ impl<V: Clone + PartialEq> RangeMap<V> {
         }
     }
 
+    /// Moves the end down to `offset`, and the start with it if necessary.
+    pub(super) fn truncate(&mut self, offset: Offset) {
+        self.values.split_off(&offset);
+        self.end = self.end.min(offset);
+    }
+
     /// Removes the first range if it has this value.
     pub(super) fn remove_first_if(&mut self, value: &V) {
         if let Some(first) = self.values.first_entry().filter(|first| first.get() == value) {

@@ -2,11 +2,13 @@
 //! one, so the coordinator needs no state besides those values.
 
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, api::read_share_group_state::StateBatch, bug,
+    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::read_share_group_state::{LogEpoch, StateBatch},
+    bug,
     share_record::ShareSnapshotValue,
 };
 
-use super::{Refusal, stored_records::StoredRecords};
+use super::{Refusal, log_epochs, stored_records::StoredRecords};
 
 /// The start offset until the partition's leader has applied `share.auto.offset.reset`.
 pub const NO_START_OFFSET: Offset = Offset(-1);
@@ -26,16 +28,47 @@ pub enum StateRequest {
     /// ReadShareGroupState: stores the leader epoch, which fences earlier leaders.
     Read { leader_epoch: LeaderEpoch },
     /// WriteShareGroupState: merges the start offset and the batches into the state.
-    Write {
-        state_epoch: i32,
-        leader_epoch: LeaderEpoch,
-        start_offset: Offset,
-        batches: Vec<StateBatch>,
-    },
+    Write(StateWrite),
     /// DeleteShareGroupState.
     Delete { sequence: i64 },
     /// ReadShareGroupStateSummary.
     Summarize,
+}
+
+/// A leader's change of a share-partition.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[allow(missing_docs, reason = "the fields are those of the request")]
+pub struct StateWrite {
+    pub state_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
+    pub start_offset: Offset,
+    pub batches: Vec<StateBatch>,
+    pub log_epochs: Vec<LogEpoch>,
+    pub truncate_to: Option<Offset>,
+}
+
+impl StateWrite {
+    fn apply(&self, mut value: ShareSnapshotValue) -> Result<ShareSnapshotValue, Refusal> {
+        if self.state_epoch != value.state_epoch {
+            return Err(ErrorCode::FencedStateEpoch.into());
+        }
+        // A higher epoch is refused too. That leader has not read this state, so its ranges
+        // are those of a deleted group with the same id.
+        if self.leader_epoch != value.leader_epoch && !bug!(ShareWriteSkipsLeaderEpoch) {
+            return Err(ErrorCode::FencedLeaderEpoch.into());
+        }
+        let mut records = StoredRecords::new(value.start_offset, &value.state_batches);
+        if let Some(offset) = self.truncate_to {
+            records.0.truncate(offset);
+            // A late copy of this write must not truncate again.
+            value.state_epoch = value.state_epoch.saturating_add(1);
+            value.log_epochs.clear();
+        }
+        records.merge(self.start_offset, &self.batches);
+        records.store_in(&mut value);
+        value.log_epochs = log_epochs::after_write(value.log_epochs, &self.log_epochs);
+        Ok(value)
+    }
 }
 
 impl StateRequest {
@@ -46,13 +79,15 @@ impl StateRequest {
         *self != Self::Summarize
     }
 
-    /// The share-partition's next value. `None` if it has no state.
+    /// The share-partition's next value. `None` if it has no state. `log_epoch` is the partition's current
+    /// leader epoch, or -1.
     ///
     /// # Errors
     /// FENCED_STATE_EPOCH, FENCED_LEADER_EPOCH; INVALID_REQUEST before the initialization.
     pub fn decide(
         &self,
         current: Option<ShareSnapshotValue>,
+        log_epoch: LeaderEpoch,
         now: Timestamp,
     ) -> Result<Option<ShareSnapshotValue>, Refusal> {
         match (self, current) {
@@ -80,36 +115,24 @@ impl StateRequest {
                     create_timestamp: now,
                     write_timestamp: now,
                     sequence,
+                    log_epochs: log_epochs::up_to(log_epoch),
                     ..ShareSnapshotValue::default()
                 }))
             }
             (Self::Delete { .. }, _) => Ok(None),
             (Self::Summarize, current) => Ok(current),
-            (Self::Read { .. } | Self::Write { .. }, None) => Err(UNINITIALIZED),
-            (&Self::Read { leader_epoch }, Some(current)) => {
+            (Self::Read { .. } | Self::Write(_), None) => Err(UNINITIALIZED),
+            (&Self::Read { leader_epoch }, Some(mut current)) => {
                 if leader_epoch < current.leader_epoch {
                     return Err(ErrorCode::FencedLeaderEpoch.into());
                 }
+                if current.log_epochs.is_empty() {
+                    current.log_epochs = log_epochs::up_to(current.leader_epoch);
+                }
                 Ok(Some(ShareSnapshotValue { leader_epoch, write_timestamp: now, ..current }))
             }
-            (Self::Write { state_epoch, leader_epoch, start_offset, batches }, Some(current)) => {
-                if *state_epoch != current.state_epoch {
-                    return Err(ErrorCode::FencedStateEpoch.into());
-                }
-                // A higher epoch is refused too. That leader has not read this state, so its ranges
-                // are those of a deleted group with the same id.
-                if *leader_epoch != current.leader_epoch && !bug!(ShareWriteSkipsLeaderEpoch) {
-                    return Err(ErrorCode::FencedLeaderEpoch.into());
-                }
-                let mut records = StoredRecords::new(current.start_offset, &current.state_batches);
-                records.merge(*start_offset, batches);
-                Ok(Some(ShareSnapshotValue {
-                    start_offset: records.0.start(),
-                    delivery_complete_count: records.delivery_complete_count(),
-                    write_timestamp: now,
-                    state_batches: records.to_batches(),
-                    ..current
-                }))
+            (Self::Write(write), Some(current)) => {
+                write.apply(ShareSnapshotValue { write_timestamp: now, ..current }).map(Some)
             }
         }
     }

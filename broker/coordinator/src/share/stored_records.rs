@@ -8,6 +8,7 @@ use protocol::{
         DELIVERY_STATE_ACKNOWLEDGED, DELIVERY_STATE_ARCHIVED, DELIVERY_STATE_ARCHIVING,
         DELIVERY_STATE_AVAILABLE, StateBatch,
     },
+    share_record::ShareSnapshotValue,
 };
 
 use super::range_map::{RangeMap, len};
@@ -57,8 +58,14 @@ impl StoredRecords {
         self.0.remove_first_if(&StoredRecord::Finished);
     }
 
+    pub(super) fn store_in(&self, value: &mut ShareSnapshotValue) {
+        value.start_offset = self.0.start();
+        value.delivery_complete_count = self.delivery_complete_count();
+        value.state_batches = self.to_batches();
+    }
+
     /// The number of finished offsets above the start offset (KIP-1226).
-    pub(super) fn delivery_complete_count(&self) -> i32 {
+    fn delivery_complete_count(&self) -> i32 {
         let finished = self.0.iter().filter(|(_, record)| **record == StoredRecord::Finished);
         let count = finished.fold(0_i64, |count, (range, _)| count.saturating_add(len(&range)));
         i32::try_from(count).unwrap_or(i32::MAX)
@@ -67,6 +74,24 @@ impl StoredRecords {
     pub(super) fn to_batches(&self) -> Vec<StateBatch> {
         self.0.iter().filter_map(|(range, record)| to_batch(&range, *record)).collect()
     }
+}
+
+/// The batches that turn `before` into `after` when they are merged. Both are in offset order.
+pub fn changed_batches(before: &[StateBatch], after: &[StateBatch]) -> Vec<StateBatch> {
+    let is_known = |batch: &StateBatch| {
+        before
+            .binary_search_by_key(&batch.first_offset, |it| it.first_offset)
+            .is_ok_and(|index| before[index] == *batch)
+    };
+    after.iter().filter(|batch| !is_known(batch)).cloned().collect()
+}
+
+/// The number of records that wait for their dead letters.
+pub fn pending_dead_letters(batches: &[StateBatch]) -> i64 {
+    let archiving = batches.iter().filter(|it| it.delivery_state == DELIVERY_STATE_ARCHIVING);
+    archiving
+        .map(|it| len(&(it.first_offset..it.last_offset)).saturating_add(1))
+        .fold(0, i64::saturating_add)
 }
 
 fn to_batch(range: &Range<Offset>, record: StoredRecord) -> Option<StateBatch> {

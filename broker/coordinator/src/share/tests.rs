@@ -49,7 +49,8 @@ impl Queue {
             return Vec::new();
         };
         let batches = &self.log[self.log.partition_point(|it| it.offsets.end <= read.start)..];
-        let limits = AcquireLimits { records_max, is_exact, batch_size: i64::MAX };
+        let limits =
+            AcquireLimits { records_max, is_exact, batch_size: i64::MAX, has_other_records: false };
         let acquired = self.partition.acquire(
             &member.into(),
             read.start,

@@ -191,7 +191,12 @@ impl ShareGroup {
             (true, true) => Cause::of(sender.0, "a member changed its subscription"),
         };
         let (group, generation) = (self.id.clone(), self.epoch.0);
-        effects.events.push(GroupEvent::RebalanceStarted { group, generation, cause });
+        effects.events.push(GroupEvent::RebalanceStarted {
+            group_type: "share",
+            group,
+            generation,
+            cause,
+        });
         let epoch = GroupEpoch(generation + 1);
         effects.append(self.epoch_record(epoch, hash));
         (epoch, is_initializing)

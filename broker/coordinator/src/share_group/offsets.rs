@@ -55,6 +55,10 @@ impl ShareGroup {
     ) {
         self.restart_partitions(effects, |partitions| {
             for (topic, index, start_offset) in offsets {
+                // The other partitions would otherwise count as added later, and start at 0.
+                if partitions.live(topic.id).next().is_none() {
+                    partitions.initialize_missing(topic, sequence);
+                }
                 partitions.initialize((topic.id, *index), &topic.name, *start_offset, sequence);
                 partitions
                     .mirrored

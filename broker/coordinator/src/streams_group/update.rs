@@ -144,7 +144,7 @@ impl<'a> Update<'a> {
         let (group, generation) = (self.group.id.clone(), self.epoch.0);
         self.epoch = after.epoch;
         self.records.push(self.group.group_record(Some(after)));
-        Some(GroupEvent::RebalanceStarted { group, generation, cause })
+        Some(GroupEvent::RebalanceStarted { group_type: "streams", group, generation, cause })
     }
 
     /// The reason why a due target assignment waits for a later heartbeat. A change of the topics

@@ -4,14 +4,46 @@ use std::{sync::Arc, time::Duration};
 
 use base::runtime::{log::debug, observer::Event};
 use metadata::config::TopicConfig;
-use protocol::{ErrorCode, LeaderEpoch, Timestamp, sometimes};
+use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, sometimes};
 use replica::{
     ActiveBrokers, Assigned, Assignment, CommittedIsr, IsrProposal, Replica, RoleChange, Transition,
 };
+use tokio::time::Instant;
 
 use crate::partition::{Partition, PartitionState, StateGuard};
 
+/// A run of consecutive leader epochs in which this broker has led without a break. A reassignment bumps the epoch
+/// of a leader that stays.
+#[derive(Clone, Copy, Debug)]
+pub struct Leadership {
+    pub first_epoch: LeaderEpoch,
+    pub epoch: LeaderEpoch,
+    pub started_at: Instant,
+}
+
 impl Partition {
+    pub fn leadership(&self) -> Result<Leadership, ErrorCode> {
+        let state = self.state();
+        state.replica.leader()?;
+        state.leadership.ok_or(ErrorCode::NotLeaderOrFollower)
+    }
+
+    /// As the leader in `epoch`: the log's latest epochs with their start offsets, up to that epoch.
+    pub fn latest_epochs(
+        &self,
+        epoch: LeaderEpoch,
+        count: usize,
+    ) -> Option<Vec<(LeaderEpoch, Offset)>> {
+        let state = self.state();
+        let cached = || state.log.epochs().iter().map(|it| (it.epoch, it.start_offset));
+        let mut epochs: Vec<_> = cached().skip(cached().count().saturating_sub(count)).collect();
+        // A mirror's cache lacks the current epoch until it has a record.
+        if epochs.last().is_none_or(|(last, _)| *last < epoch) {
+            epochs.push((epoch, state.log.log_end_offset()));
+        }
+        state.replica.leads_in(epoch).then_some(epochs)
+    }
+
     pub fn is_leader(&self) -> bool {
         self.state().replica.leader().is_ok()
     }
@@ -140,7 +172,16 @@ impl StateGuard<'_> {
     pub(super) fn update_role(&mut self) {
         self.record_idle_fetches();
         let now = self.age();
-        match self.replica.update_role(now) {
+        let before = self.leadership.filter(|it| self.replica.leads_in(it.epoch));
+        let change = self.replica.update_role(now);
+        if self.replica.leader().is_ok() {
+            let epoch = self.replica.leader_epoch();
+            self.leadership = Some(match before.filter(|it| epoch.0 - it.epoch.0 <= 1) {
+                Some(before) => Leadership { epoch, ..before },
+                None => Leadership { first_epoch: epoch, epoch, started_at: self.opened_at + now },
+            });
+        }
+        match change {
             Some(RoleChange::Assigned(before, assigned)) => self.on_assigned(before, assigned),
             Some(RoleChange::Resigned) => self.on_role_ended(ErrorCode::NotLeaderOrFollower),
             None => {}

@@ -15,7 +15,7 @@ use storage::{AbortedTxn, Log, LogConfig, RollJob, read_marker};
 use tokio::time::Instant;
 
 use super::{
-    FetchIsolation, ReplicaObserver, fetch::read_ahead::ReadAhead,
+    FetchIsolation, Leadership, ReplicaObserver, fetch::read_ahead::ReadAhead,
     follower::changed_partitions::Fetchers, produce::queued_appends::QueuedAppends, sync::Syncs,
     tier::TierTask,
 };
@@ -49,6 +49,8 @@ pub(crate) struct PartitionState {
     pub(super) unreplicated: UnreplicatedBatches,
     pub(super) read_ahead: Option<ReadAhead>,
     pub(super) opened_at: Instant,
+    /// The current or the last leadership.
+    pub(super) leadership: Option<Leadership>,
     observed_high_watermark: Offset,
     observed_last_stable_offset: Offset,
     /// The high watermark that the log directory has for its next checkpoint; -1 if it is unknown.
@@ -101,6 +103,7 @@ impl PartitionState {
             unreplicated: UnreplicatedBatches::default(),
             read_ahead: None,
             opened_at: Instant::now(),
+            leadership: None,
             syncs: Syncs::default(),
             seed,
             producers_expired_at: Offset(0),

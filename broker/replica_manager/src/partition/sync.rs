@@ -169,7 +169,7 @@ impl StateGuard<'_> {
 
 impl Partition {
     /// Syncs the log after the running maintenance job. Returns whether that succeeded.
-    pub(crate) async fn sync_now(self: Arc<Self>) -> bool {
+    pub async fn sync_now(self: Arc<Self>) -> bool {
         Arc::clone(&self).sync_after_maintenance().await;
         let state = self.state();
         state.replica.is_online() && !state.syncs.has_failed

@@ -2,7 +2,7 @@
 
 use protocol::{
     api::{
-        read_share_group_state::StateBatch,
+        read_share_group_state::{LogEpoch, StateBatch},
         streams_group_heartbeat::{CopartitionGroup, Endpoint, KeyValue, Subtopology, TopicInfo},
         streams_group_topology_description_update::{
             TopologyDescription, TopologyDescriptionGlobalStore, TopologyDescriptionNode,
@@ -14,7 +14,7 @@ use protocol::{
         TopicPartitions as OwnedPartitions,
     },
     group_record::*,
-    share_record::{ShareSnapshotKey, ShareSnapshotValue},
+    share_record::{ShareChangeKey, ShareChangeValue, ShareSnapshotKey, ShareSnapshotValue},
     transaction_record::{PartitionsSchema, TransactionLogKey, TransactionLogValue},
 };
 
@@ -151,8 +151,11 @@ objects! {
     ShareSnapshotKey { group_id, topic_id, partition }
     ShareSnapshotValue {
         snapshot_epoch, state_epoch, leader_epoch, start_offset, delivery_complete_count,
-        create_timestamp, write_timestamp, state_batches, sequence
+        create_timestamp, write_timestamp, state_batches, sequence, log_epochs
     }
+    ShareChangeKey { group_id, topic_id, partition, index }
+    ShareChangeValue { create_timestamp, start_offset, state_batches }
+    LogEpoch { epoch, start_offset }
     StateBatch {
         first_offset, last_offset, delivery_state = State(*delivery_state, DELIVERY_STATES),
         delivery_count

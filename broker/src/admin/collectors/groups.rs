@@ -78,11 +78,14 @@ impl EndOffsetClient {
 pub(super) struct GroupMetrics {
     by_type_and_state: BTreeMap<(Arc<str>, Arc<str>), u64>,
     lags: Vec<(GroupId, TopicPartition, i64)>,
+    rebalances: Vec<(&'static str, u64)>,
 }
 
 impl GroupMetrics {
     pub(super) async fn collect(broker: &Broker, end_offsets: &EndOffsetClient) -> Self {
-        let mut groups = Self::default();
+        let rebalances =
+            broker.groups.rebalances.by_type().map(|(name, it)| (name, it.get())).collect();
+        let mut groups = Self { rebalances, ..Self::default() };
         let shards = broker.groups.shards();
         wait_for_views(&shards).await;
         let (found, image) = (coordinated_groups(&shards), broker.cluster.metadata.owned_image());
@@ -121,6 +124,10 @@ impl GroupMetrics {
         let mut by_type = page.family(&catalog::GROUPS_BY_TYPE);
         for ((group_type, state), count) in counts {
             by_type.sample(&[group_type, state], *count);
+        }
+        let mut rebalances = page.family(&catalog::GROUP_REBALANCES);
+        for (group_type, count) in &self.rebalances {
+            rebalances.sample(&[group_type], *count);
         }
         let mut lags = page.family(&catalog::CONSUMER_GROUP_LAG);
         for (group, topic_partition, lag) in &self.lags {

@@ -33,6 +33,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct ShareMetrics {
     backlogs: Vec<Backlog>,
     ages: Vec<Option<Duration>>,
+    /// Each backlog's pending dead letters, and whether they stop its partition.
+    dead_letters: Vec<(i64, bool)>,
 }
 
 impl ShareMetrics {
@@ -45,17 +47,18 @@ impl ShareMetrics {
         let progress = broker.shares.progress(&keys, STEP_TIMEOUT).await;
         let backlogs = keys.into_iter().zip(progress).filter_map(|(key, progress)| {
             let (progress, topic) = (progress.ok()??, image.topics().by_id(key.topic_id)?);
-            Some(Backlog {
+            let backlog = Backlog {
                 group: key.group_id,
                 at: TopicPartition { topic: topic.name.clone(), partition: key.partition },
                 start_offset: progress.start_offset,
                 lag: progress.lag?,
-            })
+            };
+            Some((backlog, (progress.pending_dead_letters, progress.is_stopped)))
         });
-        let backlogs: Vec<_> = backlogs.collect();
+        let (backlogs, dead_letters): (Vec<_>, Vec<_>) = backlogs.unzip();
         let fetch = |leader, request| async move { leaders.call(leader, &request).await.ok() };
         let ages = share_age::ages(broker, &image, &backlogs, fetch).await;
-        Self { backlogs, ages }
+        Self { backlogs, ages, dead_letters }
     }
 
     pub(super) fn write(&self, broker: &Broker, page: &mut Exposition) {
@@ -68,6 +71,16 @@ impl ShareMetrics {
             if let Some(age) = age {
                 with_labels(group, at, |labels| ages.sample_seconds(labels, *age));
             }
+        }
+        let waiting =
+            || self.backlogs.iter().zip(&self.dead_letters).filter(|(_, (count, _))| *count > 0);
+        let mut pending = page.family(&catalog::DEAD_LETTERS_PENDING);
+        for (Backlog { group, at, .. }, (count, _)) in waiting() {
+            with_labels(group, at, |labels| pending.sample(labels, *count));
+        }
+        let mut stopped = page.family(&catalog::SHARE_GROUP_STOPPED);
+        for (Backlog { group, at, .. }, (_, is_stopped)) in waiting() {
+            with_labels(group, at, |labels| stopped.sample(labels, i64::from(*is_stopped)));
         }
         let mut unfinished = page.family(&catalog::SHARE_UNFINISHED);
         for (group, at, offsets) in broker.shares.unfinished().iter().take(SERIES_MAX) {

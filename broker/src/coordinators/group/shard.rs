@@ -26,6 +26,7 @@ pub(crate) struct GroupShardConfig {
     pub(super) topics: Arc<ArcSwap<KnownTopics>>,
     pub(super) configs: Arc<ArcSwap<KnownGroupConfigs>>,
     pub(super) share_state: Arc<ShareStateSender>,
+    pub(super) rebalances: Arc<event_log::Rebalances>,
 }
 
 /// A write of the groups, and the kind of batch that it is appended as.
@@ -43,6 +44,7 @@ pub(crate) struct GroupShard {
     uncommitted: UncommittedOffsets,
     topics: Arc<ArcSwap<KnownTopics>>,
     configs: Arc<ArcSwap<KnownGroupConfigs>>,
+    rebalances: Arc<event_log::Rebalances>,
     share_state: Arc<ShareStateSender>,
     shard: Weak<Shard<Self>>,
 }
@@ -75,7 +77,14 @@ impl GroupShard {
             // After a failure, the group's timer starts another attempt.
             tokio::spawn(async move { sender.apply(&shard, &group, ShareStateStep::List).await });
         }
-        Ok(effects.into())
+        Ok(self.effects(effects, BatchKind::Plain))
+    }
+
+    /// The groups' effects, with their write appended as a batch of this kind. It logs their events.
+    pub(super) fn effects(&self, effects: coordinator::Effects, kind: BatchKind) -> Effects<Self> {
+        effects.events.into_iter().for_each(|event| event_log::write(event, &self.rebalances));
+        let write = effects.write.map(|write| GroupWrite { write, kind });
+        Effects { responses: responses(effects.responses), write }
     }
 
     /// Fails if a read of the offsets has failed during `call`.
@@ -126,6 +135,7 @@ impl StateMachine for GroupShard {
             topics: Arc::clone(&config.topics),
             configs: Arc::clone(&config.configs),
             share_state: Arc::clone(&config.share_state),
+            rebalances: Arc::clone(&config.rebalances),
             shard,
         })
     }
@@ -174,15 +184,18 @@ impl StateMachine for GroupShard {
     }
 
     fn refused(&mut self, write: GroupWrite, error: ErrorCode, now: Now) -> Effects<Self> {
-        self.groups.append_failed(write.write, error, now).into()
+        let effects = self.groups.append_failed(write.write, error, now);
+        self.effects(effects, BatchKind::Plain)
     }
 
     fn committed(&mut self, write: GroupWrite, now: Now) -> Effects<Self> {
-        self.groups.committed(write.write, now).into()
+        let effects = self.groups.committed(write.write, now);
+        self.effects(effects, BatchKind::Plain)
     }
 
     fn timed_out(&mut self, write: GroupWrite, now: Now) -> Effects<Self> {
-        self.groups.timed_out(write.write, now).into()
+        let effects = self.groups.timed_out(write.write, now);
+        self.effects(effects, BatchKind::Plain)
     }
 
     fn deadline(&self) -> Duration {
@@ -204,21 +217,6 @@ impl StateMachine for GroupShard {
 
     fn resign(self, pending: impl Iterator<Item = GroupWrite>) -> Vec<(RequestId, Response)> {
         responses(self.groups.resign(pending.map(|pending| pending.write)))
-    }
-}
-
-impl Effects<GroupShard> {
-    /// The groups' effects, with their write appended as a batch of this kind. It logs their events.
-    pub(super) fn with_kind(effects: coordinator::Effects, kind: BatchKind) -> Self {
-        effects.events.into_iter().for_each(event_log::write);
-        let write = effects.write.map(|write| GroupWrite { write, kind });
-        Self { responses: responses(effects.responses), write }
-    }
-}
-
-impl From<coordinator::Effects> for Effects<GroupShard> {
-    fn from(effects: coordinator::Effects) -> Self {
-        Self::with_kind(effects, BatchKind::Plain)
     }
 }
 

@@ -11,7 +11,7 @@ use protocol::{
 use replica_manager::partition::{Partition, TransactionMarker, VerificationGuard};
 
 use super::GroupCoordinator;
-use crate::coordinators::runtime::{BatchKind, Effects};
+use crate::coordinators::runtime::BatchKind;
 
 impl GroupCoordinator {
     /// The hosted `__consumer_offsets` partition of a group.
@@ -49,7 +49,7 @@ impl GroupCoordinator {
             let effects = shard.with_offsets(|groups, offsets| {
                 groups.txn_offset_commit(request_id, version, request, offsets, now)
             })?;
-            Ok(Effects::with_kind(effects, kind))
+            Ok(shard.effects(effects, kind))
         });
         match response.await? {
             Response::TxnOffsetCommit(response) => Ok(response),
@@ -71,7 +71,7 @@ impl GroupCoordinator {
         let shard = self.runtime.shard(partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let response = shard.submit(|shard, request_id, now| {
             let effects = shard.groups().write_txn_marker(request_id, now);
-            Ok(Effects::with_kind(effects, BatchKind::Marker(marker)))
+            Ok(shard.effects(effects, BatchKind::Marker(marker)))
         });
         let error = match response.await {
             Ok(Response::WriteTxnMarker(error)) | Err(error) => error,

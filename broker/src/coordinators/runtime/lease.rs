@@ -10,7 +10,7 @@
 //!
 //! A preferred election or a reassignment moves a leadership without waiting for the lease. A read of
 //! committed offsets therefore needs a confirmation from after its arrival, like Raft's ReadIndex.
-//! So does the acquisition of a share group's records.
+//! A share-partition's new leader instead waits for the lease to end before it confirms anything.
 //!
 //! While the voters refuse connections, no confirmation can come. The group coordinator then serves
 //! without one, as in Kafka, and its reads may be stale. Its writes still need the ISR.
@@ -109,6 +109,11 @@ impl Lease {
     /// read does not delay the commits of other clients.
     pub(crate) async fn confirm_since(&self, arrived_at: Instant) -> bool {
         bug!(OffsetFetchTrustsLease) || self.wait_for_confirmation(arrived_at, Duration::ZERO).await
+    }
+
+    /// Whether the lease covers a request that arrived then. Waits outside the queue.
+    pub(crate) async fn covers(&self, arrived_at: Instant) -> bool {
+        self.wait_for_confirmation(arrived_at, LEADERSHIP_LEASE.min(self.session_timeout)).await
     }
 
     /// Waits for a confirmation from at most `age_max` before `arrived_at`.

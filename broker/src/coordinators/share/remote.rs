@@ -1,9 +1,9 @@
 //! Sends a [`StateRequest`] to another broker, as one of Kafka's five share state requests.
 
 use base::cluster::BrokerChannel;
-use coordinator::share::StateRequest;
+use coordinator::share::{StateRequest, StateWrite};
 use protocol::{
-    BrokerId, ErrorCode,
+    BrokerId, ErrorCode, Offset,
     api::{
         delete_share_group_state as delete, initialize_share_group_state as initialize,
         read_share_group_state as read, read_share_group_state_summary as summary,
@@ -41,22 +41,34 @@ pub(super) async fn call(
         StateRequest::Read { leader_epoch } => {
             let data = read::PartitionData { partition, leader_epoch };
             let result = call!(read::{ReadShareGroupStateRequest, ReadStateData}, data);
-            let read::PartitionResult { state_epoch, start_offset, state_batches, .. } = result;
+            let read::PartitionResult {
+                state_epoch, start_offset, state_batches, log_epochs, ..
+            } = result;
             let value = ShareSnapshotValue {
                 state_epoch,
                 start_offset,
                 state_batches,
+                log_epochs,
                 ..Default::default()
             };
             (result.error_code, Some(value))
         }
-        StateRequest::Write { state_epoch, leader_epoch, start_offset, batches } => {
+        StateRequest::Write(StateWrite {
+            state_epoch,
+            leader_epoch,
+            start_offset,
+            batches,
+            log_epochs,
+            truncate_to,
+        }) => {
             let data = write::PartitionData {
                 partition,
                 state_epoch,
                 leader_epoch,
                 start_offset,
                 state_batches: batches,
+                log_epochs,
+                truncate_to: truncate_to.unwrap_or(Offset(-1)),
                 ..Default::default()
             };
             (call!(write::{WriteShareGroupStateRequest, WriteStateData}, data).error_code, None)
@@ -70,6 +82,8 @@ pub(super) async fn call(
             let result =
                 call!(summary::{ReadShareGroupStateSummaryRequest, ReadStateSummaryData}, data);
             let value = ShareSnapshotValue {
+                state_epoch: result.state_epoch,
+                state_batches: result.archiving_batches,
                 leader_epoch: result.leader_epoch,
                 start_offset: result.start_offset,
                 delivery_complete_count: result.delivery_complete_count,

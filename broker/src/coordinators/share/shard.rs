@@ -1,36 +1,61 @@
 //! One partition of `__share_group_state`, as a state machine of the coordinator runtime. The values
-//! stay in the view, so loading reads nothing.
+//! stay in the view.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use bytes::Bytes;
-use coordinator::{Now, RequestId, share::StateRequest};
+use coordinator::{
+    Now, RequestId,
+    share::{Refusal, StateRequest, StoredState, pending_dead_letters},
+};
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Versioned,
+    DecodeError, ErrorCode, LeaderEpoch, Offset, Versioned,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
 };
 
-use super::{SHARE_STATE_TOPIC, StateResult};
+use super::{
+    SHARE_STATE_TOPIC,
+    dead_letters::{Leaders, RESUME_INTERVAL},
+    has_state_changes,
+};
 use crate::coordinators::runtime::{
     Effects, Keyspace, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
 };
+
+const SCAN_PAGE_SIZE: usize = 1000;
+
+type Response = Result<Decided, Refusal>;
+
+/// The result of a request.
+#[derive(Debug)]
+pub(super) struct Decided {
+    pub(super) value: Option<ShareSnapshotValue>,
+    /// Whether the request creates or deletes the state, or sets its first start offset. A power loss may
+    /// undo acknowledgements, but undoing one of these would stop the group or skip records.
+    pub(super) needs_sync: bool,
+}
 
 #[derive(Debug)]
 pub(super) struct ShareShard {
     view: Arc<View>,
     /// The values that the view may lack, each with the end offset of its batch.
     appended: BTreeMap<Bytes, (Offset, Option<Bytes>)>,
+    leaders: Leaders,
+    /// The keys of the share-partitions with pending dead letters.
+    archiving: BTreeSet<Bytes>,
+    resumed_at: Duration,
 }
 
 #[derive(Debug)]
-pub(super) struct StateWrite {
-    record: Option<RawRecord>,
+pub(super) struct ShardWrite {
+    key: Bytes,
+    records: Vec<RawRecord>,
     request_id: RequestId,
-    value: Option<ShareSnapshotValue>,
+    decided: Decided,
 }
 
 impl ShareShard {
@@ -44,28 +69,52 @@ impl ShareShard {
         if !(1..=i16::MAX as usize).contains(&key.group_id.as_str().len()) {
             return Ok(respond(request_id, Err(ErrorCode::InvalidGroupId.into())));
         }
-        let key = key.to_bytes(0);
-        let current = match self.appended.get(&key) {
-            Some((_, value)) => value.clone(),
-            None => self.view.get(&key)?,
-        };
         // A value of a later version must not be replaced as if it were missing.
-        let Ok(current) = current.map(ShareSnapshotValue::from_bytes).transpose() else {
+        let Ok(stored) = self.read(key)? else {
             return Ok(respond(request_id, Err(ErrorCode::UnsupportedVersion.into())));
         };
-        Ok(match request.decide(current, now.timestamp) {
-            Ok(value) => {
-                let record = || (key, value.as_ref().map(|value| value.to_bytes(0)));
-                let write =
-                    StateWrite { record: request.is_appended().then(record), request_id, value };
-                Effects { responses: Vec::new(), write: Some(write) }
-            }
-            Err(refusal) => respond(request_id, Err(refusal)),
+        let image = self.leaders.cluster.metadata.image();
+        let partition =
+            image.topics().by_id(key.topic_id).and_then(|it| it.partition(key.partition));
+        let log_epoch = partition.map_or(LeaderEpoch(-1), |it| it.leader_epoch);
+        let value = match request.decide(stored.value.clone(), log_epoch, now.timestamp) {
+            Ok(value) => value,
+            Err(refusal) => return Ok(respond(request_id, Err(refusal))),
+        };
+        let records = match request.is_appended() {
+            true => stored.records_for(value.as_ref(), has_state_changes(&image)),
+            false => Vec::new(),
+        };
+        let needs_sync = match request {
+            StateRequest::Initialize { .. } | StateRequest::Delete { .. } => true,
+            StateRequest::Write(_) => stored.value.is_some_and(|it| it.start_offset < Offset(0)),
+            StateRequest::Read { .. } | StateRequest::Summarize => false,
+        };
+        let write = ShardWrite {
+            key: key.to_bytes(0),
+            records,
+            request_id,
+            decided: Decided { value, needs_sync },
+        };
+        Ok(Effects { responses: Vec::new(), write: Some(write) })
+    }
+
+    fn read<'a>(
+        &self,
+        key: &'a ShareSnapshotKey,
+    ) -> Result<Result<StoredState<'a>, DecodeError>, store::Error> {
+        StoredState::read(key, |key| match self.appended.get(key) {
+            Some((_, value)) => Ok(value.clone()),
+            None => self.view.get(key),
         })
     }
 }
 
-fn respond(request_id: RequestId, response: StateResult) -> Effects<ShareShard> {
+fn is_archiving(value: Option<&ShareSnapshotValue>) -> bool {
+    value.is_some_and(|it| pending_dead_letters(&it.state_batches) > 0)
+}
+
+fn respond(request_id: RequestId, response: Response) -> Effects<ShareShard> {
     Effects { responses: vec![(request_id, response)], write: None }
 }
 
@@ -74,10 +123,10 @@ impl StateMachine for ShareShard {
     const STORE_DIRECTORY: &str = "shares";
     const WRITES_WAIT_FOR_VIEW: bool = false;
 
-    type Config = ();
+    type Config = Leaders;
     type Record = RawRecord;
-    type Write = StateWrite;
-    type Response = StateResult;
+    type Write = ShardWrite;
+    type Response = Response;
 
     fn materialize(entries: Vec<LogEntry>, view: &mut ViewUpdate<'_>) -> Result<(), store::Error> {
         for entry in entries {
@@ -89,67 +138,89 @@ impl StateMachine for ShareShard {
     }
 
     fn load(
-        (): &(),
+        leaders: &Leaders,
         view: Arc<View>,
         _: LeaderEpoch,
         _: Weak<Shard<Self>>,
-        _: Now,
+        now: Now,
     ) -> Result<Self, store::Error> {
-        Ok(Self { view, appended: BTreeMap::new() })
+        let mut shard = Self {
+            view: Arc::clone(&view),
+            appended: BTreeMap::new(),
+            leaders: leaders.clone(),
+            archiving: BTreeSet::new(),
+            resumed_at: now.elapsed,
+        };
+        for entry in view.scan(&[], None, SCAN_PAGE_SIZE) {
+            let (bytes, _) = entry?;
+            if let Ok(key) = ShareSnapshotKey::from_bytes(bytes.clone())
+                && shard.read(&key)?.is_ok_and(|it| is_archiving(it.value.as_ref()))
+            {
+                shard.archiving.insert(bytes);
+            }
+        }
+        Ok(shard)
     }
 
     fn encode(record: &RawRecord) -> RawRecord {
         record.clone()
     }
 
-    fn records(write: &StateWrite) -> &[RawRecord] {
-        write.record.as_slice()
+    fn records(write: &ShardWrite) -> &[RawRecord] {
+        &write.records
     }
 
-    fn is_divisible(_: &StateWrite) -> bool {
+    fn is_divisible(_: &ShardWrite) -> bool {
         false
     }
 
     fn refresh(&mut self) {}
 
-    fn batch_appended(&mut self, _: &StateWrite, records: &[RawRecord], end: Offset) {
+    fn batch_appended(&mut self, _: &ShardWrite, records: &[RawRecord], end: Offset) {
         self.appended.extend(records.iter().cloned().map(|(key, value)| (key, (end, value))));
     }
 
-    fn appended(&mut self, _: &StateWrite) {}
+    fn appended(&mut self, write: &ShardWrite) {
+        match is_archiving(write.decided.value.as_ref()) {
+            true => self.archiving.insert(write.key.clone()),
+            false => self.archiving.remove(&write.key),
+        };
+    }
 
     fn view_advanced(&mut self, applied: Offset, _: Now) -> Effects<Self> {
         self.appended.retain(|_, (end, _)| *end > applied);
         Effects::default()
     }
 
-    fn refused(&mut self, write: StateWrite, error: ErrorCode, _: Now) -> Effects<Self> {
+    fn refused(&mut self, write: ShardWrite, error: ErrorCode, _: Now) -> Effects<Self> {
         respond(write.request_id, Err(coordinator::coordinator_error(error).into()))
     }
 
-    fn committed(&mut self, write: StateWrite, _: Now) -> Effects<Self> {
-        respond(write.request_id, Ok(write.value))
+    fn committed(&mut self, write: ShardWrite, _: Now) -> Effects<Self> {
+        respond(write.request_id, Ok(write.decided))
     }
 
-    fn timed_out(&mut self, write: StateWrite, now: Now) -> Effects<Self> {
+    fn timed_out(&mut self, write: ShardWrite, now: Now) -> Effects<Self> {
         self.refused(write, ErrorCode::RequestTimedOut, now)
     }
 
     fn deadline(&self) -> Duration {
-        Duration::MAX
+        if self.archiving.is_empty() { Duration::MAX } else { self.resumed_at + RESUME_INTERVAL }
     }
 
     fn has_urgent_timer(&self, _: Now) -> bool {
         false
     }
 
-    fn fire_timer(&mut self, _: Now) -> Result<Effects<Self>, store::Error> {
+    fn fire_timer(&mut self, now: Now) -> Result<Effects<Self>, store::Error> {
+        self.resumed_at = now.elapsed;
+        self.leaders.resume(self.archiving.iter().cloned().flat_map(ShareSnapshotKey::from_bytes));
         Ok(Effects::default())
     }
 
     fn requests_were_refused(&mut self, _: Now) {}
 
-    fn resign(self, pending: impl Iterator<Item = StateWrite>) -> Vec<(RequestId, StateResult)> {
+    fn resign(self, pending: impl Iterator<Item = ShardWrite>) -> Vec<(RequestId, Response)> {
         pending.map(|write| (write.request_id, Err(ErrorCode::NotCoordinator.into()))).collect()
     }
 }

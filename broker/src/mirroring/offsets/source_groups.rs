@@ -394,7 +394,7 @@ mod tests {
         let entries =
             [(5, ErrorCode::None), (-1, ErrorCode::None), (-1, ErrorCode::UnstableOffsetCommit)];
         let offsets = BTreeMap::from([(at(0), (Offset(5), String::new()))]);
-        let expected = SourceGroup { offsets, pending: Some(at(2)), consumed: None };
+        let expected = SourceGroup { offsets, pending: Some(at(2)), ..SourceGroup::default() };
         assert_eq!(parse("orders", &entries), Ok(expected));
         assert_eq!(parse("other", &entries), Ok(SourceGroup::default()));
         assert!(parse("orders", &[(-1, ErrorCode::TopicAuthorizationFailed)]).is_err());

@@ -26,7 +26,7 @@ use protocol::{
         broker_heartbeat::BrokerHeartbeatRequest, broker_registration::BrokerRegistrationRequest,
         copy_mirror_offsets::CopyMirrorOffsetsRequest, envelope::EnvelopeRequest,
         report_disk_usage::ReportDiskUsageRequest, report_manifests::ReportManifestsRequest,
-        update_mirror::UpdateMirrorRequest,
+        resume_dead_letters::ResumeDeadLettersRequest, update_mirror::UpdateMirrorRequest,
     },
 };
 
@@ -168,5 +168,6 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::DescribeHistory => topics::describe_history(world),
         ApiKey::ReportManifests => between_nodes::<ReportManifestsRequest>(),
         ApiKey::ManageRemoteLogs => cluster::manage_remote_logs(),
+        ApiKey::ResumeDeadLetters => between_nodes::<ResumeDeadLettersRequest>(),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use client::{
     Admin, Isolation,
-    admin::{GroupDescription, MemberDescription},
+    admin::{GroupDescription, MemberDescription, SharePartitionOffset},
 };
 use metadata::health;
 use protocol::{GroupId, MemberId, Offset, TopicPartition};
@@ -21,6 +21,9 @@ use crate::{
     offset_lookup::{self, OffsetLookup},
     output::{Output, Table, ignore_broken_pipe, optional_cell},
 };
+
+const DEAD_LETTER_TIP: &str = "If they stay, check the group's errors.deadletterqueue.topic.name. The \
+    partition's leader logs the cause as \"dead-letter write keeps failing\".";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,8 +66,8 @@ struct GroupView {
     kind: Kind,
 }
 
-/// A group's offset in each partition, and the lag if the brokers report it.
-type Progress = BTreeMap<TopicPartition, (Option<Offset>, Option<i64>)>;
+/// A group's offset in each partition, and the brokers' report on a share group.
+type Progress = BTreeMap<TopicPartition, (Option<Offset>, SharePartitionOffset)>;
 
 /// A partition that has an offset or is assigned to a member.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -81,6 +84,11 @@ struct PartitionView {
     /// Takes the place of `member` in a share group.
     #[serde(skip_serializing_if = "Option::is_none")]
     members: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pending_dead_letters: Option<i64>,
+    /// Whether the pending dead letters keep new records from being delivered.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    stopped: bool,
 }
 
 #[derive(Serialize)]
@@ -134,10 +142,10 @@ pub(super) async fn progress(
 ) -> Result<Progress, Error> {
     Ok(if matches!(kind, Kind::Share) {
         let offsets = admin.list_share_group_offsets(group).await?.into_iter();
-        offsets.map(|(at, it)| (at, (it.start_offset, it.lag))).collect()
+        offsets.map(|(at, it)| (at, (it.start_offset, it))).collect()
     } else {
         let offsets = admin.list_consumer_group_offsets(group).await?.into_iter();
-        offsets.map(|(at, it)| (at, (Some(it.offset), None))).collect()
+        offsets.map(|(at, it)| (at, (Some(it.offset), SharePartitionOffset::default()))).collect()
     })
 }
 
@@ -177,11 +185,17 @@ impl GroupView {
                 .for_each(|at| owners.entry(at).or_default().push(id.to_string()));
         }
         let partition = |(at, mut owners): (&TopicPartition, Vec<String>)| {
-            let (offset, reported_lag) = progress.get(at).copied().unwrap_or_default();
+            let (offset, reported) = progress.get(at).copied().unwrap_or_default();
             let view = PartitionView::of(at, offset, ends.get(at).copied());
             match kind {
                 // A share group may have finished records beyond its start offset.
-                Kind::Share => PartitionView { lag: reported_lag, members: Some(owners), ..view },
+                Kind::Share => PartitionView {
+                    lag: reported.lag,
+                    pending_dead_letters: Some(reported.pending_dead_letters).filter(|it| *it > 0),
+                    stopped: reported.is_stopped,
+                    members: Some(owners),
+                    ..view
+                },
                 _ => PartitionView { member: owners.pop(), ..view },
             }
         };
@@ -213,7 +227,24 @@ impl GroupView {
         };
         let details = details.filter(|_| !self.members.is_empty());
         let details = details.map(|table| format!("\n{table}")).unwrap_or_default();
-        format!("{group}: {state}, {members}, lag {lag}{label}\n{partitions}{details}")
+        format!(
+            "{group}: {state}, {members}, lag {lag}{label}\n{partitions}{details}{}",
+            self.dead_letter_notes()
+        )
+    }
+
+    fn dead_letter_notes(&self) -> String {
+        let note = |it: &PartitionView| {
+            let state = if it.stopped { " is STOPPED" } else { "" };
+            Some(format!(
+                "{}-{}{state}: {} pending dead letters\n",
+                it.topic, it.partition, it.pending_dead_letters?
+            ))
+        };
+        match self.partitions.iter().filter_map(note).collect::<String>() {
+            notes if notes.is_empty() => notes,
+            notes => format!("\n{notes}{DEAD_LETTER_TIP}\n"),
+        }
     }
 
     fn share_table(&self) -> Table {
@@ -278,6 +309,8 @@ impl PartitionView {
             lag: offset.zip(end).map(lag),
             member: None,
             members: None,
+            pending_dead_letters: None,
+            stopped: false,
         }
     }
 
@@ -339,7 +372,9 @@ mod tests {
         };
         // Partition 0 is committed at offset 7, partition 1 has no commit, and partition 2 no
         // longer exists.
-        let committed = [(at(0), (Some(Offset(7)), None)), (at(2), (Some(Offset(9)), None))].into();
+        let committed = [(0, 7), (2, 9)]
+            .map(|(index, offset)| (at(index), (Some(Offset(offset)), Default::default())))
+            .into();
         let ends = [(at(0), Offset(10)), (at(1), Offset(4))].into();
         let text =
             GroupView::of(&"billing".into(), Kind::Consumer, described, &committed, &ends).text();
@@ -362,7 +397,9 @@ mod tests {
             assignor: "simple".to_owned(),
             members: [("till-1".into(), member([0, 1])), ("till-2".into(), member([0]))].into(),
         };
-        let progress = [(at(0), (Some(Offset(2)), Some(3))), (at(1), (None, None))].into();
+        let mut reported = SharePartitionOffset::default();
+        reported.lag = Some(3);
+        let progress = [(at(0), (Some(Offset(2)), reported)), (at(1), Default::default())].into();
         let ends = [(at(0), Offset(10)), (at(1), Offset(4))].into();
         assert_eq!(
             GroupView::of(&"workers".into(), Kind::Share, described, &progress, &ends).text(),

@@ -109,6 +109,7 @@ const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<update_features::UpdateFeaturesRequest>,
     both::<update_mirror::UpdateMirrorRequest>,
     both::<report_manifests::ReportManifestsRequest>,
+    both::<resume_dead_letters::ResumeDeadLettersRequest>,
     both::<manage_remote_logs::ManageRemoteLogsRequest>,
     both::<write_share_group_state::WriteShareGroupStateRequest>,
     both::<write_txn_markers::WriteTxnMarkersRequest>,

@@ -54,5 +54,9 @@ crate::api! {
         lag: i64 { 1.., default -1 },
         error_code: ErrorCode { 0.. },
         error_message: Option<String> { 0.. },
+        /// Ottla's extension: the number of records that wait for their dead letters.
+        pending_dead_letters: i64 { 0.., tag 10000 },
+        /// Ottla's extension: whether those records fill `share.partition.max.record.locks`.
+        is_stopped: bool { 0.., tag 10001 },
     }
 }

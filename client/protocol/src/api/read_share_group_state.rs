@@ -53,6 +53,14 @@ crate::api! {
         start_offset: Offset { 0.. },
         /// An offset in no batch has never been delivered.
         state_batches: Vec<StateBatch> { 0.. },
+        /// Ottla's extension: the latest leader epochs of the log to which the offsets refer.
+        log_epochs: Vec<LogEpoch> { 0.., tag 10000 },
+    }
+
+    struct LogEpoch {
+        epoch: LeaderEpoch { 0.. },
+        /// `i64::MAX` = unknown.
+        start_offset: Offset { 0.. },
     }
 
     struct StateBatch {

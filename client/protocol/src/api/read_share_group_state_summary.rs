@@ -6,7 +6,7 @@
 //! | 0 | initial version |
 //! | 1 | `delivery_complete_count` (KIP-1226) |
 
-use super::read_share_group_state::PartitionData;
+use super::read_share_group_state::{PartitionData, StateBatch};
 use crate::{ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 crate::api! {
@@ -43,5 +43,7 @@ crate::api! {
         start_offset: Offset { 0.. },
         /// The number of finished offsets above the start offset; -1 = unknown.
         delivery_complete_count: i32 { 1.., default -1 },
+        /// Ottla's extension: the records that wait for their dead letters.
+        archiving_batches: Vec<StateBatch> { 0.., tag 10000 },
     }
 }

@@ -6,8 +6,10 @@
 //! | 0 | initial version |
 //! | 1 | `delivery_complete_count` (KIP-1226) |
 
-use super::initialize_share_group_state::PartitionResult;
-use super::read_share_group_state::StateBatch;
+use super::{
+    initialize_share_group_state::PartitionResult,
+    read_share_group_state::{LogEpoch, StateBatch},
+};
 use crate::{GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 crate::api! {
@@ -32,6 +34,11 @@ crate::api! {
         /// The number of finished offsets above the start offset; -1 = unknown.
         delivery_complete_count: i32 { 1.., default -1 },
         state_batches: Vec<StateBatch> { 0.. },
+        /// Ottla's extension: the latest leader epochs of the partition's log.
+        log_epochs: Vec<LogEpoch> { 0.., tag 10000 },
+        /// Ottla's extension: drops the state from this offset on, because the log has lost those
+        /// records; -1 = none.
+        truncate_to: Offset { 0.., tag 10001, default Offset(-1) },
     }
 
     /// The result for each partition.

@@ -145,13 +145,13 @@ fn child_that_writes_and_aborts() {
 
 /// Truncates the last bytes of the write-ahead log, as a power loss can.
 fn tear_the_log(dir: &Path) {
-    let log = std::fs::read_dir(dir)
+    let log = fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
         .max()
         .unwrap();
-    let file = std::fs::OpenOptions::new().write(true).open(log).unwrap();
+    let file = fs::OpenOptions::new().write(true).open(log).unwrap();
     let length = file.metadata().unwrap().len();
     file.set_len(length - 3).unwrap();
 }
@@ -205,9 +205,9 @@ fn written_in_three_runs(dir: &Path) {
 }
 
 fn files(dir: &Path) -> std::collections::BTreeMap<String, Vec<u8>> {
-    let entries = std::fs::read_dir(dir).unwrap().map(Result::unwrap);
-    let read = |entry: std::fs::DirEntry| {
-        (entry.file_name().into_string().unwrap(), std::fs::read(entry.path()).unwrap())
+    let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);
+    let read = |entry: fs::DirEntry| {
+        (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap())
     };
     entries.map(read).collect()
 }
@@ -228,7 +228,7 @@ fn corruption_of_any_file_is_harmless_or_reported_without_modifying_files() {
             let dir = tempfile::tempdir().unwrap();
             let others = intact.iter().filter(|(other, _)| *other != name);
             for (name, bytes) in others.chain(damaged.iter().map(|bytes| (name, bytes))) {
-                std::fs::write(dir.path().join(name), bytes).unwrap();
+                fs::write(dir.path().join(name), bytes).unwrap();
             }
             let before = files(dir.path());
             match RocksStores::default().open(dir.path()) {

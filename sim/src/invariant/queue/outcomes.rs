@@ -16,9 +16,6 @@ use crate::{
     workload::queue::{GROUP, history::Position},
 };
 
-/// The number of headers that the broker appends to a dead letter.
-const ERROR_HEADERS: usize = 6;
-
 /// The evidence on one offset.
 #[derive(Default)]
 struct Fate<'a> {
@@ -115,11 +112,17 @@ fn is_letter_of(
     letter: &ConsumerRecord,
     original: &ConsumerRecord,
 ) -> bool {
-    let own_headers = &letter.headers[..letter.headers.len().saturating_sub(ERROR_HEADERS)];
+    let own_headers = &letter.headers
+        [..letter.headers.partition_point(|(key, _)| !key.starts_with("__dlq.errors."))];
     let has_contents = match model.settings.copies_records {
         true => {
-            (&letter.key, &letter.value, letter.timestamp, own_headers)
-                == (&original.key, &original.value, original.timestamp, &original.headers[..])
+            (&letter.key, &letter.value, header(letter, "timestamp"), own_headers)
+                == (
+                    &original.key,
+                    &original.value,
+                    Some(original.timestamp.0),
+                    &original.headers[..],
+                )
         }
         false => letter.key.is_none() && letter.value.is_none() && own_headers.is_empty(),
     };

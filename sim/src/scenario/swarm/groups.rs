@@ -107,6 +107,7 @@ pub(super) async fn share(part: &Part<'_>) -> Result<()> {
     // A violation among the deliveries may be the cause of a lag.
     check_deliveries(&queue)?;
     drained?;
+    Box::pin(super::changing_queues::check_fairness(part)).await?;
     part.wait_for(Stage::Quiet).await;
     check_outcomes(&queue, cluster, &ends).await
 }

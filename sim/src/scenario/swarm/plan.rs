@@ -43,6 +43,8 @@ features! {
     ClassicGroup = 13,
     ConsumerGroup = 13,
     ShareGroup = 17,
+    /// A share group on topics that lose records.
+    ChangingQueues = 15,
     StreamsGroup = 13,
     /// Offset commits and fetches without members.
     Offsets = 13,
@@ -180,7 +182,7 @@ impl Plan {
     }
 
     pub(super) fn needs_durability(&self) -> bool {
-        self.has_any(NEED_DURABILITY) || self.has(Feature::Records)
+        self.has_any(NEED_DURABILITY) || self.has_any("Records ChangingQueues")
     }
 
     /// Whether the only node may lose power while it has acknowledged records that are not synced.

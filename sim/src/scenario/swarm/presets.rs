@@ -92,6 +92,10 @@ presets! {
         share_swarm_all_faults: [20] ["ShareGroup", REQUESTS, FAULTS]
         share_swarm_with_transactions: [20] ["ShareGroup Transactions", REQUESTS, FAULTS]
     }
+    CHANGING_QUEUE_SWARMS {
+        share_swarm_with_changing_logs: [20] ["ChangingQueues UncleanTopic Retention?", CLUSTER, FAULTS]
+        share_swarm_with_lost_tails: [20] ["ChangingQueues", SINGLE, POWER]
+    }
     STREAMS_SWARMS { streams_swarm_all_faults: [40] ["StreamsGroup", REQUESTS, FAULTS] }
     CLUSTER_OPERATIONS { cluster_swarm_with_operations: [30] [CLUSTER, MOVES, FAULTS] }
     GROUP_OPERATIONS { group_swarm_with_operations: [30] [GROUPS, MOVES, FAULTS] }

@@ -82,11 +82,11 @@ impl Site {
         let have_joined = || world.controllers().all(|it| world.cast.applied_by(it.id()) > 0);
         world.wait_for("the controllers", have_joined).await?;
         let cluster = world.client().await?;
-        let readers = "ClassicGroup ConsumerGroup ShareGroup StreamsGroup Offsets InvalidRequests";
+        let readers = "ClassicGroup ConsumerGroup ShareGroup ChangingQueues StreamsGroup Offsets InvalidRequests";
         let internal = [
             (OFFSETS, plan.has_any(readers) || plan.has(Feature::Pipeline) || plan.has_mirror()),
             (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore")),
-            (SHARE_STATE, plan.has_any("ShareGroup MirrorPromotion")),
+            (SHARE_STATE, plan.has_any("ShareGroup ChangingQueues MirrorPromotion")),
         ];
         let internal: Vec<_> = internal.iter().filter(|it| it.1).map(|it| it.0).collect();
         create_coordinator_topics(&world, &cluster, flush, &internal).await?;

@@ -1,16 +1,18 @@
 //! The share coordinator's rules.
 
+use std::collections::BTreeMap;
+
 use protocol::{
     LeaderEpoch, Timestamp,
     api::{
-        read_share_group_state::StateBatch,
+        read_share_group_state::{LogEpoch, StateBatch},
         share_fetch::{ACKNOWLEDGE_ACCEPT as ACCEPT, ACKNOWLEDGE_RELEASE as RELEASE},
     },
-    share_record::ShareSnapshotValue,
+    share_record::{ShareSnapshotKey, ShareSnapshotValue},
 };
 
 use super::*;
-use crate::share::StateRequest;
+use crate::share::{StateRequest, StateWrite, StoredState, changed_batches, truncation_offset};
 
 #[derive(Default)]
 struct Stored(Option<ShareSnapshotValue>);
@@ -25,7 +27,9 @@ impl Stored {
     }
 
     fn apply(&mut self, request: &StateRequest) -> Result<(), ErrorCode> {
-        self.0 = request.decide(self.0.clone(), Timestamp(0)).map_err(|it| it.error_code)?;
+        self.0 = request
+            .decide(self.0.clone(), LeaderEpoch(3), Timestamp(0))
+            .map_err(|it| it.error_code)?;
         Ok(())
     }
 
@@ -39,12 +43,13 @@ fn initialize(sequence: i64, start_offset: i64) -> StateRequest {
 }
 
 fn write(leader_epoch: i32, (start_offset, batches): (Offset, Vec<StateBatch>)) -> StateRequest {
-    StateRequest::Write {
+    StateRequest::Write(StateWrite {
         state_epoch: 1,
         leader_epoch: LeaderEpoch(leader_epoch),
         start_offset,
         batches,
-    }
+        ..StateWrite::default()
+    })
 }
 
 #[test]
@@ -107,4 +112,68 @@ fn extreme_offsets_in_a_write_do_not_panic() {
     let mut stored = Stored::in_use();
     stored.apply(&write(3, (Offset(i64::MIN), batches))).unwrap();
     assert_eq!(stored.0.unwrap().delivery_complete_count, i32::MAX);
+}
+
+#[test]
+fn acknowledgement_stores_bytes_that_do_not_grow_with_the_state() {
+    let mut queue = Queue::new(1, 2000);
+    queue.config.unfinished_max = 2000;
+    queue.fetch("a", 2000);
+    let (key, mut stored, mut bytes) = (ShareSnapshotKey::default(), Stored::in_use(), 0);
+    let (mut log, mut sent) = (BTreeMap::new(), Vec::new());
+    let read = |log: &BTreeMap<_, _>| {
+        StoredState::read(&key, |key| Ok::<_, ()>(log.get(key).cloned().flatten()))
+            .unwrap()
+            .unwrap()
+    };
+    for offset in (1..2000).step_by(2) {
+        queue.settle("a", offset..offset + 1, ACCEPT);
+        let (start_offset, batches) = queue.partition.to_stored();
+        stored.apply(&write(3, (start_offset, changed_batches(&sent, &batches)))).unwrap();
+        let records = read(&log).records_for(stored.0.as_ref(), true);
+        bytes += records
+            .iter()
+            .map(|(key, value)| key.len() + value.as_deref().map_or(0, <[u8]>::len))
+            .sum::<usize>();
+        log.extend(records);
+        assert_eq!(read(&log).value.unwrap().state_batches, batches);
+        sent = batches;
+    }
+    assert!(bytes / 1000 < 300, "{bytes}");
+    log.extend(read(&log).records_for(None, true));
+    assert!(log.values().all(Option::is_none));
+}
+
+#[test]
+fn state_is_truncated_where_its_log_diverges() {
+    let log_epochs = [(1, 0), (2, 50)]
+        .map(|(epoch, start)| LogEpoch { epoch: LeaderEpoch(epoch), start_offset: Offset(start) });
+    let state = ShareSnapshotValue {
+        start_offset: Offset(80),
+        log_epochs: log_epochs.into(),
+        ..Default::default()
+    };
+    let with_last_epoch = |epoch, end| {
+        truncation_offset(&state, |_| Ok::<_, ()>((LeaderEpoch(epoch), Offset(end)))).unwrap()
+    };
+    assert_eq!(with_last_epoch(2, 80), None);
+    assert_eq!(with_last_epoch(2, 70), Some(Offset(70)));
+    assert_eq!(with_last_epoch(1, 40), Some(Offset(40)));
+    // KIP-279: the new leader has records of epoch 1 that the leader of epoch 2 never had.
+    assert_eq!(with_last_epoch(1, 90), Some(Offset(50)));
+}
+
+#[test]
+fn truncation_lowers_the_start_offset_once() {
+    let mut stored = Stored::in_use();
+    stored.apply(&write(3, (Offset(80), Vec::new()))).unwrap();
+    let truncate = StateRequest::Write(StateWrite {
+        state_epoch: 1,
+        leader_epoch: LeaderEpoch(3),
+        truncate_to: Some(Offset(50)),
+        ..StateWrite::default()
+    });
+    stored.apply(&truncate).unwrap();
+    assert_eq!(stored.start_offset(), Some(50));
+    assert_eq!(stored.apply(&truncate), Err(ErrorCode::FencedStateEpoch));
 }

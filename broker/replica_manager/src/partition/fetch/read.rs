@@ -11,10 +11,15 @@ use tokio::time::Instant;
 
 use crate::{
     fetch_session::{CachedOffsets, FetchPartition},
-    partition::{FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts, Records},
+    partition::{
+        FetchWaiter, LocatedRecords, Partition, PartitionState, PendingRead, ReadShortcuts, Records,
+    },
     purgatory::session_watch::{PartitionWatch, Reader},
     stored_batches::StoredBatches,
 };
+
+/// Whole batches, and the aborted transactions among them.
+type OwnBatches = (Bytes, Vec<AbortedTransaction>);
 
 /// The follower that sent a Fetch request, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,7 +190,30 @@ impl Partition {
         offset: Offset,
         bytes_max: usize,
         isolation: FetchIsolation,
-    ) -> Result<(Bytes, Vec<AbortedTransaction>), ErrorCode> {
+    ) -> Result<OwnBatches, ErrorCode> {
+        let read = self.read_own(leader_epoch, offset, bytes_max, isolation, true).await?;
+        Ok(read.unwrap_or_default())
+    }
+
+    /// Like [`Self::read_batches`], but it only starts the downloads from the object store.
+    pub async fn try_read_batches(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        offset: Offset,
+        bytes_max: usize,
+        isolation: FetchIsolation,
+    ) -> Result<Result<OwnBatches, PendingRead>, ErrorCode> {
+        self.read_own(leader_epoch, offset, bytes_max, isolation, false).await
+    }
+
+    async fn read_own(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        offset: Offset,
+        bytes_max: usize,
+        isolation: FetchIsolation,
+        waits_for_store: bool,
+    ) -> Result<Result<OwnBatches, PendingRead>, ErrorCode> {
         let spec = ReadSpec {
             offset,
             bytes_max,
@@ -200,13 +228,21 @@ impl Partition {
             shortcuts: ReadShortcuts::default(),
         };
         let records = match self.read(&spec).map(|read| read.records) {
+            Ok(Some(LocatedRecords::Remote(read))) if !waits_for_store => {
+                match self.try_read_remote(&read)? {
+                    Ok(records) => Ok(records),
+                    Err(pending) => return Ok(Err(pending)),
+                }
+            }
             Ok(Some(located)) => self.read_records(located).await,
             other => other.map(|_| Records::default()),
         };
         match records {
-            Ok(Records { batches: StoredBatches::Buffer(bytes), aborted }) => Ok((bytes, aborted)),
+            Ok(Records { batches: StoredBatches::Buffer(bytes), aborted }) => {
+                Ok(Ok((bytes, aborted)))
+            }
             Ok(_) => unreachable!("a read without shortcuts returns a buffer"),
-            Err(ErrorCode::OffsetOutOfRange) => Ok(Default::default()),
+            Err(ErrorCode::OffsetOutOfRange) => Ok(Ok(OwnBatches::default())),
             Err(error) => Err(error),
         }
     }

@@ -10,7 +10,11 @@ use protocol::{
         describe_replicas::{
             DescribeReplicasRequest, DescribedRemoteLog, DescribedReplica, PARTITIONS_MAX,
         },
-        list_groups::ListGroupsRequest,
+        describe_share_group_offsets::{
+            DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+            DescribeShareGroupOffsetsRequestTopic,
+        },
+        list_groups::{ListGroupsRequest, ListedGroup},
         list_offsets::{
             LATEST, ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
             ListOffsetsTopic, MAX_TIMESTAMP,
@@ -205,20 +209,62 @@ impl Probe {
         }
     }
 
-    /// Reads the committed offsets of the groups that this broker coordinates.
+    /// Reads the offsets of the groups that this broker coordinates.
     pub(super) async fn read_group_offsets(&mut self, partitions: &[PartitionIndex]) {
         // These versions take several groups, and topics by name.
         let Ok(version) = self.connection.version_within::<OffsetFetchRequest>(8..=9) else {
             return;
         };
         let Ok(listed) = self.connection.call(&ListGroupsRequest::default()).await else { return };
+        let groups = listed.groups.into_iter().take(GROUP_OFFSETS_MAX / partitions.len().max(1));
+        let (sharing, committing): (Vec<_>, Vec<_>) =
+            groups.partition(|it| it.group_type.eq_ignore_ascii_case("share"));
+        self.read_committed_offsets(committing, partitions, version).await;
+        self.read_start_offsets(sharing, partitions).await;
+    }
+
+    async fn read_start_offsets(
+        &mut self,
+        groups: Vec<ListedGroup>,
+        partitions: &[PartitionIndex],
+    ) {
+        let topic = DescribeShareGroupOffsetsRequestTopic {
+            topic_name: self.hosted.topic.clone(),
+            partitions: partitions.to_vec(),
+        };
+        let groups = groups.into_iter().map(|it| DescribeShareGroupOffsetsRequestGroup {
+            group_id: it.group_id,
+            topics: Some(vec![topic.clone()]),
+        });
+        let request = DescribeShareGroupOffsetsRequest { groups: groups.collect() };
+        if request.groups.is_empty() {
+            return;
+        }
+        for group in self.connection.call(&request).await.into_iter().flat_map(|it| it.groups) {
+            let offsets = group.topics.iter().flat_map(|topic| &topic.partitions);
+            for found in offsets.filter(|it| it.error_code.is_none() && it.start_offset.0 >= 0) {
+                let start = GroupOffset {
+                    group: group.group_id.to_string(),
+                    offset: found.start_offset.0,
+                    epoch: None,
+                };
+                self.group_offsets.push((found.partition_index, start));
+            }
+        }
+    }
+
+    async fn read_committed_offsets(
+        &mut self,
+        groups: Vec<ListedGroup>,
+        partitions: &[PartitionIndex],
+        version: i16,
+    ) {
         let topic = OffsetFetchRequestTopic {
             name: self.hosted.topic.clone(),
             partition_indexes: partitions.to_vec(),
             ..OffsetFetchRequestTopic::default()
         };
-        let groups = listed.groups.into_iter().take(GROUP_OFFSETS_MAX / partitions.len().max(1));
-        let groups = groups.map(|group| OffsetFetchRequestGroup {
+        let groups = groups.into_iter().map(|group| OffsetFetchRequestGroup {
             group_id: group.group_id,
             topics: Some(vec![topic.clone()]),
             ..OffsetFetchRequestGroup::default()

@@ -81,7 +81,8 @@ fn describe(
     topic: &TopicName,
     is_local: bool,
 ) -> Result<DescribedMirror> {
-    let request = DescribeMirrorsRequest { name: Some(topic.to_string()), is_local };
+    let request =
+        DescribeMirrorsRequest { name: Some(topic.to_string()), is_local, ..Default::default() };
     let mut response = connection.call(&request, VERSION)?;
     let code = response.error_code;
     response.mirrors.pop().with_context(|| format!("describing the mirror {topic}: {code}"))

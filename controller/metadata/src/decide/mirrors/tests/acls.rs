@@ -30,7 +30,7 @@ impl TestCluster {
 
     /// Plans and copies a source's ACLs. Returns the plan.
     fn follow(&mut self, source: &[Acl]) -> crate::MirrorAclPlan {
-        let plan = self.image.plan_mirror_acls(&self.mirror(), &source.iter().cloned().collect());
+        let plan = self.image.plan_mirror_acls(self.mirror(), &source.iter().cloned().collect());
         let acls = Some(plan.wanted.iter().cloned().map(Into::into).collect());
         assert_eq!(
             self.update(&UpdateMirrorRequest { acls, ..self.update_of("m") }).error_code,
