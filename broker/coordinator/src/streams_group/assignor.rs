@@ -1,5 +1,6 @@
-//! The `sticky` assignor. The members' numbers of active tasks differ by at most one. Within that
-//! limit a task stays with its member, or else goes to a process that has its state.
+//! The `sticky` assignor. A task stays with its member, or else goes to a process that has its state.
+//! Tasks then move until the members' numbers of stateful ones differ by at most one, and so do their
+//! totals. A failover moves no task away from its state, so it may leave a larger difference.
 
 use std::{
     cmp::Reverse,
@@ -54,6 +55,7 @@ impl Placement {
 }
 
 /// The members' processes and numbers of tasks.
+#[derive(Clone)]
 struct Loads {
     process_of: Vec<usize>,
     members_of: Vec<Vec<usize>>,
@@ -70,6 +72,15 @@ impl Loads {
 
     fn add(&mut self, member: usize) {
         self.set(member, self.tasks[member] + 1);
+    }
+
+    fn remove(&mut self, member: usize) {
+        self.set(member, self.tasks[member] - 1);
+    }
+
+    fn activate(&mut self, task: &mut Placement, member: Option<usize>) {
+        std::mem::replace(&mut task.active, member).into_iter().for_each(|old| self.remove(old));
+        member.into_iter().for_each(|new| self.add(new));
     }
 
     /// The members, from the least loaded one.
@@ -101,13 +112,26 @@ pub(super) fn assign<'a>(
         return BTreeMap::new();
     }
     let (candidates, mut loads) = interleave(candidates);
-    let mut tasks = placements(&candidates, tasks);
-    assign_actives(&mut tasks, &mut loads);
-    let standbys = standbys.min(loads.members_of.len() - 1);
-    assign_standbys(&mut tasks, &mut loads, standbys);
+    let (mut stateful, mut stateless): (Vec<_>, Vec<_>) =
+        placements(&candidates, tasks).into_iter().partition(|task| task.is_stateful);
+    // A new process must get its share, although it has to restore the state.
+    let has_new_process = loads
+        .members_of
+        .iter()
+        .any(|threads| threads.iter().all(|it| candidates[*it].target.is_empty()));
+    let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_process;
+    let limits = stateful_quotas(stateful.len(), &loads);
+    balance(&mut stateful, &mut loads, &limits, !is_failover);
 
+    let mut totals = loads.clone();
+    follow_claims(&mut stateless, &mut totals);
+    let limits = quotas(&loads.tasks, stateless.len(), |member| Reverse(totals.tasks[member]));
+    balance(&mut stateless, &mut totals, &limits, true);
+
+    let standbys = standbys.min(loads.members_of.len() - 1);
+    assign_standbys(&mut stateful, &mut loads, standbys);
     let mut targets = vec![Tasks::new(); candidates.len()];
-    for task in tasks {
+    for task in stateful.into_iter().chain(stateless) {
         let active = task.active.map(|member| (Role::Active, member));
         for (role, member) in task.standbys.iter().map(|it| (Role::Standby, *it)).chain(active) {
             targets[member].insert((role, task.id.clone()));
@@ -166,43 +190,84 @@ fn placements(
     tasks.map(placement).collect()
 }
 
-fn assign_actives(tasks: &mut [Placement], loads: &mut Loads) {
-    let quota = tasks.len() / loads.tasks.len();
-    // The number of members that may still get one task above the quota.
-    let mut extra = tasks.len() % loads.tasks.len();
-    let mut place = |task: &mut Placement, choices: Vec<usize>, loads: &mut Loads| {
-        let has_space = |member: &usize| loads.tasks[*member] < quota + usize::from(extra > 0);
-        task.active = choices.into_iter().find(has_space);
-        if let Some(member) = task.active {
-            extra -= usize::from(loads.tasks[member] == quota);
-            loads.add(member);
+/// Gives each task to the member with the best claim. Returns whether a standby was promoted.
+fn follow_claims(tasks: &mut [Placement], loads: &mut Loads) -> bool {
+    for task in tasks.iter_mut() {
+        let owner = task.previous(Claim::Active).next();
+        loads.activate(task, owner);
+    }
+    let mut has_promoted = false;
+    for task in tasks.iter_mut().filter(|task| task.active.is_none()) {
+        // A standby's own thread has the store open.
+        let standby = task.previous(Claim::Standby).min_by_key(|member| loads.tasks[*member]);
+        has_promoted |= standby.is_some();
+        let member =
+            standby.or_else(|| task.claimants().next().map(|it| loads.least_loaded_beside(it)));
+        loads.activate(task, member);
+    }
+    has_promoted
+}
+
+/// Each member's number of tasks once `count` more are spread over `base`. Among equals, the lowest rank gets one more.
+fn quotas<R: Ord>(base: &[usize], count: usize, rank: impl Fn(usize) -> R) -> Vec<usize> {
+    let mut quotas = base.to_vec();
+    let mut queue: BTreeSet<_> =
+        (0..base.len()).map(|member| (base[member], rank(member), member)).collect();
+    for _ in 0..count {
+        let (_, rank, member) = queue.pop_first().expect("there is a member");
+        quotas[member] += 1;
+        queue.insert((quotas[member], rank, member));
+    }
+    quotas
+}
+
+/// State needs a process's disk and memory, so the tasks that don't divide evenly go to the processes in proportion to
+/// their threads.
+fn stateful_quotas(count: usize, loads: &Loads) -> Vec<usize> {
+    let members = loads.tasks.len();
+    let mut busier_share = vec![0; members];
+    for mut threads in loads.members_of.iter().cloned() {
+        threads.sort_by_key(|member| Reverse(loads.tasks[*member]));
+        for (busier, member) in threads.iter().enumerate() {
+            busier_share[*member] = busier * members / threads.len();
         }
+    }
+    quotas(&vec![0; members], count, |member| (busier_share[member], Reverse(loads.tasks[member])))
+}
+
+/// Moves tasks off the members above their quotas, first to processes that have their state, and places the rest.
+fn balance(tasks: &mut [Placement], loads: &mut Loads, quotas: &[usize], may_restore: bool) {
+    let is_excess = |task: &Placement, loads: &Loads| {
+        task.active.is_some_and(|it| loads.tasks[it] > quotas[it])
     };
     // In partition order, so that an overloaded member keeps a part of each subtopology.
     let mut by_partition: Vec<&mut Placement> = tasks.iter_mut().collect();
-    by_partition.sort_by_key(|task| task.id.1);
+    by_partition.sort_by_key(|task| Reverse(task.id.1));
+    for task in &mut by_partition {
+        if is_excess(task, loads) {
+            let threads = task
+                .claimants()
+                .flat_map(|it| loads.members_of[loads.process_of[it]].iter().copied());
+            let with_state =
+                task.claimants().chain(threads).find(|it| loads.tasks[*it] < quotas[*it]);
+            loads.activate(task, with_state.or(task.active));
+        }
+    }
     for task in by_partition {
-        let owners = task.previous(Claim::Active).collect();
-        place(task, owners, loads);
+        if may_restore && is_excess(task, loads) {
+            loads.activate(task, None);
+        }
     }
     for task in tasks.iter_mut().filter(|task| task.active.is_none()) {
-        let with_state = task.claims.iter().flat_map(|(Reverse(claim), member)| {
-            // A standby's own thread has the store open.
-            let own = Some(*member).filter(|_| *claim == Claim::Standby);
-            own.into_iter().chain([loads.least_loaded_beside(*member)])
-        });
-        let with_state = with_state.collect();
-        place(task, with_state, loads);
-    }
-    for task in tasks.iter_mut().filter(|task| task.active.is_none()) {
-        let least_loaded = loads.ascending().take(1).collect();
-        place(task, least_loaded, loads);
+        let least_loaded = loads.ascending().find(|it| loads.tasks[*it] < quotas[*it]);
+        loads.activate(task, least_loaded);
     }
 }
 
+/// Spreads the standbys of each process's tasks over the other members, which then share its tasks after its failure.
 fn assign_standbys(tasks: &mut [Placement], loads: &mut Loads, standbys: usize) {
-    let mut tasks: Vec<&mut Placement> = tasks.iter_mut().filter(|task| task.is_stateful).collect();
-    for task in &mut tasks {
+    let mut by_process: BTreeMap<_, Vec<&mut Placement>> = BTreeMap::new();
+    for task in tasks {
         // KAFKA-20899: every earlier holder is tried, not only the first.
         let holders: Vec<usize> = task.previous(Claim::Standby).chain(task.claimants()).collect();
         for member in holders {
@@ -211,35 +276,47 @@ fn assign_standbys(tasks: &mut [Placement], loads: &mut Loads, standbys: usize) 
                 loads.add(member);
             }
         }
+        by_process
+            .entry(task.active.map(|member| loads.process_of[member]))
+            .or_default()
+            .push(task);
     }
-    for task in &mut tasks {
-        while task.standbys.len() < standbys {
-            let member = loads.ascending().find(|member| loads.may_hold(*member, task));
-            let member = member.expect("there are more processes than standbys");
-            task.standbys.push(member);
-            loads.add(member);
-        }
-    }
-    // A standby moves only if that narrows the gap between two members, so a balanced assignment stays.
     for _ in 0..BALANCING_PASSES_MAX {
-        let mut has_moved = false;
-        for task in &mut tasks {
-            for _ in 0..standbys {
-                let from = task.standbys.remove(0);
-                let to = loads
-                    .ascending()
-                    .take_while(|to| loads.tasks[*to] + 1 < loads.tasks[from])
-                    .find(|to| loads.may_hold(*to, task));
-                task.standbys.push(to.unwrap_or(from));
-                if let Some(to) = to {
-                    loads.set(from, loads.tasks[from] - 1);
-                    loads.add(to);
-                    has_moved = true;
-                }
-            }
-        }
-        if !has_moved {
+        let moves: usize =
+            by_process.values_mut().map(|tasks| spread_standbys(tasks, loads, standbys)).sum();
+        if moves == 0 {
             break;
         }
     }
+}
+
+/// Adds and moves the standbys of one process's tasks. Returns their number. A standby moves only if that narrows the gap
+/// between two members, so a balanced assignment stays.
+fn spread_standbys(tasks: &mut [&mut Placement], loads: &mut Loads, standbys: usize) -> usize {
+    let (mut held, mut moves) = (vec![0_usize; loads.tasks.len()], 0);
+    tasks.iter().flat_map(|task| &task.standbys).for_each(|member| held[*member] += 1);
+    for task in tasks {
+        let earlier = task.standbys.len();
+        for index in 0..standbys {
+            let from = (index < earlier).then(|| task.standbys.remove(0));
+            if let Some(from) = from {
+                held[from] -= 1;
+                loads.remove(from);
+            }
+            let choices =
+                || from.into_iter().chain(loads.ascending().filter(|it| loads.may_hold(*it, task)));
+            // The members are in the order of their loads, so none is better than the first without such a standby.
+            let count =
+                choices().skip(1).position(|it| held[it] == 0).map_or(usize::MAX, |at| at + 2);
+            let to = choices()
+                .take(count)
+                .min_by_key(|it| (held[*it], loads.tasks[*it]))
+                .expect("there are more processes than standbys");
+            task.standbys.push(to);
+            held[to] += 1;
+            loads.add(to);
+            moves += usize::from(from != Some(to));
+        }
+    }
+    moves
 }

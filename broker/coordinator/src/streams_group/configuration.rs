@@ -1,7 +1,10 @@
 //! A topology configured against the cluster's topics: the partition counts of its internal topics,
 //! its tasks, or the status that says why it cannot run.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use protocol::{
     PartitionIndex, TopicName,
@@ -69,7 +72,26 @@ impl StreamsGroup {
 
 impl Configuration {
     fn new(topology: &Topology, topics: &dyn Topics) -> Result<Self, Status> {
-        let mut counts = source_counts(topology, topics)?;
+        let sources = source_counts(topology, topics)?;
+        Self::derive(topology, topics, sources.clone()).or_else(|status| {
+            // Kafka visits the subtopologies in the order of a hash map, so a repartition topic that it has
+            // created may have the count of another input.
+            let fixed = topology.repartition_topics().map(|topic| topic.partitions);
+            let inputs: BTreeSet<i32> = sources.values().copied().chain(fixed).collect();
+            let existing =
+                topology.repartition_topics().filter_map(|topic| topics.by_name(&topic.name));
+            let existing = existing
+                .filter(|it| inputs.contains(&it.partitions))
+                .map(|it| (it.name, it.partitions));
+            Self::derive(topology, topics, existing.chain(sources).collect()).map_err(|_| status)
+        })
+    }
+
+    fn derive(
+        topology: &Topology,
+        topics: &dyn Topics,
+        mut counts: PartitionCounts,
+    ) -> Result<Self, Status> {
         topology.derive_repartition_counts(&mut counts).map_err(|name| {
             incorrectly_partitioned(format!("The partition count of {name} cannot be derived."))
         })?;

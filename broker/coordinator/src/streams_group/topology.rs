@@ -81,8 +81,7 @@ impl Topology {
     }
 
     /// Adds the repartition topics to the `counts` of the source topics. A topic without a fixed
-    /// count gets the largest one that is known among its writer's inputs. The order is Kafka's, so
-    /// that topics which Kafka has created fit.
+    /// count gets the largest one that is known among its writer's inputs.
     ///
     /// # Errors
     /// A topic whose count cannot be derived. That does not depend on the sources' counts.

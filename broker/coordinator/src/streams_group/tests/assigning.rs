@@ -49,6 +49,12 @@ proptest! {
             assert_eq!((total(Role::Active, "0"), total(Role::Active, "1")), (partitions, partitions));
             assert_eq!(total(Role::Standby, "0"), partitions * standbys.min(processes.len() - 1));
             assert_eq!(total(Role::Standby, "1"), 0);
+            // The rebalance after a failover evens it out.
+            if standbys > 0 {
+                targets = next(&targets);
+            }
+            let stateful: BTreeSet<usize> = targets.values().map(|it| count(it, Role::Active, "0")).collect();
+            assert!(stateful.last().unwrap() - stateful.first().unwrap() <= 1);
             let active = |it| count(it, Role::Active, "0") + count(it, Role::Active, "1");
             let loads: BTreeSet<usize> = targets.values().map(active).collect();
             assert!(loads.last().unwrap() - loads.first().unwrap() <= 1);
@@ -119,4 +125,35 @@ fn changed_standby_count_starts_a_rebalance() {
     group.fail_over();
     group.settle_threads(&mut [&mut a, &mut b]);
     assert_eq!(a.partitions(Role::Standby), b.partitions(Role::Active));
+}
+
+#[test]
+fn failover_restores_no_state_and_spreads_the_load() {
+    let members = ["a1", "b1", "c1", "d1", "e1"].map(String::from);
+    for (size, partitions) in
+        (2..=5).flat_map(|size| (size..30).map(move |partitions| (size, partitions)))
+    {
+        let next =
+            |members, before: &_| reassign(members, before, partitions.try_into().unwrap(), 1);
+        let before =
+            (1..=size).fold(Targets::new(), |before, size| next(&members[..size], &before));
+        for (member, tasks) in next(&members[1..size], &before) {
+            assert!(count(&tasks, Role::Active, "0") <= partitions.div_ceil(size - 1) + 1);
+            for (_, task) in
+                tasks.iter().filter(|(role, (id, _))| *role == Role::Active && &**id == "0")
+            {
+                assert!(
+                    before[&member].iter().any(|(_, held)| held == task),
+                    "{size} {partitions}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn stateful_tasks_spread_over_processes_with_more_threads_than_tasks() {
+    let members = ["a1", "a2", "a3", "a4", "b1", "b2", "b3", "b4"].map(String::from);
+    let after = reassign(&members, &reassign(&members[..4], &Targets::new(), 4, 0), 4, 0);
+    assert_eq!(after.values().skip(4).map(|it| count(it, Role::Active, "0")).sum::<usize>(), 2);
 }
