@@ -137,6 +137,7 @@ const STEPS: &[Step] = &[
     Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
     Step { name: "disaster recovery", level: Full, run: clients::recovery },
     Step { name: "damaged files", level: Full, run: crate::damage::table },
+    Step { name: "test kit: chaos", level: Full, run: chaos },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
     Step { name: "documentation", level: Full, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
@@ -296,6 +297,13 @@ fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
     }
     context.tests(&mut unit)?;
     context.tests(&mut integration)
+}
+
+fn chaos(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = cargo_test(context, BuildMode::Real)?;
+    command.args(["--test", "cli", "--", "--ignored", "three_seeds_survive_60_faults"]);
+    // Each fault has its own time limit.
+    context.tests_within(&mut command, Limit::Idle)
 }
 
 fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {

@@ -123,6 +123,10 @@ impl Dev {
             Printer::start(std::mem::replace(&mut process.warnings, Box::new(std::io::sink())));
         let (ready, mut is_ready) = mpsc::channel(1);
         let notes = printer.notes();
+        // As in `start`, openraft is quiet unless the filter names it.
+        let log = log.map(|it| {
+            if it == "off" || it.contains("openraft") { it } else { format!("{it},openraft=error") }
+        });
         let log = log.or_else(|| self.ephemeral.then(|| EPHEMERAL_LOG.to_owned()));
         let faults = self.has_faults().then(|| self.fault_options(&cluster, credentials.as_ref()));
         let options = Options {

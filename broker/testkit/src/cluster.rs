@@ -135,13 +135,18 @@ impl Cluster {
     /// Kills a node, and gives it an empty disk. A controller keeps its directory id, and so its
     /// place in the quorum, but votes only once it has caught up.
     pub fn replace_disk(&mut self, id: u16) -> Result<()> {
-        let mut flags = Vec::new();
-        if self.node(id).role.is_controller() {
-            let directory_id = format!("--directory-id={}", self.node(id).directory_id()?);
-            flags = vec!["--no-initial-controllers".to_owned(), directory_id];
+        let node = self.node(id);
+        if !node.role.is_controller() {
+            self.node_mut(id).wipe()?;
+            return self.node(id).format(&self.layout.cluster_id, &[]);
         }
+        // A replaced disk has a new id in `meta.properties`, and the quorum keeps the first one.
+        let file = node.data_dir().join("voter-directory-id");
+        let voter = std::fs::read_to_string(&file).or_else(|_| node.directory_id())?;
         self.node_mut(id).wipe()?;
-        self.node(id).format(&self.layout.cluster_id, &flags)
+        let flags = ["--no-initial-controllers".to_owned(), format!("--directory-id={voter}")];
+        self.node(id).format(&self.layout.cluster_id, &flags)?;
+        Ok(std::fs::write(file, voter)?)
     }
 
     /// Starts the nodes that are down, and waits until all serve.

@@ -29,7 +29,7 @@ macro_rules! apis {
 
         /// The response's frame, given the request after the part that [`RequestHeader::read`]
         /// takes. `None` for a malformed request, which is left to the broker.
-        pub(super) fn build(header: &RequestHeader, rest: Reader, error: ErrorCode) -> Option<Bytes> {
+        fn build(header: &RequestHeader, rest: Reader, error: ErrorCode) -> Option<Bytes> {
             match ApiKey::try_from(header.api_key).ok()? {
                 $(ApiKey::$key => respond(header, rest, error, $build).ok(),)*
                 _ => None,
@@ -64,6 +64,65 @@ apis! {
     EndTxn => |_: EndTxnRequest, error_code| with_defaults!(EndTxnResponse { error_code }),
     CreateTopics => create_topics,
     DeleteTopics => delete_topics,
+}
+
+/// The way to fail one request.
+pub(super) enum Failure {
+    /// The proxy sends this response.
+    Response(Bytes),
+    /// An incremental Fetch names no partition that could have the error. After this response the client sends a full
+    /// one, which the broker's unchanged session does not disturb.
+    NewSession(Bytes),
+    /// Java ignores a Metadata response without brokers. The node gets this request, which creates no topic, and its
+    /// response goes through [`fail_topics`].
+    Metadata(Bytes),
+}
+
+/// `None` for a request whose response has no place for the error, such as one without partitions.
+pub(super) fn failure(header: &RequestHeader, rest: &Reader, error: ErrorCode) -> Option<Failure> {
+    let respond = |error| build(header, rest.clone(), error);
+    match ApiKey::try_from(header.api_key).ok()? {
+        ApiKey::Fetch
+            if !is_session_error(error)
+                && decode::<FetchRequest>(header, rest.clone()).ok()?.session_epoch > 0 =>
+        {
+            respond(ErrorCode::FetchSessionIdNotFound).map(Failure::NewSession)
+        }
+        ApiKey::Metadata if error != ErrorCode::RebootstrapRequired => {
+            let (request, mut frame) =
+                (decode::<MetadataRequest>(header, rest.clone()).ok()?, BytesMut::new());
+            header.write::<MetadataRequest>(&mut frame);
+            MetadataRequest { allow_auto_topic_creation: false, ..request }
+                .write(header.api_version, &mut frame);
+            Some(Failure::Metadata(frame.freeze()))
+        }
+        _ => respond(error)
+            .filter(|it| Some(it) != respond(ErrorCode::None).as_ref())
+            .map(Failure::Response),
+    }
+}
+
+/// Gives the error to each topic of a Metadata response. `None` if it has none.
+pub(super) fn fail_topics(frame: &Bytes, version: i16, error: ErrorCode) -> Option<Bytes> {
+    let (mut reader, mut failed) = (Reader::new(frame.clone()), BytesMut::new());
+    let header = ResponseHeader::read::<MetadataResponse>(&mut reader, version).ok()?;
+    let mut response =
+        MetadataResponse::read(&mut reader, version).ok().filter(|it| !it.topics.is_empty())?;
+    for topic in &mut response.topics {
+        (topic.error_code, topic.partitions) = (error, Vec::new());
+    }
+    header.write::<MetadataResponse>(version, &mut failed);
+    response.write(version, &mut failed);
+    Some(failed.freeze())
+}
+
+fn is_session_error(error: ErrorCode) -> bool {
+    matches!(
+        error,
+        ErrorCode::FetchSessionIdNotFound
+            | ErrorCode::InvalidFetchSessionEpoch
+            | ErrorCode::FetchSessionTopicIdError
+    )
 }
 
 /// Decodes the rest of a request.
@@ -103,10 +162,8 @@ fn produce(request: ProduceRequest, error_code: ErrorCode) -> ProduceResponse {
     with_defaults!(ProduceResponse { responses })
 }
 
-/// An incremental request may name no partition, so its error is the session's. The client then
-/// opens a new session, which the broker's unchanged one does not disturb.
 fn fetch(request: FetchRequest, error_code: ErrorCode) -> FetchResponse {
-    if request.session_epoch > 0 {
+    if is_session_error(error_code) {
         return with_defaults!(FetchResponse { error_code });
     }
     let responses = map(request.topics, |topic| FetchableTopicResponse {

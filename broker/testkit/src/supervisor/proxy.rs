@@ -15,7 +15,7 @@ use client::{
     frame::{FrameReader, write_frame},
     net::Stream,
 };
-use protocol::{ApiKey, Reader, RequestHeader, api::produce::ProduceRequest};
+use protocol::{ApiKey, ErrorCode, Reader, RequestHeader, api::produce::ProduceRequest};
 use socket2::SockRef;
 use system_tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, split},
@@ -30,8 +30,9 @@ use system_tokio::{
 
 use super::{
     error_responses,
+    error_responses::Failure,
     network::{Link, Network, Peer},
-    request_faults::Effect,
+    request_faults::{Effect, Hit},
 };
 use crate::{Listener, Node};
 
@@ -196,7 +197,9 @@ enum Expected {
     Relayed(Duration),
     Lost,
     /// A response of the proxy, to a request that the node has not seen.
-    Own(Bytes),
+    Own(Bytes, Option<Hit>),
+    /// The node's Metadata response of this version, with an error for each topic.
+    FailedTopics(i16, ErrorCode, Hit),
 }
 
 async fn relay_requests(
@@ -209,9 +212,9 @@ async fn relay_requests(
     loop {
         let frame = frames.next(&mut from).await;
         link.wait_until_connected().await;
-        let Some(frame) = frame? else { return Ok(to.shutdown().await?) };
-        let response = expectation(link, &frame).await;
-        let is_relayed = !matches!(response, Some(Expected::Own(_)));
+        let Some(mut frame) = frame? else { return Ok(to.shutdown().await?) };
+        let response = expectation(link, &mut frame).await;
+        let is_relayed = !matches!(response, Some(Expected::Own(..)));
         if let Some(response) = response {
             expected.send(response).await.ok().context("the responses have ended")?;
         }
@@ -222,29 +225,33 @@ async fn relay_requests(
 }
 
 /// Applies a fault to the request, if one waits for it. `None` if the request has no response.
-async fn expectation(link: &Link, frame: &Bytes) -> Option<Expected> {
+async fn expectation(link: &Link, frame: &mut Bytes) -> Option<Expected> {
     const UNCHANGED: Expected = Expected::Relayed(Duration::ZERO);
-    let read = || {
-        let mut rest = Reader::new(frame.clone());
-        RequestHeader::read(&mut rest).ok().map(|header| (header, rest))
-    };
+    let mut rest = Reader::new(frame.clone());
     // The tokens after SaslHandshake v0 have no header. A malformed request is left to the node.
-    let Some((header, rest)) = read() else { return Some(UNCHANGED) };
+    let Ok(header) = RequestHeader::read(&mut rest) else { return Some(UNCHANGED) };
     if header.api_key == ApiKey::Produce as i16
-        && error_responses::decode(&header, rest).is_ok_and(|it: ProduceRequest| it.acks == 0)
+        && error_responses::decode(&header, rest.clone())
+            .is_ok_and(|it: ProduceRequest| it.acks == 0)
     {
         return None;
     }
     let faults = &link.network.requests;
     let is_hit = faults.has_match(&header) && link.peer().await == Peer::Client;
-    Some(match is_hit.then(|| faults.take(&header)).flatten() {
+    let Some(hit) = is_hit.then(|| faults.take(&header)).flatten() else { return Some(UNCHANGED) };
+    let Effect::Fail(error) = hit.effect else {
+        return Some(match hit.complete() {
+            Effect::Delay(delay) => Expected::Relayed(delay),
+            _ => Expected::Lost,
+        });
+    };
+    Some(match error_responses::failure(&header, &rest, error) {
         None => UNCHANGED,
-        Some(Effect::Lose) => Expected::Lost,
-        Some(Effect::Delay(delay)) => Expected::Relayed(delay),
-        Some(Effect::Fail(error)) => {
-            let response =
-                read().and_then(|(_, rest)| error_responses::build(&header, rest, error));
-            response.map_or(UNCHANGED, Expected::Own)
+        Some(Failure::Response(response)) => Expected::Own(response, Some(hit)),
+        Some(Failure::NewSession(response)) => Expected::Own(response, None),
+        Some(Failure::Metadata(request)) => {
+            *frame = request;
+            Expected::FailedTopics(header.api_version, error, hit)
         }
     })
 }
@@ -257,12 +264,22 @@ async fn relay_responses(
 ) -> Result<()> {
     let mut frames = FrameReader::new(RESPONSE_BYTES_MAX);
     loop {
+        let mut hit = None;
         let (frame, delay) = select! {
             biased;
             Some(expected) = expectations.recv() => match expected {
                 Expected::Relayed(delay) => (frames.next(&mut from).await, delay),
                 Expected::Lost => (frames.next(&mut from).await.map(|_| None), Duration::ZERO),
-                Expected::Own(frame) => (Ok(Some(frame)), Duration::ZERO),
+                Expected::Own(frame, own) => {
+                    hit = own;
+                    (Ok(Some(frame)), Duration::ZERO)
+                }
+                Expected::FailedTopics(version, error, own) => {
+                    let frame = frames.next(&mut from).await?;
+                    let failed = frame.as_ref().and_then(|it| error_responses::fail_topics(it, version, error));
+                    hit = failed.is_some().then_some(own);
+                    (Ok(failed.or(frame)), Duration::ZERO)
+                }
             },
             // With no response due, this is the node closing the connection.
             frame = frames.next(&mut from) => (frame, Duration::ZERO),
@@ -273,5 +290,6 @@ async fn relay_responses(
         link.wait_until_connected().await;
         let Some(frame) = frame? else { return Ok(to.shutdown().await?) };
         write_frame(&mut to, &[frame]).await?;
+        hit.map(Hit::complete);
     }
 }

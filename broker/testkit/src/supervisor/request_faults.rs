@@ -1,6 +1,6 @@
 //! The faults that wait for clients' next requests of an API.
 
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use anyhow::{Result, bail, ensure};
 use protocol::{ApiKey, ErrorCode, RequestHeader, sync::Mutex};
@@ -33,7 +33,8 @@ pub(super) struct RequestFault {
 
 impl RequestFault {
     fn matches(&self, header: &RequestHeader) -> bool {
-        self.api as i16 == header.api_key
+        self.count > 0
+            && self.api as i16 == header.api_key
             && (self.client_id.is_none() || self.client_id == header.client_id)
     }
 }
@@ -52,7 +53,29 @@ impl fmt::Display for RequestFault {
 
 /// A request gets the oldest fault that matches it.
 #[derive(Debug, Default)]
-pub(super) struct RequestFaults(Mutex<Vec<RequestFault>>);
+pub(super) struct RequestFaults(Mutex<Vec<Arc<Mutex<RequestFault>>>>);
+
+/// One request of a fault's count. It is given back unless [`Self::complete`] is called.
+#[derive(Debug)]
+pub(super) struct Hit {
+    pub(super) effect: Effect,
+    fault: Option<Arc<Mutex<RequestFault>>>,
+}
+
+impl Hit {
+    pub(super) fn complete(mut self) -> Effect {
+        self.fault = None;
+        self.effect
+    }
+}
+
+impl Drop for Hit {
+    fn drop(&mut self) {
+        if let Some(fault) = &self.fault {
+            fault.lock().count += 1;
+        }
+    }
+}
 
 impl RequestFaults {
     pub(super) fn add(&self, fault: RequestFault) -> Result<()> {
@@ -61,9 +84,10 @@ impl RequestFaults {
             bail!(Refusal::Invalid(format!("fail works with these APIs: {}", apis.join(", "))));
         }
         let mut faults = self.0.lock();
+        faults.retain(|fault| Arc::strong_count(fault) > 1 || fault.lock().count > 0);
         let full = format!("{FAULTS_MAX} faults are waiting already");
         ensure!(faults.len() < FAULTS_MAX, Refusal::Conflict(full));
-        faults.push(fault);
+        faults.push(Arc::new(Mutex::new(fault)));
         Ok(())
     }
 
@@ -72,17 +96,16 @@ impl RequestFaults {
     }
 
     pub(super) fn has_match(&self, header: &RequestHeader) -> bool {
-        self.0.lock().iter().any(|fault| fault.matches(header))
+        self.0.lock().iter().any(|fault| fault.lock().matches(header))
     }
 
     /// Counts a request against its fault, if it has one.
-    pub(super) fn take(&self, header: &RequestHeader) -> Option<Effect> {
-        let mut faults = self.0.lock();
-        let fault = faults.iter_mut().find(|fault| fault.matches(header))?;
+    pub(super) fn take(&self, header: &RequestHeader) -> Option<Hit> {
+        let faults = self.0.lock();
+        let shared = faults.iter().find(|fault| fault.lock().matches(header))?;
+        let mut fault = shared.lock();
         fault.count -= 1;
-        let effect = fault.effect;
-        faults.retain(|fault| fault.count > 0);
-        Some(effect)
+        Some(Hit { effect: fault.effect, fault: Some(Arc::clone(shared)) })
     }
 
     pub(super) fn status(&self) -> Value {
@@ -94,7 +117,13 @@ impl RequestFaults {
             };
             json!({"api": fault.api.name(), "effect": effect, "remaining": fault.count})
         };
-        self.0.lock().iter().map(status).collect()
+        self.0
+            .lock()
+            .iter()
+            .map(|it| it.lock())
+            .filter(|it| it.count > 0)
+            .map(|it| status(&it))
+            .collect()
     }
 }
 
@@ -118,8 +147,11 @@ mod tests {
         {
             faults.add(RequestFault { api, effect, count, client_id }).unwrap();
         }
-        assert_eq!(faults.take(&header(ApiKey::Fetch, "a")), None);
-        let taken = ["a", "b", "b", "a", "a"].map(|client| faults.take(&header(api, client)));
+        assert!(faults.take(&header(ApiKey::Fetch, "a")).is_none());
+        // A hit that has not reached its client does not count.
+        drop(faults.take(&header(api, "a")));
+        let taken = ["a", "b", "b", "a", "a"]
+            .map(|client| faults.take(&header(api, client)).map(Hit::complete));
         assert_eq!(taken, [Some(Effect::Lose), Some(delay), None, Some(Effect::Lose), None]);
         assert_eq!(faults.status(), json!([]));
     }

@@ -114,19 +114,46 @@ fn request_faults_reach_clients_over_tls() {
     requests_are_lost_delayed_and_failed(&["--secure", "-n1"]);
 }
 
+/// Produces until that many faults have ended, and reads all records back.
+fn survive_chaos(seed: u64, faults: usize) {
+    let dev = Dev::with_orders(&[&format!("--chaos={seed}")]);
+    let mut written = String::new();
+    for fault in 1..=faults {
+        wait::until(format_args!("fault {fault} of seed {seed} has ended"), WAIT_MAX, || {
+            let values = Vec::from_iter((0..200).map(|index| format!("{}.{index}", written.len())));
+            dev.produce(&values.join("\n"));
+            written += &(values.join(" ") + " ");
+            Ok(dev.log().contains(&format!("chaos {}: ", fault + 1)))
+        })
+        .unwrap();
+    }
+    assert!(dev.orders() == written, "seed {seed} lost, repeated or reordered records");
+    assert!(dev.log().contains("faults | chaos 1: "), "{}", dev.log());
+    dev.stop();
+}
+
 #[test]
 fn chaos_prints_each_fault_and_loses_nothing() {
-    let dev = Dev::with_orders(&["--chaos=1"]);
-    let mut written = String::new();
-    wait::until("two faults have ended", 2 * WAIT_MAX, || {
-        let value = written.len().to_string();
-        dev.produce(&value);
-        written += &format!("{value} ");
-        Ok(dev.log().contains("chaos 3: "))
-    })
-    .unwrap();
-    assert_eq!(dev.orders(), written);
-    assert!(dev.log().contains("faults | chaos 1: "), "{}", dev.log());
+    survive_chaos(1, 2);
+}
+
+#[test]
+#[ignore = "takes ten minutes; the step `test kit: chaos` runs it"]
+fn three_seeds_survive_60_faults() {
+    std::thread::scope(|scope| {
+        (1..=3).for_each(|seed| drop(scope.spawn(move || survive_chaos(seed, 60))))
+    });
+}
+
+#[test]
+fn twice_wiped_controller_stays_a_voter() {
+    let dev = Dev::with_orders(&[]);
+    for _ in 0..2 {
+        dev.cluster.wipe(3).unwrap();
+        dev.cluster.heal().unwrap();
+    }
+    dev.cluster.kill(1).unwrap();
+    dev.run("topic create later --replication-factor 1");
     dev.stop();
 }
 
