@@ -264,9 +264,15 @@ pub(crate) fn clusters_directory(context: &StepContext<'_>) -> PathBuf {
     context.project.target.join("clusters")
 }
 
+/// Names a prebuilt binary for the steps that start nodes.
+const BINARY_VARIABLE: &str = "OTTLA_UNDER_TEST";
+
 /// Builds the debug binary, which has all assertions enabled.
 pub(crate) fn ottla(context: &mut StepContext<'_>) -> Result<PathBuf> {
-    debug_binary(context, "ottla")
+    match std::env::var_os(BINARY_VARIABLE) {
+        Some(binary) => Ok(binary.into()),
+        None => debug_binary(context, "ottla"),
+    }
 }
 
 /// A binary of the workspace. All are built once in a run, from the crates of the step `tests`, so

@@ -18,9 +18,6 @@ use std::path::Path;
 use std::time::Duration;
 use testkit::{Cli, Cluster, Layout, Listener, Process, Properties, wait};
 
-/// The environment variable that names a prebuilt binary to test, such as the packaged one.
-const BINARY_VARIABLE: &str = "OTTLA_UNDER_TEST";
-
 /// The limit of each wait. It covers the `for` duration of the alert on a dead node.
 const WAIT_MAX: Duration = Duration::from_secs(180);
 
@@ -47,10 +44,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
         Ok(program) => program,
         Err(error) => return Outcome::skip_if_missing(error),
     };
-    let ottla = match std::env::var_os(BINARY_VARIABLE) {
-        Some(binary) => binary.into(),
-        None => clients::ottla(context)?,
-    };
+    let ottla = clients::ottla(context)?;
     let deploy = context.project.root.join("xtask/deploy");
     let directory = context.project.target.join("clusters/rolling-restart");
     let log = &mut context.log;

@@ -114,12 +114,10 @@ pub(super) fn assign<'a>(
     let (candidates, mut loads) = interleave(candidates);
     let (mut stateful, mut stateless): (Vec<_>, Vec<_>) =
         placements(&candidates, tasks).into_iter().partition(|task| task.is_stateful);
-    // A new process must get its share, although it has to restore the state.
-    let has_new_process = loads
-        .members_of
-        .iter()
-        .any(|threads| threads.iter().all(|it| candidates[*it].target.is_empty()));
-    let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_process;
+    // A member without tasks beside one with several is new. It gets its share, although it must restore the state.
+let actives = || candidates.iter().map(|it| it.target.iter().filter(|(role, _)| *role == Role::Active).count());
+let has_new_member = actives().any(|count| count == 0) && actives().any(|count| count > 1);
+let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_member;
     let limits = stateful_quotas(stateful.len(), &loads);
     balance(&mut stateful, &mut loads, &limits, !is_failover);
 

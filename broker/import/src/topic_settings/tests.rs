@@ -64,7 +64,7 @@ fn new_brokers_keys_win_unless_they_delete_records() {
 
 #[test]
 fn keys_without_an_effect_are_reported() {
-    let set = "message.format.version=2.8 preallocate=true segment.bytes=100";
+    let set = "message.format.version=2.8 preallocate=true min.cleanable.dirty.ratio=7";
     let (overrides, findings) = plan(set, "confluent.x=1", "", LogSummary::default());
     assert_eq!((overrides.as_str(), findings.notes.len()), ("", 3), "{:?}", findings.notes);
     assert_eq!(findings.problems, []);

@@ -32,7 +32,7 @@ fn offset_commit_has_its_type_and_fields_in_order() {
     );
     assert_eq!(
         topic.decode(Part::Value, &key, &value.to_bytes(4)).unwrap(),
-        r#"{"type":"OffsetCommit","offset":9223372036854775807,"leader_epoch":-1,"metadata":"","commit_timestamp":5,"expire_timestamp":-1,"topic_id":"AAAAAAAAAAAAAAAAAAAAAQ","is_copied":false}"#
+        r#"{"type":"OffsetCommit","offset":9223372036854775807,"leader_epoch":-1,"metadata":"","commit_timestamp":5,"expire_timestamp":-1,"topic_id":"AAAAAAAAAAAAAAAAAAAAAQ","is_copied":false,"rewound_from":0}"#
     );
     assert!(InternalTopic::named("orders").is_none());
 }

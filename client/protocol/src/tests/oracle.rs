@@ -77,7 +77,8 @@ where
     let theirs = Theirs::decode(&mut left, version)
         .unwrap_or_else(|error| panic!("{name}: the oracle cannot decode {ours:?}: {error}"));
     assert_eq!(left.len(), 0, "{name}: the oracle left trailing bytes of {ours:?}");
-    let mut names = field_names(&ours);
+    // The oracle preserves Ottla's own tagged fields as unknown tags.
+    let mut names = field_names_without(&ours, OWN_TAGGED_FIELDS);
     match Ours::KEY {
         // The oracle has a separate struct, without topic ids, for the single-group versions.
         ApiKey::OffsetFetch if version <= 7 => names.retain(|name| name != "topic_id"),
@@ -122,16 +123,6 @@ where
         }
         _ => {}
     }
-    // The oracle preserves Ottla's own tagged fields as unknown tags.
-    names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
-    let in_set_aside = ["path", "bytes", "expires_at_ms"];
-    names.retain(|it| Ours::KEY != ApiKey::DescribeLogDirs || !in_set_aside.contains(&it.as_str()));
-    // Each of these starts the last fields of its message, so drop them with their nested fields.
-    if let Some(at) =
-        names.iter().position(|name| name == "stalled_partitions" || name == "loading_partitions")
-    {
-        names.truncate(at);
-    }
     let mut their_names = field_names(&theirs);
     // Only the withdrawn version 0 has this field.
     their_names.retain(|name| Ours::KEY != ApiKey::ShareFetch || name != "partition_max_bytes");
@@ -150,18 +141,33 @@ where
 ///
 /// The oracle does not record in which versions a field is nullable.
 pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
-    format!("{value:#?}")
-        .lines()
-        .filter_map(|line| line.trim_start().split_once(": "))
-        .map(|(name, _)| name.to_owned())
-        .filter(|name| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_'))
-        .filter(|name| !ORACLE_ONLY_FIELDS.contains(&name.as_str()))
-        .collect()
+    field_names_without(value, &[])
+}
+
+/// Like [`field_names`], without some fields and those nested in them.
+fn field_names_without(value: &impl std::fmt::Debug, skipped: &[&str]) -> Vec<String> {
+    let (mut names, mut skipped_depth) = (Vec::new(), usize::MAX);
+    for line in format!("{value:#?}").lines() {
+        let depth = line.len() - line.trim_start().len();
+        let Some((name, _)) = line.trim_start().split_once(": ").filter(|_| depth <= skipped_depth)
+        else {
+            continue;
+        };
+        let is_skipped = skipped.contains(&name) || ORACLE_ONLY_FIELDS.contains(&name);
+        skipped_depth = if is_skipped { depth } else { usize::MAX };
+        if !is_skipped && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_') {
+            names.push(name.to_owned());
+        }
+    }
+    names
 }
 
 /// Tagged fields that Kafka does not define.
 const OWN_TAGGED_FIELDS: &[&str] = &[
     "full_log_dirs",
+    "stalled_partitions",
+    "loading_partitions",
+    "purged_remote_logs",
     "log_dir_latencies",
     "is_full",
     "set_aside",
