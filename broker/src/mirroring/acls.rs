@@ -92,7 +92,8 @@ fn compare(
     plan: &MirrorAclPlan,
     comparison: &mut Comparison,
 ) {
-    const ADD: &str = "if they are needed here, create them with `ottla acl add`";
+    const ADD: &str =
+        "unless they only fence the source, create those that are needed here with `ottla acl add`";
     if let Some(acls) = listed(&plan.missing_denies) {
         let cause = format!(
             "these Denies are not in force as a whole, since they would lock out moved applications: {acls}"
@@ -154,9 +155,7 @@ async fn compare_default_access(
             "default-access",
             differs("unlike the source, so a resource without ACLs is open"),
         ),
-        (true, None) => {
-            comparison.warn("default-access", differs("and the source hides its value"))
-        }
+        (_, None) => comparison.warn("default-access", differs("and the source hides its value")),
         (false, Some(true)) => comparison.warn(
             "default-access",
             differs("unlike the source, so a resource without ACLs is closed"),

@@ -113,10 +113,14 @@ impl<'a> Checks<'a> {
         let mirror = self.mirror;
         let copied =
             mirror.copy_metadata(&|name| self.pattern.matches(name), &mut self.comparison).await;
-        let problems = copied.map_err(|problem| self.waits.push(describe(problem))).ok()?.problems;
+        let copied = copied.map_err(|problem| self.waits.push(describe(problem))).ok()?;
         // Those of single topics are differences.
-        self.waits.extend(problems.into_iter().filter(|it| it.topic.is_none()).map(describe));
+        self.waits
+            .extend(copied.problems.into_iter().filter(|it| it.topic.is_none()).map(describe));
         let image = mirror.context.cluster.metadata.owned_image();
+        if copied.compared.iter().any(|id| image.topics().by_id(*id).is_none()) {
+            self.waits.push("a topic was deleted during the checks".to_owned());
+        }
         let (topics, ends) = self.check_partitions(&image).await;
         let are_ready = self.waits.is_empty();
         if !bug!(PromotionSkipsOffsetCopy) && !topics.is_empty() {

@@ -31,7 +31,7 @@ const OFFSET_MAX: Offset = Offset(1 << 62);
 /// The position of the magic byte, in every message format.
 const MAGIC_POSITION: usize = 16;
 
-pub(super) const COPY_AGAIN: &str = "delete the topic in this cluster, and the mirror copies it again; or keep \
+pub(super) const COPY_AGAIN: &str = "delete the topic in this cluster, and the mirror copies it again, without offsets that were committed only here; or keep \
     this copy with `ottla mirror failover NAME --topics TOPIC`";
 
 /// The state of a partition's fetches from one leader of the source.

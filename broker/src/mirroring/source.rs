@@ -9,7 +9,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use client::{Connection, ConnectionOptions, Endpoint, net::Net};
+use client::{Connection, ConnectionOptions, Endpoint};
 use metadata::config::MirrorConfig;
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition,

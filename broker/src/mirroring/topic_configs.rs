@@ -102,7 +102,7 @@ fn changes_from(
                 result.problems.push(problem(
                 format!("a config of the source is not copied: {error}"),
                 format!(
-                    "change it in the source, or give it a value here with `ottla mirror alter NAME --topic-config \
+                    "change it in the source, or give ALL of the mirror's topics a value with `ottla mirror alter NAME --topic-config \
                      {}=VALUE`",
                     def.name
  ), ));

@@ -40,6 +40,8 @@ pub(super) struct Copied {
     pub(super) problems: Vec<Problem>,
     /// The topics with a partition whose ISR in the source is incomplete.
     pub(super) under_replicated: Vec<TopicName>,
+    /// The topics that the comparison counts as copied.
+    pub(super) compared: Vec<protocol::TopicId>,
     /// For each topic, the number of its copied configs, and the keys that are left out.
     configs: BTreeMap<TopicName, (usize, Vec<String>)>,
 }
@@ -69,7 +71,7 @@ pub(super) async fn copy(
         } else if local.is_some() {
             let conflict = problem(
                 "this cluster has another topic of that name, so the source's is not copied",
-                "delete the topic in this cluster, or leave it out with `ottla mirror alter NAME --exclude REGEX`",
+                "delete the topic in this cluster, or leave it out with `ottla mirror alter NAME --exclude REGEX`, which replaces the earlier exclusions",
             );
             problems.push(of_topic(name, conflict));
         } else if topic.error_code.is_none() && !topic.partitions.is_empty() {
@@ -90,7 +92,8 @@ pub(super) async fn copy(
     for topics in selected.chunks(TOPICS_PER_REQUEST_MAX.get()) {
         copy_topics(mirror, &image, topics, &mut copied).await?;
     }
-    compare_topics(mirror, &response.topics, &copied.problems, in_scope, comparison);
+    copied.compared =
+        compare_topics(mirror, &response.topics, &copied.problems, in_scope, comparison);
     compare_configs(mirror, &copied, in_scope, comparison);
     Ok(copied)
 }
@@ -101,7 +104,8 @@ fn compare_topics(
     problems: &[Problem],
     in_scope: Scope<'_>,
     comparison: &mut Comparison,
-) {
+) -> Vec<protocol::TopicId> {
+    let mut compared = Vec::new();
     let (image, config) = (mirror.context.cluster.metadata.owned_image(), &mirror.config);
     let own = |name: &TopicName| {
         let topic = image.topics().get(name.as_str())?;
@@ -125,6 +129,7 @@ fn compare_topics(
             Some((_, record)) if record.is_stopped => {}
             Some((local, _)) => {
                 comparison.count(Kind::Topics, 1, 0);
+                compared.push(local.id);
                 let ours = local.partitions().map(|(_, it)| it.replication_factor()).min();
                 let theirs = topic.partitions.iter().map(|it| it.replica_nodes.len()).min();
                 less_replicated
@@ -136,7 +141,7 @@ fn compare_topics(
                 // A problem of the topic has taken this name already, and says more.
                 comparison.block(format!("topic:{name}"), problem(
                     "the source's topic has no copy; a mirror creates none that an earlier promotion or failover matches",
-                    "copy it with another mirror, or leave it out with `ottla mirror alter NAME --exclude REGEX`",
+                    "copy it with another mirror, or leave it out with `ottla mirror alter NAME --exclude REGEX`, which replaces the earlier exclusions",
                 ));
             }
         }
@@ -163,6 +168,7 @@ fn compare_topics(
             ),
         );
     }
+    compared
 }
 
 fn compare_configs(

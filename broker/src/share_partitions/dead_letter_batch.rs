@@ -16,6 +16,8 @@ pub(super) struct DeadLetterBatch {
     pub(super) group: GroupId,
     pub(super) partition: TopicPartition,
     pub(super) copies_records: bool,
+    /// Such a topic refuses a letter without a key, and deletes one without a value.
+    pub(super) is_compacted: bool,
     /// Each with its record, unless that is deleted or not copied.
     pub(super) letters: Vec<(DeadLetter, Option<Record>)>,
     /// The letters' timestamp. With that of an old record, retention would delete its letter at once.
@@ -79,10 +81,13 @@ impl DeadLetterBatch {
         headers.extend(
             errors.map(|(name, value)| (format!("__dlq.errors.{name}"), Some(value.into()))),
         );
+        let origin = self
+            .is_compacted
+            .then(|| format!("{}:{}:{}", self.group, self.partition, letter.offset));
         batch.append(
             self.now,
-            record.and_then(|it| it.key.as_deref()),
-            record.and_then(|it| it.value.as_deref()),
+            record.and_then(|it| it.key.as_deref()).or(origin.as_deref().map(str::as_bytes)),
+            record.and_then(|it| it.value.as_deref()).or(self.is_compacted.then_some(&[][..])),
             &headers,
         );
     }

@@ -103,14 +103,15 @@ async fn copy(
     prepare_topic(task, topic).await?;
     let mut records =
         if copies_records { read_records(task, letters).await? } else { BTreeMap::new() };
-    let limit = topic_config::resolve(&manager.config, &manager.cluster.metadata.image(), topic)
-        .max_message_bytes as usize;
+    let config = topic_config::resolve(&manager.config, &manager.cluster.metadata.image(), topic);
+    let limit = config.max_message_bytes as usize;
     let mut batch = DeadLetterBatch {
         group: task.handle.key.group_id.clone(),
         partition: task.handle.partition.name().clone(),
         copies_records,
         letters: letters.iter().map(|letter| (*letter, records.remove(&letter.offset))).collect(),
         now: manager.clock.now(),
+        is_compacted: config.cleanup_policy.compact,
     };
     batch.limit(limit.min(BYTES_MAX.get()));
     letters.truncate(batch.letters.len());

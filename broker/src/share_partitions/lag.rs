@@ -22,7 +22,7 @@ const READS_IN_FLIGHT_MAX: Limit = limit!(16, 1..=2);
 pub(crate) struct Progress {
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) start_offset: Offset,
-    /// The number of unfinished offsets. `None` if the partition's leader did not respond.
+    /// The number of unfinished offsets. `None` if the partition's leader did not respond, or its log has lost records.
     pub(crate) lag: Option<i64>,
     pub(crate) pending_dead_letters: i64,
     /// Whether those records fill the limit on unfinished ones, so that no new record is delivered.
@@ -44,7 +44,7 @@ impl Progress {
         Self {
             leader_epoch: value.leader_epoch,
             start_offset: log.map_or(value.start_offset, |log| value.start_offset.max(log.start)),
-            lag: log.map(lag),
+            lag: log.filter(|log| value.start_offset <= log.end).map(lag),
             pending_dead_letters,
             is_stopped: pending_dead_letters > 0 && pending_dead_letters >= unfinished_max(),
         }

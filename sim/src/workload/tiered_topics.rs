@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The time limit of a send or an admin request.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 const LOCAL_RETENTION: &str = "local.retention.bytes";
 

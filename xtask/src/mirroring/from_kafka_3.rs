@@ -71,7 +71,7 @@ fn check(kafka: &Cli, ottla: &Cli) -> Result<Outcome> {
         ("users", "message.timestamp.after.max.ms", "9223372036854775807"),
         ("users", "segment.bytes", "1048576"),
     ] {
-        let configs = ottla.run(&format!("config get topic {topic}"))?;
+        let configs = ottla.run(&format!("config describe topic {topic}"))?;
         ensure!(
             configs.lines().any(|it| it.contains(key) && it.contains(value)),
             "{topic} lacks {key}={value}: {configs}"

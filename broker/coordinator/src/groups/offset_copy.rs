@@ -20,6 +20,9 @@ use crate::{
 /// the group then has most of the retention left to return.
 const REFRESHES_PER_RETENTION: u32 = 10;
 
+/// The `rewound_from` of a commit that no copy has preceded.
+const STARTED_HERE: Offset = Offset(-1);
+
 /// A group's offset in the source of a mirror.
 #[derive(Clone, Debug)]
 pub struct SourceOffset {
@@ -45,6 +48,8 @@ pub enum CopyConflict {
     Reset,
     /// It was moved back here, and has since gone on in the source.
     ResetOutdated,
+    /// It began here before its first copy, and is beyond the source's position, so it may have skipped records.
+    StartedHere,
     /// It has members here, and needs the source's position.
     InUse,
     /// It is a share group in only one of the clusters.
@@ -90,7 +95,7 @@ impl Groups {
                 || local.as_ref().is_some_and(is_newer)
                 || offsets.pending().contains(group_id, &copy.partition)
             {
-                if local.is_none_or(|local| local.offset < offset) {
+                if local.is_none_or(|local| local.offset != offset) {
                     conflict = Some(CopyConflict::InUse);
                 }
                 continue;
@@ -130,9 +135,14 @@ impl Groups {
             &key.group,
             &TopicPartition { topic: key.topic.clone(), partition: key.partition },
         );
+        let has_started_here = previous.as_ref().is_none_or(|it| it.rewound_from == STARTED_HERE);
         let reached =
             previous.filter(|it| it.topic_id == topic_id).map(|it| it.offset.max(it.rewound_from));
-        reached.filter(|reached| *reached > offset).unwrap_or(Offset(0))
+        reached.filter(|reached| *reached > offset).unwrap_or(if has_started_here {
+            STARTED_HERE
+        } else {
+            Offset(0)
+        })
     }
 
     /// Whether a mirror would merely restore these positions after their deletion. Each has its topic, and whether it
@@ -199,6 +209,7 @@ impl Groups {
 
 fn reason_to_keep(local: &OffsetCommitValue, copy: &SourceOffset) -> Option<CopyConflict> {
     match local.offset.cmp(&copy.offset) {
+        Ordering::Greater if local.rewound_from == STARTED_HERE => Some(CopyConflict::StartedHere),
         Ordering::Greater if !local.is_copied => Some(CopyConflict::Ahead),
         Ordering::Less if copy.offset <= local.rewound_from => Some(CopyConflict::Reset),
         Ordering::Less if local.rewound_from > Offset(0) => Some(CopyConflict::ResetOutdated),

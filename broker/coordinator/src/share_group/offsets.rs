@@ -85,7 +85,10 @@ impl ShareGroup {
             match earlier {
                 Some(None) => conflict = conflict.max(Some(CopyConflict::Reset)),
                 Some(Some(earlier))
-                    if earlier <= start && (start <= earlier.max(*local) || !self.is_empty()) => {}
+                    if earlier <= start && (start <= earlier.max(*local) || !self.is_empty()) =>
+                {
+                    conflict = conflict.max((*local > copy.offset).then_some(CopyConflict::Ahead));
+                }
                 _ if !self.is_empty() => conflict = Some(CopyConflict::InUse),
                 _ => changes.push((at, &copy.partition.topic, start)),
             }

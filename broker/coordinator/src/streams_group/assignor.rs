@@ -115,9 +115,13 @@ pub(super) fn assign<'a>(
     let (mut stateful, mut stateless): (Vec<_>, Vec<_>) =
         placements(&candidates, tasks).into_iter().partition(|task| task.is_stateful);
     // A member without tasks beside one with several is new. It gets its share, although it must restore the state.
-let actives = || candidates.iter().map(|it| it.target.iter().filter(|(role, _)| *role == Role::Active).count());
-let has_new_member = actives().any(|count| count == 0) && actives().any(|count| count > 1);
-let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_member;
+    let actives = || {
+        candidates
+            .iter()
+            .map(|it| it.target.iter().filter(|(role, _)| *role == Role::Active).count())
+    };
+    let has_new_member = actives().any(|count| count == 0) && actives().any(|count| count > 1);
+    let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_member;
     let limits = stateful_quotas(stateful.len(), &loads);
     balance(&mut stateful, &mut loads, &limits, !is_failover);
 
@@ -127,7 +131,7 @@ let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_member;
     balance(&mut stateless, &mut totals, &limits, true);
 
     let standbys = standbys.min(loads.members_of.len() - 1);
-    assign_standbys(&mut stateful, &mut loads, standbys);
+    assign_standbys(&mut stateful, &mut loads, standbys, !is_failover);
     let mut targets = vec![Tasks::new(); candidates.len()];
     for task in stateful.into_iter().chain(stateless) {
         let active = task.active.map(|member| (Role::Active, member));
@@ -263,7 +267,8 @@ fn balance(tasks: &mut [Placement], loads: &mut Loads, quotas: &[usize], may_res
 }
 
 /// Spreads the standbys of each process's tasks over the other members, which then share its tasks after its failure.
-fn assign_standbys(tasks: &mut [Placement], loads: &mut Loads, standbys: usize) {
+/// In a failover none moves, since the next thread to leave needs its state.
+fn assign_standbys(tasks: &mut [Placement], loads: &mut Loads, standbys: usize, may_move: bool) {
     let mut by_process: BTreeMap<_, Vec<&mut Placement>> = BTreeMap::new();
     for task in tasks {
         // KAFKA-20899: every earlier holder is tried, not only the first.
@@ -280,8 +285,10 @@ fn assign_standbys(tasks: &mut [Placement], loads: &mut Loads, standbys: usize) 
             .push(task);
     }
     for _ in 0..BALANCING_PASSES_MAX {
-        let moves: usize =
-            by_process.values_mut().map(|tasks| spread_standbys(tasks, loads, standbys)).sum();
+        let moves: usize = by_process
+            .values_mut()
+            .map(|tasks| spread_standbys(tasks, loads, standbys, may_move))
+            .sum();
         if moves == 0 {
             break;
         }
@@ -290,12 +297,17 @@ fn assign_standbys(tasks: &mut [Placement], loads: &mut Loads, standbys: usize) 
 
 /// Adds and moves the standbys of one process's tasks. Returns their number. A standby moves only if that narrows the gap
 /// between two members, so a balanced assignment stays.
-fn spread_standbys(tasks: &mut [&mut Placement], loads: &mut Loads, standbys: usize) -> usize {
+fn spread_standbys(
+    tasks: &mut [&mut Placement],
+    loads: &mut Loads,
+    standbys: usize,
+    may_move: bool,
+) -> usize {
     let (mut held, mut moves) = (vec![0_usize; loads.tasks.len()], 0);
     tasks.iter().flat_map(|task| &task.standbys).for_each(|member| held[*member] += 1);
     for task in tasks {
         let earlier = task.standbys.len();
-        for index in 0..standbys {
+        for index in (0..standbys).filter(|index| may_move || *index >= earlier) {
             let from = (index < earlier).then(|| task.standbys.remove(0));
             if let Some(from) = from {
                 held[from] -= 1;

@@ -37,9 +37,9 @@ impl Partition {
         let state = self.state();
         let cached = || state.log.epochs().iter().map(|it| (it.epoch, it.start_offset));
         let mut epochs: Vec<_> = cached().skip(cached().count().saturating_sub(count)).collect();
-        // A mirror's cache lacks the current epoch until it has a record.
+        // A mirror's records have the source's epochs, which go on changing within this one.
         if epochs.last().is_none_or(|(last, _)| *last < epoch) {
-            epochs.push((epoch, state.log.log_end_offset()));
+            epochs = vec![(epoch, Offset(i64::MAX))];
         }
         state.replica.leads_in(epoch).then_some(epochs)
     }

@@ -77,6 +77,18 @@ impl ShareShard {
         let partition =
             image.topics().by_id(key.topic_id).and_then(|it| it.partition(key.partition));
         let log_epoch = partition.map_or(LeaderEpoch(-1), |it| it.leader_epoch);
+        // The log may have lost records since the last load. Only a load corrects the lag, and no consumer may come.
+        let is_unchecked = |it: &ShareSnapshotValue| {
+            it.start_offset > Offset(0)
+                && it.log_epochs.iter().fold(it.leader_epoch, |latest, it| latest.max(it.epoch))
+                    < log_epoch
+        };
+        if !request.is_appended()
+            && has_state_changes(&image)
+            && stored.value.as_ref().is_some_and(is_unchecked)
+        {
+            self.leaders.resume(std::iter::once(key.clone()));
+        }
         let value = match request.decide(stored.value.clone(), log_epoch, now.timestamp) {
             Ok(value) => value,
             Err(refusal) => return Ok(respond(request_id, Err(refusal))),

@@ -72,6 +72,9 @@ pub(super) fn explain(group: &GroupId, conflict: CopyConflict) -> Problem {
         CopyConflict::ResetOutdated => {
             "was moved back in this cluster, and has since gone on in the source"
         }
+        CopyConflict::StartedHere => {
+            "began here before its offsets were copied, and may have skipped records"
+        }
         CopyConflict::InUse => "is in use in this cluster, and lacks its position in the source",
         CopyConflict::OtherType => "is a share group in only one of the clusters",
     };

@@ -3,7 +3,16 @@
 //! All nodes connect from one address to the same advertised ports, and possibly with TLS. Only the
 //! operating system can tell the proxy which node is at the other end.
 
-use std::{fs, net::SocketAddr, process::Command, time::Duration};
+use std::{
+    fs,
+    net::SocketAddr,
+    process::Command,
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use crate::Process;
 
@@ -23,13 +32,31 @@ pub(super) fn find(from: SocketAddr, to: SocketAddr, processes: &[u32]) -> Optio
 }
 
 fn find_in_procfs(from: SocketAddr, to: SocketAddr, processes: &[u32]) -> Option<u32> {
-    let read = |_| inode(&fs::read_to_string(SOCKET_TABLE).ok()?, from.port(), to.port());
+    let read = |_| inode(&open_sockets(), from.port(), to.port());
     let socket = format!("socket:[{}]", (0..TABLE_READS_MAX).find_map(read)?);
     processes.iter().copied().find(|process| {
         let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten();
         let mut targets = descriptors.flatten().flat_map(|entry| fs::read_link(entry.path()));
         targets.any(|target| target.as_os_str() == socket.as_str())
     })
+}
+
+/// The table's rows without TIME_WAIT, from a read that began after this call. Callers share a read: with the closed sockets
+/// that a test suite leaves, one for each connection would make the nodes time out and reconnect for ever.
+fn open_sockets() -> String {
+    static READS: AtomicU64 = AtomicU64::new(0);
+    static TABLE: Mutex<String> = Mutex::new(String::new());
+    let reads = READS.load(Ordering::SeqCst);
+    let mut table = TABLE.lock().unwrap_or_else(PoisonError::into_inner);
+    if READS.compare_exchange(reads, reads + 1, Ordering::SeqCst, Ordering::SeqCst).is_ok() {
+        let all = fs::read_to_string(SOCKET_TABLE).unwrap_or_default();
+        // The state is near the start of a row, and 06 is TIME_WAIT.
+        *table = all
+            .split_inclusive('\n')
+            .filter(|row| row.split_ascii_whitespace().nth(3) != Some("06"))
+            .collect();
+    }
+    table.clone()
 }
 
 /// The inode of the open socket between two ports. A closed one lingers with inode 0.

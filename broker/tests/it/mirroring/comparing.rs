@@ -153,7 +153,7 @@ async fn changes_that_the_mirror_would_undo_or_ignore_are_refused() {
         .unwrap()
         .1
         .unwrap_err();
-    assert!(refusal.to_string().contains("--topic-config retention.ms"), "{refusal}");
+    assert!(refusal.to_string().contains("sets retention.ms"), "{refusal}");
 
     create_topic(&source, "theirs", &["a"]).await;
     let topics = ["theirs", "ours"]

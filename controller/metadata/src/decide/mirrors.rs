@@ -64,8 +64,7 @@ impl ClusterImage {
                 ErrorCode::PolicyViolation,
                 format!(
                     "Mirror '{name}' sets {key} of this topic, and would undo the change. Change it in the \
-                 source, use `ottla mirror alter {name} --topic-config {key}=VALUE`, or add the key to \
-                 mirror.topic.properties.exclude."
+                 source, or add the key to mirror.topic.properties.exclude and try again."
                 ),
             )),
         }

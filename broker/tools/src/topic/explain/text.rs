@@ -227,7 +227,7 @@ pub(in crate::topic) fn write_elections(
     if !groups.is_empty() {
         let named: Vec<_> = groups.iter().take(GROUPS_NAMED_MAX).map(|it| it.as_str()).collect();
         remarks.push(format!(
-            "Groups with offsets beyond the winner's log will reset them or skip new records: {}{}",
+            "Groups with offsets beyond the winner's log (consumer groups will reset them or skip new records): {}{}",
             named.join(", "),
             if groups.len() > named.len() { ", .." } else { "" }
         ));

@@ -86,10 +86,28 @@ impl ClusterImage {
                 {
                     plan.missing_denies.push(acl.clone());
                 }
+            } else if acl.principal == WILDCARD_PRINCIPAL
+                && !self.acls().contains(acl)
+                && limited().any(has_left)
+            {
+                // It fences a moved application too, so only the principals that stay get it.
+                for allow in limited().filter(|it| !has_left(it)) {
+                    let mut own = acl.clone();
+                    own.principal.clone_from(&allow.principal);
+                    plan.wanted.insert(own);
+                }
+                plan.withheld.push(acl.clone());
             } else if is_selected(acl) || !is_fence && limited().next().is_some() {
                 plan.wanted.insert(acl.clone());
             }
         }
+        // The mirror keeps these, so that it can narrow a revoked one once that covers a new read-only topic.
+        let patterns = self.mirrors().copied_acls(mirror.id).filter(|it| {
+            it.permission == Permission::Allow
+                && it.resource_type == ResourceType::Topic
+                && !is_one(it)
+        });
+        plan.wanted.extend(patterns.filter(|it| scope.stays(it)).cloned());
         let extra = self.acls().iter().filter(|acl| {
             acl.permission == Permission::Allow
                 && (covers_any(acl, &scope.read_only)

@@ -76,8 +76,9 @@ impl ClusterImage {
         };
         let scope = Scope::new(self, mirror_id);
         // A Deny stays as long as an Allow that it limits outlasts the source's.
-        let kept =
-            Allows::new(self.acls().iter().filter(|acl| scope.stays(acl) && !wanted.contains(acl)));
+        let kept = Allows::new(self.acls().iter().filter(|acl| {
+            scope.stays(acl) && (acl.resource_type == ResourceType::Topic || !wanted.contains(acl))
+        }));
         let (mut records, mut replacements) = (Vec::new(), BTreeSet::new());
         for acl in self.mirrors().copied_acls(mirror_id).filter(|acl| !wanted.contains(acl)) {
             let is_shared = self.mirrors().copiers_of(acl).any(|id| id != mirror_id);

@@ -309,7 +309,10 @@ impl ClusterImage {
             ))),
 
             _ => {
-                let removals = self.removals(&topics, settings)?.into_iter();
+                // Otherwise a new mirror would take the copied ACLs for the administrator's, and ignore their revocation.
+                let acls =
+                    if topics.is_empty() { Vec::new() } else { self.copy_acls(mirror.id, &[])? };
+                let removals = acls.into_iter().chain(self.removals(&topics, settings)?);
                 Ok((removals.chain([RemoveMirrorRecord { name }.into()]).collect(), topics))
             }
         }

@@ -59,7 +59,9 @@ impl TestCluster {
 }
 
 #[test]
-fn mirror_removes_only_the_acls_that_it_has_created() { let mut cluster = TestCluster::with_brokers(3); cluster.succeed(&creation(&[("mirror.acls.enable", "true")]));
+fn mirror_removes_only_the_acls_that_it_has_created() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.succeed(&creation(&[("mirror.acls.enable", "true")]));
     cluster.create_acl("a");
     assert_eq!(cluster.set_acls("m", &["a", "b", "c"]), "a b c");
     assert!(cluster.image.mirrors().copied_acls(cluster.mirror().id).eq(&[acl("b"), acl("c")]));
