@@ -106,7 +106,8 @@ pub fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic {
 /// # Errors
 /// The topic could not be created.
 pub async fn create(cluster: &Cluster, topic: NewTopic) -> Result<Vec<TopicPartition>> {
-    let (name, count) = (topic.name.clone(), topic.partitions.unwrap_or(1));
+    let assigned = i32::try_from(topic.assignments.as_ref().map_or(1, Vec::len))?;
+    let (name, count) = (topic.name.clone(), topic.partitions.unwrap_or(assigned));
     let results = Admin::new(cluster.clone()).create_topics(&[topic], false).await?;
     for (name, result) in results {
         // No other client creates this topic, so an earlier attempt succeeded.

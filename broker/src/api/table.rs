@@ -170,10 +170,10 @@ static APIS: &[Api] = &[
     api!(describe_mirrors::handle, Brokers).listing(),
     api!(update_mirror::handle, Controllers),
     api!(copy_mirror_offsets::handle, Brokers),
-    api!(resume_dead_letters::handle, Brokers),
     api!(describe_history::handle, Brokers).listing(),
     api!(remote_logs::report_manifests, Controllers),
     api!(remote_logs::manage, Both).forwardable(),
+    api!(resume_dead_letters::handle, Brokers),
 ];
 
 impl Api {

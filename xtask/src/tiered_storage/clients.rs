@@ -111,10 +111,14 @@ impl Clients {
         ledger: &mut Ledger,
     ) -> Result<()> {
         let mut records = Vec::new();
-        for partition in (0..PARTITIONS).cycle().take(PARTITIONS * TRANSACTION_RECORDS) {
+        for sent in 0..PARTITIONS * TRANSACTION_RECORDS {
+            let partition = sent % PARTITIONS;
+            let later_records = ((LIBRARIES.len() - library as usize) * TRANSACTION_RECORDS
+                - sent / PARTITIONS
+                - 1) as u64;
             ledger.last_id += 1;
             records.push(json!([partition, value(ledger.last_id)]));
-            let entry = Entry { id: ledger.last_id, offset: None };
+            let entry = Entry { id: ledger.last_id, offset: None, later_records };
             ledger.partitions[partition].extend(commits.then_some(entry));
         }
         self.call(library, "producer", "begin", json!({}))?;
@@ -188,6 +192,8 @@ struct Entry {
     id: u64,
     /// The offset at which the first consumer has read it.
     offset: Option<u64>,
+    /// The records that follow it in its round and partition.
+    later_records: u64,
 }
 
 /// The committed records of each partition, in order.
@@ -217,8 +223,16 @@ impl Ledger {
         })
     }
 
-    pub(super) fn truncate(&mut self, ends: Positions) {
-        self.partitions.iter_mut().zip(ends).for_each(|(entries, end)| entries.truncate(end));
+    /// Keeps the transactions that a restore up to these offsets commits, and returns the new ends. A round's markers follow
+    /// its records, and are too small to start a segment. So a transaction is kept if the log continues after its round's
+    /// records.
+    pub(super) fn truncate(&mut self, end: impl Fn(usize) -> u64) -> Positions {
+        for (at, entries) in self.partitions.iter_mut().enumerate() {
+            entries.retain(|it| {
+                it.offset.is_some_and(|offset| offset + it.later_records + 1 < end(at))
+            });
+        }
+        self.ends()
     }
 
     fn check(&mut self, partition: usize, position: usize, offset: u64, read: &str) -> Result<()> {
@@ -244,7 +258,7 @@ mod tests {
     #[test]
     fn ledger_refuses_a_wrong_moved_or_surplus_record() {
         let mut ledger = Ledger::default();
-        ledger.partitions[1].push(Entry { id: 7, offset: None });
+        ledger.partitions[1].push(Entry { id: 7, offset: None, later_records: 0 });
         ledger.check(1, 0, 40, &value(7)).unwrap();
         assert!(ledger.check(1, 0, 40, &value(8)).is_err());
         assert!(ledger.check(1, 0, 41, &value(7)).is_err());

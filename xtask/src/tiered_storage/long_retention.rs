@@ -256,8 +256,7 @@ impl Run {
         ensure!(has_all && after.len() == PARTITIONS, "{before:?} was restored as {after:?}");
         self.site.cluster.wait_until_healthy(TIMEOUT, || Ok(()))?;
 
-        let ends = self.ledger.positions(|partition| after[partition].tiered_offset);
-        self.ledger.truncate(ends);
+        let ends = self.ledger.truncate(|partition| after[partition].tiered_offset);
         let restored = self.ledger.records();
         self.clients = Clients::start(context, &self.kafka, &self.site.cluster.bootstrap())?;
         // These records follow the restored ones only if the lost tail has left no open transaction.

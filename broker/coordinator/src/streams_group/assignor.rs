@@ -114,14 +114,14 @@ pub(super) fn assign<'a>(
     let (candidates, mut loads) = interleave(candidates);
     let (mut stateful, mut stateless): (Vec<_>, Vec<_>) =
         placements(&candidates, tasks).into_iter().partition(|task| task.is_stateful);
-    // A member without tasks beside one with several is new. It gets its share, although it must restore the state.
-    let actives = || {
-        candidates
-            .iter()
-            .map(|it| it.target.iter().filter(|(role, _)| *role == Role::Active).count())
+    let has_promoted = follow_claims(&mut stateful, &mut loads);
+    // A member must not stay idle beside one with several tasks. It gets its share, even if it must restore the state.
+    let is_idle = |(member, stateful): (&Candidate<'_>, &usize)| {
+        *stateful == 0 && member.target.iter().all(|(role, _)| *role != Role::Active)
     };
-    let has_new_member = actives().any(|count| count == 0) && actives().any(|count| count > 1);
-    let is_failover = follow_claims(&mut stateful, &mut loads) && !has_new_member;
+    let wastes_member = candidates.iter().zip(&loads.tasks).any(is_idle)
+        && loads.tasks.iter().any(|count| *count > 1);
+    let is_failover = has_promoted && !wastes_member;
     let limits = stateful_quotas(stateful.len(), &loads);
     balance(&mut stateful, &mut loads, &limits, !is_failover);
 

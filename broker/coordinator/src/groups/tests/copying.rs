@@ -147,7 +147,7 @@ fn consumer_group_takes_over_the_copied_offsets() {
     let (mut group, mut a) = (Scenario::with_topics(&[("orders", 1)]), Consumer::new("a"));
     group.copy(source(5, 9));
     group.reconcile(&mut [&mut a]);
-    assert_eq!(group.copy(source(2, 9)), (None, 0, Some(5)));
+    assert_eq!(group.copy(source(2, 9)), (Some(InUse), 0, Some(5)));
     assert_eq!(group.leave_with_epoch(&a, -1), ErrorCode::None);
     assert_eq!(group.copy(source(2, 9)), (None, 1, Some(2)));
 }
