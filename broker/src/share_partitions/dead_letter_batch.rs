@@ -86,8 +86,12 @@ impl DeadLetterBatch {
             .then(|| format!("{}:{}:{}", self.group, self.partition, letter.offset));
         batch.append(
             self.now,
-            record.and_then(|it| it.key.as_deref()).or(origin.as_deref().map(str::as_bytes)),
-            record.and_then(|it| it.value.as_deref()).or(self.is_compacted.then_some(&[][..])),
+            record
+                .and_then(|it| it.key.as_deref())
+                .or_else(|| origin.as_deref().map(str::as_bytes)),
+            record
+                .and_then(|it| it.value.as_deref())
+                .or_else(|| self.is_compacted.then_some(&[][..])),
             &headers,
         );
     }

@@ -3,6 +3,7 @@
 
 use std::{ops::Range, pin::pin, sync::Arc, time::Duration};
 
+use base::cluster::ClusterView;
 use controller::failure_detection::LEADERSHIP_LEASE;
 use coordinator::share::{DeliveryConfig, SharePartition};
 use protocol::{
@@ -27,6 +28,7 @@ pub(super) struct SharePartitionHandle {
     pub(super) leader_epoch: LeaderEpoch,
     /// See [`has_state_changes`]. Without it, the share-partition lasts for one epoch, and has no lease.
     pub(super) has_state_changes: bool,
+    cluster: Arc<ClusterView>,
     /// The end of the previous leader's lease, until which it may deliver any record.
     confirms_from: Instant,
     /// The high watermark when the first fetch arrived, which `latest` stands for.
@@ -96,6 +98,7 @@ impl SharePartitionHandle {
             lease: Lease::new(Arc::clone(&partition), controller, session_timeout, false),
             partition,
             leader_epoch,
+            cluster: Arc::clone(&manager.cluster),
             has_state_changes: has_state_changes(&manager.cluster.metadata.image()),
             confirms_from: if first_epoch > LeaderEpoch(0) {
                 started_at + LEADERSHIP_LEASE
@@ -115,7 +118,13 @@ impl SharePartitionHandle {
     /// The partition's leader epoch, while the leadership of the load lasts.
     pub(super) fn current_epoch(&self) -> Result<LeaderEpoch, ErrorCode> {
         let Leadership { first_epoch, epoch, .. } = self.partition.leadership()?;
-        let is_same = self.leader_epoch >= if self.has_state_changes { first_epoch } else { epoch };
+        let is_same = match self.has_state_changes {
+            true => self.leader_epoch >= first_epoch,
+            // After the upgrade, a new load compares the state with the log.
+            false => {
+                self.leader_epoch >= epoch && !has_state_changes(&self.cluster.metadata.image())
+            }
+        };
         is_same.then_some(epoch).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 

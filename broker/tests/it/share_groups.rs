@@ -246,10 +246,8 @@ async fn rejected_record_stays_unfinished_until_its_dead_letter_is_written_with_
     change(&mut client, (RESOURCE_TOPIC, "dlq.jobs"), consent, Some("true")).await;
     wait_for_position(&mut client, (2, 0)).await;
     let copies = records(client.fetch(&dead, 0).await.records.as_ref());
-    assert_eq!(
-        (copies.len(), copies[0].value.as_deref(), copies[0].timestamp),
-        (1, Some(&b"bad"[..]), created_at)
-    );
+    assert_eq!((copies.len(), copies[0].value.as_deref()), (1, Some(&b"bad"[..])));
+    assert!(copies[0].timestamp.0 >= created_at.0 + 5000);
     let header = |(name, value): &(String, Option<Bytes>)| {
         format!("{name}={}", String::from_utf8_lossy(value.as_deref().unwrap()))
     };
@@ -261,6 +259,7 @@ async fn rejected_record_stays_unfinished_until_its_dead_letter_is_written_with_
         "__dlq.errors.group=workers",
         "__dlq.errors.delivery.count=1",
         "__dlq.errors.message=Offset rejected by client.",
+        &format!("__dlq.errors.timestamp={created_at}"),
     ];
     assert_eq!(Vec::from_iter(copies[0].headers.iter().map(header)), expected);
 }

@@ -23,6 +23,9 @@ const REFRESHES_PER_RETENTION: u32 = 10;
 /// The `rewound_from` of a commit that no copy has preceded.
 const STARTED_HERE: Offset = Offset(-1);
 
+/// The same if the group had no members, as in a reset.
+const SET_HERE: Offset = Offset(-2);
+
 /// A group's offset in the source of a mirror.
 #[derive(Clone, Debug)]
 pub struct SourceOffset {
@@ -135,14 +138,14 @@ impl Groups {
             &key.group,
             &TopicPartition { topic: key.topic.clone(), partition: key.partition },
         );
-        let has_started_here = previous.as_ref().is_none_or(|it| it.rewound_from == STARTED_HERE);
+        let origin = match &previous {
+            Some(previous) => previous.rewound_from.min(Offset(0)),
+            None if self.groups.get(&key.group).is_none_or(Group::is_empty) => SET_HERE,
+            None => STARTED_HERE,
+        };
         let reached =
             previous.filter(|it| it.topic_id == topic_id).map(|it| it.offset.max(it.rewound_from));
-        reached.filter(|reached| *reached > offset).unwrap_or(if has_started_here {
-            STARTED_HERE
-        } else {
-            Offset(0)
-        })
+        reached.filter(|reached| *reached > offset).unwrap_or(origin)
     }
 
     /// Whether a mirror would merely restore these positions after their deletion. Each has its topic, and whether it
@@ -158,11 +161,19 @@ impl Groups {
             && mirrored.iter().any(|(id, _)| self.topics.mirrors_group(*id, group_id))
     }
 
-    /// The share groups that have a copied start offset.
+    /// Each share group with each topic in which it has a copied start offset.
     #[must_use]
-    pub fn share_groups_with_copies(&self) -> Vec<GroupId> {
-        let has_copy = |group: &Group| matches!(group, Group::Share(it) if it.mirrored_starts().any(|(id, is_copied)| is_copied && self.topics.is_mirrored(id)));
-        self.groups.iter().filter(|(_, group)| has_copy(group)).map(|(id, _)| id.clone()).collect()
+    pub fn share_groups_with_copies(&self) -> BTreeSet<(GroupId, TopicId)> {
+        let shared = self.groups.iter().filter_map(|(id, group)| {
+            if let Group::Share(it) = group { Some((id, it)) } else { None }
+        });
+        shared
+            .flat_map(|(id, it)| {
+                it.mirrored_starts()
+                    .filter(|(topic, is_copied)| *is_copied && self.topics.is_mirrored(*topic))
+                    .map(|(topic, _)| (id.clone(), topic))
+            })
+            .collect()
     }
 
     /// Like [`Self::copy_offsets`], for a share group's start offsets. Each comes with the start offset that the group
@@ -209,9 +220,13 @@ impl Groups {
 
 fn reason_to_keep(local: &OffsetCommitValue, copy: &SourceOffset) -> Option<CopyConflict> {
     match local.offset.cmp(&copy.offset) {
-        Ordering::Greater if local.rewound_from == STARTED_HERE => Some(CopyConflict::StartedHere),
+        Ordering::Greater if [STARTED_HERE, SET_HERE].contains(&local.rewound_from) => {
+            Some(CopyConflict::StartedHere)
+        }
         Ordering::Greater if !local.is_copied => Some(CopyConflict::Ahead),
-        Ordering::Less if copy.offset <= local.rewound_from => Some(CopyConflict::Reset),
+        Ordering::Less if copy.offset <= local.rewound_from || local.rewound_from == SET_HERE => {
+            Some(CopyConflict::Reset)
+        }
         Ordering::Less if local.rewound_from > Offset(0) => Some(CopyConflict::ResetOutdated),
         _ => None,
     }

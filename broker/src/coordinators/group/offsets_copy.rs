@@ -40,7 +40,7 @@ impl Shard<GroupShard> {
         }
     }
 
-    /// The groups that have a copied offset for one of `topics`.
+    /// Each group with each of `topics` for which it has a copied offset.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
@@ -48,7 +48,7 @@ impl Shard<GroupShard> {
         &self,
         term: ShardTerm,
         topics: BTreeSet<TopicId>,
-    ) -> Result<BTreeSet<GroupId>, ErrorCode> {
+    ) -> Result<BTreeSet<(GroupId, TopicId)>, ErrorCode> {
         self.confirm_leadership().await?;
         let all = ListGroupsRequest::default();
         if self.serve(|shard, _| shard.groups().list_groups(&all).next().is_none())? {
@@ -56,8 +56,8 @@ impl Shard<GroupShard> {
         }
         let reading = self.read_all_offsets(term, move |offsets| {
             let copies = offsets.filter(|(_, it)| it.is_copied && topics.contains(&it.topic_id));
-            copies.fold(BTreeSet::new(), |mut groups, (key, _)| {
-                groups.insert(key.group);
+            copies.fold(BTreeSet::new(), |mut groups, (key, value)| {
+                groups.insert((key.group, value.topic_id));
                 groups
             })
         });

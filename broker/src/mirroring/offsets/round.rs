@@ -67,8 +67,8 @@ pub(super) struct Round<'a> {
     image: Arc<ClusterImage>,
     topics: Topics,
     shards: BTreeMap<PartitionIndex, (Arc<Shard<GroupShard>>, ShardTerm)>,
-    /// The groups that have a copied offset. Only a final round knows them.
-    copied_earlier: BTreeSet<GroupId>,
+    /// The topics in which each group has a copied position. Only a final round knows them.
+    copied_earlier: BTreeMap<GroupId, Vec<TopicId>>,
     outcome: Outcome,
 }
 
@@ -86,7 +86,7 @@ impl<'a> Round<'a> {
             image: mirror.context.cluster.metadata.owned_image(),
             topics: Topics::new(),
             shards: BTreeMap::new(),
-            copied_earlier: BTreeSet::new(),
+            copied_earlier: BTreeMap::new(),
             outcome: Outcome { comparison: Comparison::accepting(accepted), ..Outcome::default() },
         };
         if let Err(problem) = round.copy(promoted, &mut seen).await {
@@ -191,14 +191,20 @@ impl<'a> Round<'a> {
             for (shard, term) in self.shards.values() {
                 let topics = self.topics.values().map(|topic| topic.id).collect();
                 let unread = |error| local(format!("{OFFSETS_TOPIC}-{}: {error}", term.partition));
-                self.copied_earlier
-                    .extend(shard.groups_with_copies(*term, topics).await.map_err(unread)?);
+                let plain = shard.groups_with_copies(*term, topics).await.map_err(unread)?;
                 let shared = shard
                     .serve(|shard, _| shard.groups().share_groups_with_copies())
                     .map_err(unread)?;
-                known.extend(shared.into_iter().map(|group| (group, true)));
+                for ((group, topic), is_share) in shared
+                    .into_iter()
+                    .map(|it| (it, true))
+                    .chain(plain.into_iter().map(|it| (it, false)))
+                {
+                    known.insert(group.clone(), is_share);
+                    self.copied_earlier.entry(group).or_default().push(topic);
+                }
             }
-            known.extend(self.copied_earlier.iter().map(|group| (group.clone(), false)));
+
             for (group, is_share) in known.into_iter().filter(|(group, _)| self.is_wanted(group)) {
                 listing.entry(group).or_insert(Listed { is_share, has_members: None });
             }
@@ -223,10 +229,19 @@ impl<'a> Round<'a> {
         "set that key for the group in this cluster, or grant the mirror's user DescribeConfigs on the group",
     ));
         }
-        if read.offsets.is_empty() && self.copied_earlier.contains(&group) {
+        let copied = self
+            .copied_earlier
+            .get(&group)
+            .into_iter()
+            .flatten()
+            .filter_map(|id| self.image.topics().by_id(*id));
+        let deleted = copied.map(|it| &it.name).filter(|name| {
+            self.topics.contains_key(*name) && read.offsets.keys().all(|at| at.topic != **name)
+        });
+        if let Some(topics) = listed(deleted) {
             self.outcome.comparison.warn(format!("group:{group}"), problem(
-        format!("the source no longer has the offsets of group {group}, and this cluster keeps their last copy"),
-        "if the group is to start again, delete it after the promotion",
+        format!("the source no longer has the offsets of group {group} for {topics}, and this cluster keeps their last copy"),
+        "if the group is to start again, delete them after the promotion",
     ));
         }
         (!read.offsets.is_empty()).then_some((group, read))

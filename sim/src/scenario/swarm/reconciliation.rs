@@ -107,6 +107,7 @@ pub(super) async fn start(
         .config("delete.retention.ms", "500");
     create(cluster, profiles).await?;
     create(cluster, small_topic(STRICT, 1, flush).config("min.insync.replicas", "3")).await?;
+    world.wait_for_metadata_propagation().await?;
     for _ in 0..STRICT_RECORDS {
         write_strict(world, cluster, -1).await?;
     }
