@@ -13,6 +13,7 @@ mod http;
 mod login;
 mod mirror_progress;
 mod own_cluster;
+mod registry_port;
 mod routes;
 mod server;
 mod share_age;
@@ -24,4 +25,5 @@ mod docs;
 mod monitoring_files;
 
 pub(crate) use health::{NodePhase, Phase};
+pub(crate) use registry_port::serve_registry;
 pub(crate) use server::AdminPort;

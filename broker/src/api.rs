@@ -85,6 +85,7 @@ mod request_context;
 mod resume_dead_letters;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod schemas;
 mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;

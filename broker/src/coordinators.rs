@@ -6,6 +6,7 @@ pub(crate) mod group;
 pub(crate) mod internal_topics;
 pub(crate) mod markers;
 pub(crate) mod runtime;
+pub(crate) mod schemas;
 pub(crate) mod share;
 pub(crate) mod transaction;
 pub(crate) mod verification;

@@ -15,7 +15,9 @@ mod listeners;
 mod metadata_publisher;
 pub mod recover;
 mod remote_log_purger;
+mod schemas_uploader;
 mod store_heartbeat;
+mod uploads;
 mod usage_reporter;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -50,7 +52,7 @@ use identity::Identity;
 pub use identity::{DirectoryFormatted, FormatMode, format_node};
 pub use initial_controllers::{InitialController, InitialControllers};
 use lifecycle::{Lifecycle, RegistrationInfo};
-use listeners::{Acceptors, Listeners, bind_admin, join_acceptors, serve};
+use listeners::{Acceptors, Listeners, bind_http, join_acceptors, serve};
 use metadata_publisher::BrokerMetadataPublisher;
 
 /// How often a running node checks whether all its log directories have failed.
@@ -121,7 +123,7 @@ impl Node {
         let tls = NodeTls::load(&config, &audit).await?;
         // The admin port comes next, so that the probes respond during every step of startup.
         let phase = NodePhase::new(config.node_id);
-        let admin = bind_admin(&config, &env).await?;
+        let admin = bind_http("ottla.admin.listener", config.admin_listener.as_ref(), &env).await?;
         let admin =
             admin.map(|listener| AdminPort::serve(listener, tls.admin().cloned(), phase.clone()));
         let start = || {
@@ -183,6 +185,9 @@ impl Node {
                 established.await.expect("opening directories doesn't panic")?
             };
             let bound = Listeners::bind(&config, &env, tls).await?;
+            let registry =
+                bind_http("ottla.registry.listener", config.registry_listener.as_ref(), &env)
+                    .await?;
             let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
             let log_dirs = {
                 let (found, has_missing_dirs) = (identity.log_dirs, identity.has_failed_log_dirs);
@@ -245,7 +250,7 @@ impl Node {
                 (node.controller.clone(), node.critical_tasks.clone());
             let starting = async {
                 if node.broker.config.roles.broker {
-                    return Box::pin(node.start_broker(bound.brokers)).await;
+                    return Box::pin(node.start_broker(bound.brokers, registry)).await;
                 }
                 if let Some(controller) =
                     node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
@@ -270,7 +275,11 @@ impl Node {
         })
     }
 
-    async fn start_broker(&mut self, acceptors: Vec<Acceptor>) -> Result<(), Error> {
+    async fn start_broker(
+        &mut self,
+        acceptors: Vec<Acceptor>,
+        registry: Option<Box<dyn client::net::Listener>>,
+    ) -> Result<(), Error> {
         let broker = &self.broker;
         let incarnation_id = broker.env.entropy.uuid();
         let paths = broker.replicas.log_dirs.all().iter().map(|dir| dir.path().to_owned());
@@ -360,6 +369,7 @@ impl Node {
         }
         // No client may meet a store that the dynamic configuration has replaced.
         broker.tls.apply_at_start().await?;
+        self.background_tasks.extend(registry.map(|it| crate::admin::serve_registry(it, broker)));
         for acceptor in acceptors {
             let running = serve(acceptor, broker);
             self.acceptors.broker_listeners.push(tokio::spawn(running));
@@ -437,6 +447,7 @@ impl Node {
             self.broker.groups.stop().await;
             self.broker.transactions.stop().await;
             self.broker.share_coordinator.stop().await;
+            self.broker.schemas.stop().await;
             join_acceptors(self.acceptors.broker_listeners).await;
         };
         tokio::join!(stop_controller, drain_clients);

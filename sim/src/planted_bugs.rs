@@ -7,6 +7,7 @@ mod controllers;
 mod groups;
 mod mirrors;
 mod replication;
+mod schemas;
 mod share_groups;
 mod storage;
 mod tiered_storage;
@@ -131,6 +132,7 @@ const TABLES: &[&[Definition]] = &[
     share_groups::BUGS,
     tiered_storage::BUGS,
     mirrors::BUGS,
+    schemas::BUGS,
 ];
 
 /// All planted bugs, in the order of [`Bug::ALL`].

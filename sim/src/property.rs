@@ -225,6 +225,8 @@ properties! {
     NO_FALSE_HEALTH: "no-false-health" = "no-false-health",
     /// In a quiet cluster every node is ready, and the descriptions of its replicas and transactions are true.
     REPORTS_MATCH: "reports-match" = "reports-match",
+    /// An id names one schema for ever, every broker has each acknowledged version, and neighbouring versions are compatible.
+    SCHEMAS_KEPT: "schemas-kept" = "schemas-kept",
     /// A broker that responds, on a disk as fast as its peers', keeps its leaderships.
     NO_FALSE_FAILOVER: "no-false-failover" = "no-false-failover",
 

@@ -121,6 +121,8 @@ pub struct BrokerConfig {
 
     /// The address of the admin port, which serves metrics.
     pub admin_listener: Option<Address>,
+    /// `ottla.registry.listener`, on a broker.
+    pub registry_listener: Option<Address>,
     /// The time from which a request is logged as slow. `None` if none is.
     pub request_slow_time: Option<Duration>,
     /// The settings of the web console on the admin port.
@@ -357,7 +359,7 @@ impl BrokerConfig {
         let endpoints = Endpoints::from_settings(settings, roles, &sources.hostname)?;
         let quorum = Quorum::from_settings(settings, node_id, roles, &endpoints)?;
         security::check(settings, &endpoints, &sources.environment)?;
-        let admin_listener = endpoints.admin_listener(settings)?;
+        let admin_listener = endpoints.http_listener(settings, "ottla.admin.listener", 9644)?;
         let console = ConsoleSettings::from_settings(
             settings,
             &endpoints,
@@ -394,6 +396,9 @@ impl BrokerConfig {
             rack: settings.text("broker.rack"),
 
             admin_listener,
+            registry_listener: endpoints
+                .http_listener(settings, "ottla.registry.listener", 8081)?
+                .filter(|_| roles.broker),
             // The only negative value is -1.
             request_slow_time: settings.millis("ottla.request.slow.ms").ok(),
             console,

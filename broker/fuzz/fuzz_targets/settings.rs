@@ -14,7 +14,7 @@ fuzz_target!(|bytes: &[u8]| {
     let text = &properties::decode(bytes);
     let _ = (protocol::acl::HostPattern::parse(text), text.parse::<protocol::Uuid>());
     let _ = (formats::parse_partition_name(text), formats::parse_segment_file_name(text));
-    let _ = (tiering::ObjectKey::parse(text), tiering::OffsetsDirectory::parse(text));
+    let _ = (tiering::ObjectKey::parse(text), tiering::UploadDirectory::parse(text));
     let _ = (metadata::Cordon::parse(text), parse_host_limits(text), properties::parse(text));
     let mut keys = TOPIC_KEYS
         .iter()

@@ -90,6 +90,10 @@ impl<'a> BrokerDefaults<'a> {
                 drop_key("Ottla has no such key");
                 continue;
             };
+            if key.starts_with("confluent.") {
+                drop_key("set it again once Ottla's schema registry is on");
+                continue;
+            }
             if TIERED_KEY_STARTS.iter().any(|start| key.starts_with(start)) {
                 drop_key("the topic is not tiered");
                 continue;

@@ -28,6 +28,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+pub use crate::validation::{SchemaCheck, SchemaIds};
 use base::{
     metrics::{Metrics, Traffic},
     runtime::log::{error, warn},

@@ -7,6 +7,7 @@
 
 pub(crate) mod fetched;
 mod record_rules;
+mod schema_ids;
 mod validator;
 
 use bytes::{Bytes, BytesMut};
@@ -23,6 +24,8 @@ use replica::TransactionMarker;
 
 pub use record_rules::RecordError;
 use record_rules::RecordRules;
+use schema_ids::Collector;
+pub use schema_ids::{SchemaCheck, SchemaIds};
 pub(crate) use validator::BatchValidator;
 
 /// The highest compression ratio at which a header's record count is plausible.
@@ -43,6 +46,8 @@ pub(crate) struct ProducedBatch {
     pub(crate) log_append_time: Option<Timestamp>,
     /// The record of a control batch. Never set for a batch from a client.
     pub(crate) marker: Option<EndTransactionMarker>,
+    /// Present if the topic validates schemas. The registry has yet to confirm them.
+    pub(crate) schema_ids: Option<Box<SchemaIds>>,
 }
 
 /// The reason why a batch was refused, with the message that Kafka clients log.
@@ -102,7 +107,13 @@ impl ProducedBatch {
         };
         let bytes = ControlRecord::EndTransaction(marker.record()).to_batch(now, options);
         let header = BatchHeader::parse(&bytes).expect("the builder writes valid batches");
-        Self { bytes: bytes.into(), header, log_append_time, marker: Some(marker.record()) }
+        Self {
+            bytes: bytes.into(),
+            header,
+            log_append_time,
+            marker: Some(marker.record()),
+            schema_ids: None,
+        }
     }
 }
 
@@ -114,6 +125,8 @@ struct ReceivedBatch {
     compression: Compression,
     /// The codec and level to store it with, if the topic requires another codec.
     target: Option<(Compression, Option<i32>)>,
+    /// Known once the records are read.
+    schema_ids: Option<Box<SchemaIds>>,
 }
 
 impl ReceivedBatch {
@@ -136,10 +149,20 @@ impl ReceivedBatch {
             let message = "Produce requests of this version may not be compressed with zstd";
             return Err(RefusedBatch::new(ErrorCode::UnsupportedCompressionType, message));
         }
-        Ok(Self { bytes, header, compression, target: target_codec(config, compression) })
+        Ok(Self {
+            bytes,
+            header,
+            compression,
+            target: target_codec(config, compression),
+            schema_ids: None,
+        })
     }
 
-    fn check(self, config: &TopicConfig, now: Timestamp) -> Result<ProducedBatch, RefusedBatch> {
+    fn check(
+        mut self,
+        config: &TopicConfig,
+        now: Timestamp,
+    ) -> Result<ProducedBatch, RefusedBatch> {
         let max_timestamp = self.check_records(config, now, DECOMPRESSED_BYTES_MAX)?;
         self.finish(max_timestamp, config, now)
     }
@@ -156,7 +179,7 @@ impl ReceivedBatch {
     /// Reads every record, and returns the largest timestamp. `MESSAGE_TOO_LARGE` means that they
     /// decompress to more than `limit` bytes.
     fn check_records(
-        &self,
+        &mut self,
         config: &TopicConfig,
         now: Timestamp,
         limit: usize,
@@ -175,14 +198,20 @@ impl ReceivedBatch {
             );
             RefusedBatch::new(ErrorCode::InvalidRecord, message)
         };
-        let records = RecordStream::produced(&self.header, &self.bytes, limit)?;
+        let mut records = RecordStream::produced(&self.header, &self.bytes, limit)?
+            .with_record_bytes_max(record_bytes_max);
+        let mut schemas = Collector::new(config);
         let mut rules = RecordRules::new(config, now);
         let mut max_timestamp = Timestamp(-1);
-        for (record, index) in records.with_record_bytes_max(record_bytes_max).zip(0..=i32::MAX) {
+        for index in 0..=i32::MAX {
+            let visit = schemas.as_mut().map(|it| |field, start: &[u8]| it.add_field(field, start));
+            let Some(record) = records.next_with_fields(visit) else { break };
             let record = record.map_err(refuse)?;
-            rules.check(index, &record);
+            let without_schema = schemas.as_mut().map_or(Ok(None), |it| it.end_record(&record))?;
+            rules.check(index, &record, without_schema);
             max_timestamp = max_timestamp.max(record.timestamp);
         }
+        self.schema_ids = schemas.map(|it| Box::new(it.ids));
         rules.finish().map(|()| max_timestamp)
     }
 
@@ -203,6 +232,7 @@ impl ReceivedBatch {
         self.compression != Compression::None
             && self.target.is_none()
             && !config.cleanup_policy.compact
+            && config.schema_validation == [None; 2]
             && has_plausible_count
             && (has_plausible_timestamps
                 || config.message_timestamp_type == TimestampType::LogAppendTime)
@@ -229,7 +259,13 @@ impl ReceivedBatch {
             set_max_timestamp(&mut bytes, kind, max_timestamp);
         }
         let header = BatchHeader::parse(&bytes)?;
-        Ok(ProducedBatch { bytes, header, log_append_time, marker: None })
+        Ok(ProducedBatch {
+            bytes,
+            header,
+            log_append_time,
+            marker: None,
+            schema_ids: self.schema_ids,
+        })
     }
 
     fn recompressed(

@@ -15,7 +15,11 @@ mod tests;
 mod type_table;
 mod union;
 
-use self::type_table::{Type, TypeId};
+use self::{
+    scalar::{Form, Scalar},
+    type_table::{Kind, Type, TypeId},
+};
+use crate::sample::Sampler;
 use crate::{failure::Failure, schema::Source};
 
 #[derive(Debug)]
@@ -37,5 +41,57 @@ impl AvroSchema {
     /// Appends the datum. After an error, `out` may have a part of it.
     pub(crate) fn encode(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
         encode::encode(self, json, out).map_err(Failure::message)
+    }
+
+    /// Under the schema `bytes`, Confluent's serializers leave out Avro's length.
+    fn is_bare_bytes(&self) -> bool {
+        matches!(self.types[self.root].kind, Kind::Scalar(Scalar::Binary(None, Form::Base64)))
+    }
+
+    /// Like [`Self::decode`], for the body of a record.
+    pub(crate) fn decode_body(&self, body: &[u8]) -> Result<String, String> {
+        if !self.is_bare_bytes() {
+            return self.decode(body);
+        }
+        let mut datum = Vec::new();
+        binary::put_bytes(body, &mut datum);
+        self.decode(&datum)
+    }
+
+    /// Like [`Self::encode`], for the body of a record.
+    pub(crate) fn encode_body(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
+        let start = out.len();
+        self.encode(json, out)?;
+        if self.is_bare_bytes() {
+            let continued = out[start..].iter().take_while(|byte| **byte >= 0x80).count();
+            out.drain(start..=start + continued);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn sample(&self, sampler: &Sampler) -> String {
+        self.sample_of(self.root, sampler)
+    }
+
+    fn sample_of(&self, id: TypeId, sampler: &Sampler) -> String {
+        match &self.types[id].kind {
+            Kind::Scalar(scalar) => scalar.sample(),
+            Kind::Array(item) => sampler.array(|| self.sample_of(*item, sampler)),
+            Kind::Map(_) => "{}".to_owned(),
+            Kind::Record(record) => sampler.object(
+                record.fields.iter().map(|it| (&*it.name, self.sample_of(it.type_id, sampler))),
+            ),
+            Kind::Union(union) => {
+                // A null ends a recursion.
+                let is_null =
+                    |id: &TypeId| matches!(self.types[*id].kind, Kind::Scalar(Scalar::Null));
+                let branch = union
+                    .branches
+                    .iter()
+                    .map(|it| it.type_id)
+                    .min_by_key(|id| is_null(id) == sampler.shows_optional());
+                branch.map_or_else(|| "null".to_owned(), |id| self.sample_of(id, sampler))
+            }
+        }
     }
 }

@@ -1,10 +1,16 @@
 //! Decodes the keys and values of one topic.
 
-use std::{cell::OnceCell, sync::Arc};
+use std::{
+    cell::OnceCell,
+    sync::{Arc, OnceLock},
+};
 
 use crate::{
-    Error, Format, Part, Record, Registry, SchemaId, internal_topics::InternalTopic,
-    limits::INPUT_BYTES_MAX, wire::Framed,
+    Error, Format, Part, Record, Registry, SchemaId,
+    internal_topics::InternalTopic,
+    limits::INPUT_BYTES_MAX,
+    registry::{Key, Subject},
+    wire::Framed,
 };
 
 /// A key or value as JSON.
@@ -16,6 +22,8 @@ pub struct Decoded {
     /// `avro`, `protobuf`, `json-schema`, `internal`, or the name of a [`Format`].
     pub format: &'static str,
     pub schema_id: Option<SchemaId>,
+    /// The full name of a Protobuf message.
+    pub message: Option<String>,
 }
 
 impl Decoded {
@@ -32,16 +40,32 @@ pub struct Decoder {
     value: Format,
     internal_topic: Option<InternalTopic>,
     registry: Option<Arc<Registry>>,
+    topic: String,
+    /// Of the keys and of the values, once a record seems to name a schema.
+    subjects: [OnceLock<Subject>; 2],
 }
 
 impl Decoder {
     pub fn new(topic: &str, key: Format, value: Format, registry: Option<Arc<Registry>>) -> Self {
-        Self { key, value, internal_topic: InternalTopic::named(topic), registry }
+        Self {
+            key,
+            value,
+            internal_topic: InternalTopic::named(topic),
+            registry,
+            topic: topic.to_owned(),
+            subjects: Default::default(),
+        }
     }
 
     /// The record, with each part decoded once, when it is first needed.
     pub fn view<'a, R: Record>(&'a self, record: &'a R) -> View<'a, R> {
-        View { decoder: self, record, key: OnceCell::new(), value: OnceCell::new() }
+        View {
+            decoder: self,
+            record,
+            key: OnceCell::new(),
+            value: OnceCell::new(),
+            malformed: OnceCell::new(),
+        }
     }
 
     fn decode(&self, part: Part, record: &impl Record) -> Result<Option<Decoded>, Error> {
@@ -56,7 +80,7 @@ impl Decoder {
             (format, _) => (format.decode(bytes), format.name()),
         };
         let json = json.transpose().map_err(Error::Data)?;
-        Ok(json.map(|json| Decoded { json, format, schema_id: None }))
+        Ok(json.map(|json| Decoded { json, format, schema_id: None, message: None }))
     }
 
     fn decode_by_schema(
@@ -69,12 +93,32 @@ impl Decoder {
         let id = framed.id;
         let unset = || Error::Setting(format!("it names schema {id}, but no registry is set"));
         let registry = self.registry.as_ref().ok_or_else(unset)?;
-        check_size(bytes)?;
-        let schema = registry.schema(id)?;
-        let format = schema.language();
-        let unfit = |reason| Error::Data(format!("it does not fit {format} schema {id}: {reason}"));
-        let json = schema.decode(&framed).map_err(unfit)?;
-        Ok(Some(Decoded { json, format, schema_id: Some(id) }))
+        let subject = match self.subjects[part as usize].get() {
+            Some(subject) => subject,
+            None => {
+                let subject = registry.resolve(&self.topic, part)?;
+                self.subjects[part as usize].get_or_init(|| subject)
+            }
+        };
+        // Numbers and hashes may start with a zero byte too. Without a subject, a key has a schema only if one for keys fits it.
+        let is_in_doubt = part == Part::Key && !subject.exists && framed.in_header.is_none();
+        let decoded = registry.schema(&Key { id, subject: subject.clone() }).and_then(|found| {
+            check_size(bytes)?;
+            let format = found.schema.language();
+            let unfit =
+                |reason| Error::Data(format!("it does not fit {format} schema {id}: {reason}"));
+            let (json, message) = found.schema.decode(&framed).map_err(unfit)?;
+            Ok((!(is_in_doubt && found.is_for_values)).then_some(Decoded {
+                json,
+                format,
+                schema_id: Some(id),
+                message,
+            }))
+        });
+        match decoded {
+            Err(Error::Schema(_) | Error::Data(_)) if is_in_doubt => Ok(None),
+            decoded => decoded,
+        }
     }
 }
 
@@ -94,6 +138,8 @@ pub struct View<'a, R> {
     pub record: &'a R,
     key: OnceCell<Outcome>,
     value: OnceCell<Outcome>,
+    /// A part that looks like JSON, and in which a filter could not look for a field.
+    pub(crate) malformed: OnceCell<(Part, Error)>,
 }
 
 impl<R: Record> View<'_, R> {
@@ -109,7 +155,10 @@ impl<R: Record> View<'_, R> {
     /// The errors of the parts that were needed so far. A filter may have missed a match in those.
     pub fn errors(&self) -> impl Iterator<Item = (Part, &Error)> {
         let parts = [(Part::Key, &self.key), (Part::Value, &self.value)];
-        parts.into_iter().filter_map(|(part, cell)| Some((part, cell.get()?.as_ref().err()?)))
+        parts
+            .into_iter()
+            .filter_map(|(part, cell)| Some((part, cell.get()?.as_ref().err()?)))
+            .chain(self.malformed.get().map(|(part, error)| (*part, error)))
     }
 
     /// The decoded part, or else its bytes.

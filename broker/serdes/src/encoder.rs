@@ -2,7 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::{Error, Format, Registry, decoder::check_size, schema::Schema, wire};
+use crate::{
+    Error, Format, Part, Registry, SchemaId,
+    decoder::check_size,
+    protobuf::split_indexes,
+    registry::{Found, Key},
+    wire,
+};
 
 #[derive(Clone, Debug)]
 pub struct Encoder(Target);
@@ -10,7 +16,7 @@ pub struct Encoder(Target);
 #[derive(Clone, Debug)]
 enum Target {
     Format(Format),
-    Schema { id: i32, schema: Arc<Schema>, message: Vec<usize> },
+    Schema { id: SchemaId, found: Arc<Found>, message: Vec<usize>, is_in_header: bool },
 }
 
 impl Encoder {
@@ -30,9 +36,47 @@ impl Encoder {
         version: Option<i32>,
         message: Option<&str>,
     ) -> Result<Self, Error> {
-        let (id, schema) = registry.version(subject, version)?;
-        let message = schema.message(message)?;
-        Ok(Self(Target::Schema { id, schema, message }))
+        let (id, found) = registry.version(subject, version)?;
+        let message = found.schema.message(message)?;
+        Ok(Self(Target::Schema {
+            id: SchemaId::Number(id),
+            found: Arc::new(found),
+            message,
+            is_in_header: false,
+        }))
+    }
+
+    /// Encodes JSON as it was stored in a topic. If a header names the schema, the bytes do not.
+    ///
+    /// # Errors
+    /// As [`Self::for_subject`].
+    pub fn for_id(
+        registry: &Registry,
+        (topic, part): (&str, Part),
+        id: SchemaId,
+        message: Option<&str>,
+        is_in_header: bool,
+    ) -> Result<Self, Error> {
+        let found = registry.schema(&Key { id, subject: registry.resolve(topic, part)? })?;
+        Ok(Self(Target::Schema {
+            id,
+            message: found.schema.message(message)?,
+            found,
+            is_in_header,
+        }))
+    }
+
+    /// The same schema, with another Protobuf message.
+    ///
+    /// # Errors
+    /// The schema lacks it.
+    pub fn with_message(mut self, name: &str) -> Result<Self, Error> {
+        if let Target::Schema { found, message, .. } = &mut self.0
+            && !message.is_empty()
+        {
+            *message = found.schema.message(Some(name))?;
+        }
+        Ok(self)
     }
 
     /// # Errors
@@ -50,11 +94,21 @@ impl Encoder {
                 let unfit = || Error::Data(format!("it is not a valid {}", format.name()));
                 format.encode(text).ok_or_else(unfit)
             }
-            Target::Schema { id, schema, message } => {
-                let (mut bytes, language) = (wire::prefix(*id), schema.language());
-                schema.encode(message, text, &mut bytes).map_err(|reason| {
+            Target::Schema { id, found, message, is_in_header } => {
+                let mut bytes = match id {
+                    _ if *is_in_header => Vec::new(),
+                    SchemaId::Number(id) => wire::prefix(*id),
+                    SchemaId::Guid(_) => {
+                        return Err(Error::Data(format!("no header names its schema {id}")));
+                    }
+                };
+                let language = found.schema.language();
+                found.schema.encode(message, text, &mut bytes).map_err(|reason| {
                     Error::Data(format!("it does not fit {language} schema {id}: {reason}"))
                 })?;
+                if *is_in_header && !message.is_empty() {
+                    return Ok(split_indexes(&bytes).map_err(Error::Data)?.1.to_vec());
+                }
                 Ok(bytes)
             }
         }

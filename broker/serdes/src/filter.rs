@@ -4,15 +4,19 @@ mod field;
 #[cfg(test)]
 mod tests;
 
-use std::{ops::Range, str::FromStr};
+use std::{iter::successors, ops::Range, str::FromStr, sync::LazyLock};
 
 use memchr::memmem::Finder;
+use regex::Regex;
 
 pub use self::field::FieldFilter;
 use crate::{Part, Record, View};
 
 /// The limit on a text to search for.
 const TEXT_BYTES_MAX: usize = 256;
+
+/// The limit on JSON within the strings of JSON.
+const ESCAPE_LEVELS_MAX: usize = 4;
 
 /// Conditions that a record must all meet. The default has none.
 #[derive(Clone, Debug, Default)]
@@ -64,14 +68,18 @@ fn has_key(view: &View<'_, impl Record>, key: &[u8]) -> bool {
 #[derive(Clone, Debug)]
 pub struct HeaderFilter {
     name: String,
-    value: Option<String>,
+    /// As given, and without its quotes.
+    value: Option<Vec<String>>,
 }
 
 impl HeaderFilter {
     fn matches(&self, record: &impl Record) -> bool {
         record.headers().any(|(name, value)| {
             name == self.name.as_bytes()
-                && self.value.as_ref().is_none_or(|wanted| value == Some(wanted.as_bytes()))
+                && self
+                    .value
+                    .as_ref()
+                    .is_none_or(|wanted| wanted.iter().any(|it| value == Some(it.as_bytes())))
         })
     }
 }
@@ -84,36 +92,78 @@ impl FromStr for HeaderFilter {
         if name.is_empty() {
             return Err("expected NAME or NAME=VALUE".to_owned());
         }
-        Ok(Self { name: name.to_owned(), value: value.map(str::to_owned) })
+        Ok(Self {
+            name: name.to_owned(),
+            value: value.map(|it| field::unquoted(it).into_iter().chain([it.to_owned()]).collect()),
+        })
     }
 }
 
-/// The forms of a text to search for, in lower case.
+/// Conditions that are joined by `&&`. Within quotes, that is text.
 #[derive(Clone, Debug)]
-struct Text(Vec<Finder<'static>>);
+pub struct Conditions<T>(pub Vec<T>);
+
+impl<T: FromStr<Err = String>> FromStr for Conditions<T> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        static TOKENS: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r#""(\\.|[^"\\])*"|\B'[^']*'|(?<and>\s*&&\s*)"#)
+                .expect("the pattern is valid")
+        });
+        let (mut conditions, mut start) = (Vec::new(), 0);
+        for and in TOKENS.captures_iter(text).filter_map(|it| it.name("and")) {
+            conditions.push(text[start..and.start()].parse()?);
+            start = and.end();
+        }
+        conditions.push(text[start..].parse()?);
+        Ok(Self(conditions))
+    }
+}
+
+/// Replaces JSON's escapes by their characters. `None` if there is none.
+fn unescape(mut bytes: &[u8]) -> Option<Vec<u8>> {
+    let (size, mut plain) = (bytes.len(), Vec::new());
+    while let Some(at) = memchr::memchr(b'\\', bytes) {
+        plain.extend_from_slice(&bytes[..at]);
+        bytes = &bytes[at..];
+        let units = bytes.chunks_exact(6).map_while(|it| {
+            u16::from_str_radix(str::from_utf8(it.strip_prefix(b"\\u")?).ok()?, 16).ok()
+        });
+        let (character, length) = match (
+            char::decode_utf16(units).next(),
+            b"\"\\/'bfnrt".iter().position(|it| bytes.get(1) == Some(it)),
+        ) {
+            (Some(Ok(character)), _) => (character, 6 * character.len_utf16()),
+            (_, Some(short)) => (b"\"\\/'\x08\x0c\n\r\t"[short].into(), 2),
+            _ => ('\\', 1),
+        };
+        plain.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
+        bytes = &bytes[length..];
+    }
+    (plain.len() + bytes.len() < size).then(|| [&plain, bytes].concat())
+}
+
+/// A text to search for, in lower case.
+#[derive(Clone, Debug)]
+struct Text(Box<Finder<'static>>);
 
 impl Text {
-    /// Also matches the text as JSON writes it: with the required escapes, or in ASCII only.
     fn new(text: &str) -> Result<Self, String> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(format!("the text is longer than {TEXT_BYTES_MAX} bytes"));
         }
-        let quoted = serde_json::Value::from(text).to_string();
-        let escaped = &quoted[1..quoted.len() - 1];
-        let ascii = escaped.encode_utf16().map(|unit| match u8::try_from(unit) {
-            Ok(byte @ ..0x80) => char::from(byte).to_string(),
-            _ => format!("\\u{unit:04x}"),
-        });
-        let mut forms =
-            [text, escaped, &ascii.collect::<String>()].map(str::to_ascii_lowercase).to_vec();
-        forms.dedup();
-        Ok(Self(forms.iter().map(|form| Finder::new(form).into_owned()).collect()))
+        Ok(Self(Box::new(Finder::new(&text.to_ascii_lowercase()).into_owned())))
     }
 
-    /// The copy costs less than a search that ignores case, which stops at each likely prefix.
+    /// A writer of JSON may escape any character, so the bytes are also searched without their escapes.
     fn is_in(&self, bytes: &[u8]) -> bool {
-        let folded = bytes.to_ascii_lowercase();
-        self.0.iter().any(|form| form.find(&folded).is_some())
+        // The copy costs less than a search that ignores case, which stops at each likely prefix.
+        let has_text = |bytes: &[u8]| self.0.find(&bytes.to_ascii_lowercase()).is_some();
+        has_text(bytes)
+            || successors(unescape(bytes), |it| unescape(it))
+                .take(ESCAPE_LEVELS_MAX)
+                .any(|it| has_text(&it))
     }
 
     fn is_in_record(&self, view: &View<'_, impl Record>) -> bool {

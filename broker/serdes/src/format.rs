@@ -1,6 +1,8 @@
 //! The formats that a user can name for a key or value, and those among them that need no schema.
 
-use std::{fmt::Write as _, str::FromStr};
+use std::str::FromStr;
+
+use registry::{hyphenated, parse_uuid};
 
 /// The way to read a key or value. Numbers are big-endian, as Kafka's serializers write them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,9 +70,9 @@ impl Format {
         let bare = text.trim().trim_matches('"');
         Some(match self {
             Self::Auto | Self::Raw => text.into(),
-            Self::Int16 => bare.parse::<i16>().ok()?.to_be_bytes().into(),
-            Self::Int32 => bare.parse::<i32>().ok()?.to_be_bytes().into(),
-            Self::Int64 => bare.parse::<i64>().ok()?.to_be_bytes().into(),
+            Self::Int16 => i16::try_from(integer(bare)?).ok()?.to_be_bytes().into(),
+            Self::Int32 => i32::try_from(integer(bare)?).ok()?.to_be_bytes().into(),
+            Self::Int64 => i64::try_from(integer(bare)?).ok()?.to_be_bytes().into(),
             Self::Float => bare.parse::<f32>().ok()?.to_be_bytes().into(),
             Self::Double => bare.parse::<f64>().ok()?.to_be_bytes().into(),
             Self::Uuid => parse_uuid(bare)?.into(),
@@ -92,6 +94,16 @@ impl FromStr for Format {
     }
 }
 
+/// A double holds every integer below this.
+const EXACT_INTEGER_MAX: f64 = (1_u64 << 53) as f64;
+
+/// Also accepts `1.0` and `1e3`, if they are exact.
+#[expect(clippy::cast_possible_truncation, reason = "the range and the fraction are checked")]
+pub(crate) fn integer(text: &str) -> Option<i128> {
+    let is_exact = |it: &f64| it.fract() == 0.0 && it.abs() < EXACT_INTEGER_MAX;
+    text.parse().ok().or_else(|| text.parse().ok().filter(is_exact).map(|it| it as i128))
+}
+
 /// JSON has no numbers that are not finite, so those are strings, as in Protobuf's JSON.
 pub(crate) fn float_json<F: Into<f64> + Copy + std::fmt::Debug>(number: F) -> String {
     match number.into() {
@@ -100,20 +112,6 @@ pub(crate) fn float_json<F: Into<f64> + Copy + std::fmt::Debug>(number: F) -> St
         wide if wide.is_nan() => "\"NaN\"".to_owned(),
         _ => format!("{number:?}"),
     }
-}
-
-pub(crate) fn hyphenated(uuid: &[u8; 16]) -> String {
-    let mut text = String::with_capacity(36);
-    for (index, byte) in uuid.iter().enumerate() {
-        let hyphen = if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" };
-        write!(text, "{hyphen}{byte:02x}").expect("writing to a string cannot fail");
-    }
-    text
-}
-
-pub(crate) fn parse_uuid(text: &str) -> Option<[u8; 16]> {
-    let uuid = u128::from_str_radix(&text.get(..36)?.replace('-', ""), 16).ok()?.to_be_bytes();
-    hyphenated(&uuid).eq_ignore_ascii_case(text).then_some(uuid)
 }
 
 #[cfg(test)]

@@ -42,6 +42,10 @@ impl JsonSchema {
         Ok(Self { source: source.clone(), validator: OnceLock::new() })
     }
 
+    pub(crate) fn text(&self) -> &str {
+        &self.source.text
+    }
+
     /// The document on one line. It is not validated.
     pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
         text::compact(str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?, || {})
@@ -58,8 +62,11 @@ impl JsonSchema {
             // A consumer might read the member that was not validated.
             return Err("an object has the same key twice".to_owned());
         }
-        let Validator { schemas, root, nodes } = validator;
-        let validate = || schemas.validate(&document.value, *root).map_err(|it| explain(&it));
+        let Validator { schemas, root, nodes, factors } = validator;
+        let validate = || {
+            formats::FACTORS.set(factors.clone());
+            schemas.validate(&document.value, *root).map_err(|it| explain(&it))
+        };
         match cost::check(nodes, &document.value)? {
             ..=INLINE_NESTING_MAX => validate()?,
             _ => on_large_stack(validate)?,
@@ -79,6 +86,7 @@ struct Validator {
     schemas: Schemas,
     root: SchemaIndex,
     nodes: Vec<cost::Node>,
+    factors: Vec<f64>,
 }
 
 impl Validator {
@@ -89,13 +97,13 @@ impl Validator {
             Err(reason) => Err(format!("reference {}: {reason}", excerpt(name))),
         });
         let documents = iter::once(root).chain(references).collect::<Result<Vec<_>, _>>()?;
-        let Bundle { documents, nodes } = bundle::bundle(&documents)?;
+        let Bundle { documents, nodes, factors } = bundle::bundle(&documents)?;
 
         let mut compiler = Compiler::new();
         // The default loader reads files. This one has no scheme.
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
         compiler.enable_format_assertions();
-        for (_, format) in formats::DECIMALS {
+        for format in formats::MULTIPLES {
             compiler.register_format(format);
         }
         let (url, mut schemas) = (documents[0].0.clone(), Schemas::new());
@@ -103,7 +111,7 @@ impl Validator {
             compiler.add_resource(&url, document).map_err(invalid)?;
         }
         let root = compiler.compile(&url, &mut schemas).map_err(invalid)?;
-        Ok(Self { schemas, root, nodes })
+        Ok(Self { schemas, root, nodes, factors })
     }
 }
 
@@ -127,12 +135,15 @@ fn explain(error: &ValidationError<'_, '_>) -> String {
     let (cause, choice) = closest_cause(error);
     let path = cause.instance_location.to_string();
     let path = if path.is_empty() { "the top level".to_owned() } else { excerpt(&path) };
-    let (rule, problem) = match cause.kind.keyword_path() {
+    let (rule, problem) = match (cause.kind.keyword_path(), &cause.kind) {
+        (_, ErrorKind::Format { want, err, .. }) if want.starts_with("multipleOf") => {
+            ("multipleOf".to_owned(), excerpt(&err.to_string()))
+        }
         // The validator misspells one keyword.
-        Some(rule) => {
+        (Some(rule), _) => {
             (rule.keyword.replace("Property", "Properties"), excerpt(&cause.kind.to_string()))
         }
-        None => ("false".to_owned(), "no value is allowed".to_owned()),
+        (None, _) => ("false".to_owned(), "no value is allowed".to_owned()),
     };
     let choice = choice.map(|name| format!(", in the closest alternative of {name}"));
     format!("at {path}: {problem} (rule {rule}{})", choice.unwrap_or_default())

@@ -4,7 +4,7 @@
 //! has no bound, each nested `Any` restarts its recursion limit, and its JSON drops unknown fields.
 
 mod budget;
-mod built_in;
+
 mod decode;
 mod encode;
 mod fields;
@@ -23,6 +23,7 @@ use prost_reflect::{
 };
 
 use self::fields::{unzigzag, varint};
+pub(crate) use self::prune::declared_name;
 use crate::{excerpt::excerpt, limits::DEPTH_MAX, schema::Source};
 
 /// The JSON key of the fields that the schema lacks. Its value is their wire format, in base64.
@@ -99,16 +100,32 @@ impl ProtobufSchema {
         Err(format!("the message {} {problem}: {}{more}", excerpt(name), names.join(", ")))
     }
 
-    pub(crate) fn decode(&self, indexes: &[usize], bytes: &[u8]) -> Result<String, String> {
+    #[cfg(test)]
+    fn decode(&self, indexes: &[usize], bytes: &[u8]) -> Result<String, String> {
+        self.decode_named(indexes, bytes).map(|it| it.0)
+    }
+
+    pub(crate) fn first_message(&self) -> Option<&MessageDescriptor> {
+        self.messages.values().next()
+    }
+
+    /// The JSON, and the full name of its message.
+    pub(crate) fn decode_named(
+        &self,
+        indexes: &[usize],
+        bytes: &[u8],
+    ) -> Result<(String, String), String> {
         let (usual, other) = (self.messages.get(indexes), self.alternatives.get(indexes));
-        let message = usual.or(other).ok_or_else(|| no_message(indexes))?;
+        let mut message = usual.or(other).ok_or_else(|| no_message(indexes))?;
         let mut document = decode::decode(message, bytes);
         let fits =
             |it: &Result<decode::Document, _>| it.as_ref().is_ok_and(|it| !it.has_unknown_fields);
-        if let Some(other) = other.filter(|it| *it != message && !fits(&document)) {
-            document = Some(decode::decode(other, bytes)).filter(fits).unwrap_or(document);
+        if let Some(other) = other.filter(|it| *it != message && !fits(&document))
+            && let Some(fitting) = Some(decode::decode(other, bytes)).filter(fits)
+        {
+            (message, document) = (other, fitting);
         }
-        document.map(|it| it.json)
+        document.map(|it| (it.json, message.full_name().to_owned()))
     }
 
     /// Appends the message indexes and the message.

@@ -1,4 +1,4 @@
-//! A blocking, read-only client of a schema registry with Confluent's API.
+//! A blocking client of a schema registry with Confluent's API.
 
 mod cache;
 mod http;
@@ -17,11 +17,27 @@ use std::{
 use protocol::sync::Mutex;
 use serde::de::IgnoredAny;
 
+pub(crate) use self::lookup::Found;
 pub use self::settings::RegistrySettings;
 use self::{cache::Cache, http::Http};
-use crate::{Error, SchemaId, schema::Schema};
+pub use self::{http::Transport, lookup::subject_path};
+use crate::{Error, Part, SchemaId};
 
 type Clock = Box<dyn Fn() -> Instant + Send + Sync>;
+
+/// The subject of a topic's keys or values, with its context.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Subject {
+    name: Arc<str>,
+    pub(crate) exists: bool,
+}
+
+/// An id counts within a context, which the registry infers from the subject.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key {
+    pub(crate) id: SchemaId,
+    pub(crate) subject: Subject,
+}
 
 /// A registry's client with its cache, for any number of threads.
 pub struct Registry {
@@ -37,10 +53,50 @@ impl Registry {
     ///
     /// # Errors
     /// A store cannot be read.
-    #[allow(clippy::disallowed_methods, reason = "the simulator has no registry")]
+    #[allow(clippy::disallowed_methods, reason = "the simulator does not use this client")]
     pub fn new(settings: RegistrySettings, timeout: Duration) -> Result<Self, Error> {
         let http = Http::new(settings, Box::new(Instant::now))?;
         Ok(Self { http, timeout, cache: Mutex::default() })
+    }
+
+    /// A client of the cluster's own registry.
+    #[allow(clippy::disallowed_methods, reason = "the simulator does not use this client")]
+    pub fn of_cluster(transport: Box<Transport>, timeout: Duration) -> Self {
+        Self {
+            http: Http::over(transport, Box::new(Instant::now)),
+            timeout,
+            cache: Mutex::default(),
+        }
+    }
+
+    /// Sends any request of the API. Returns the HTTP status and the JSON of the response.
+    ///
+    /// # Errors
+    /// No server responds as a registry.
+    pub fn call(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<(u16, serde_json::Value), Error> {
+        Ok(self.http.call(method, path, body, self.now() + self.timeout)?)
+    }
+
+    /// The subject of a topic's keys or values under the default strategy, in the first context that has one.
+    ///
+    /// # Errors
+    /// The registry is unreachable.
+    pub fn subject_of(&self, topic: &str, part: Part) -> Result<Option<String>, Error> {
+        self.resolve(topic, part).map(|it| it.exists.then(|| it.name.to_string()))
+    }
+
+    pub(crate) fn resolve(&self, topic: &str, part: Part) -> Result<Subject, Error> {
+        let (name, started) = (part.subject(topic), self.now());
+        if let Some(outcome) = self.cache.lock().subject(&name, started) {
+            return outcome;
+        }
+        let result = lookup::subject(&self.http, &name, started + self.timeout);
+        self.cache.lock().insert_subject(name, result, self.now())
     }
 
     /// Sends one request that names no schema.
@@ -54,13 +110,13 @@ impl Registry {
     }
 
     /// The schema for decoding a record.
-    pub(crate) fn schema(&self, id: SchemaId) -> Result<Arc<Schema>, Error> {
+    pub(crate) fn schema(&self, key: &Key) -> Result<Arc<Found>, Error> {
         let started = self.now();
-        if let Some(outcome) = self.cache.lock().get(id, started) {
+        if let Some(outcome) = self.cache.lock().get(key, started) {
             return outcome;
         }
-        let result = lookup::by_id(&self.http, id, started + self.timeout);
-        self.cache.lock().insert(id, result, started, self.now())
+        let result = lookup::by_id(&self.http, key, started + self.timeout);
+        self.cache.lock().insert(key, result, started, self.now())
     }
 
     /// The id and the schema of a subject's version, by default the latest. It bypasses the cache:
@@ -69,10 +125,9 @@ impl Registry {
         &self,
         subject: &str,
         version: Option<i32>,
-    ) -> Result<(i32, Arc<Schema>), Error> {
+    ) -> Result<(i32, Found), Error> {
         let deadline = self.now() + self.timeout;
-        let (id, schema) = lookup::by_version(&self.http, subject, version, deadline)?;
-        Ok((id, Arc::new(schema)))
+        Ok(lookup::by_version(&self.http, subject, version, deadline)?)
     }
 
     fn now(&self) -> Instant {

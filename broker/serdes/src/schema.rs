@@ -42,17 +42,16 @@ impl Schema {
         }
     }
 
-    /// The data as one line of JSON.
-    pub(crate) fn decode(&self, framed: &Framed<'_>) -> Result<String, String> {
-        match (self, framed.in_header) {
-            (Self::Avro(schema), _) => schema.decode(framed.body),
-            (Self::Json(_), _) => JsonSchema::decode(framed.body),
-            (Self::Protobuf(schema), Some(header)) => {
-                schema.decode(&split_indexes(header)?.0, framed.body)
-            }
-            (Self::Protobuf(schema), None) => {
-                let (indexes, body) = split_indexes(framed.body)?;
-                schema.decode(&indexes, body)
+    /// The data as one line of JSON, and the name of its Protobuf message.
+    pub(crate) fn decode(&self, framed: &Framed<'_>) -> Result<(String, Option<String>), String> {
+        match self {
+            Self::Avro(schema) => Ok((schema.decode_body(framed.body)?, None)),
+            Self::Json(_) => Ok((JsonSchema::decode(framed.body)?, None)),
+            Self::Protobuf(schema) => {
+                let (indexes, rest) = split_indexes(framed.in_header.unwrap_or(framed.body))?;
+                let (json, message) = schema
+                    .decode_named(&indexes, framed.in_header.map_or(rest, |_| framed.body))?;
+                Ok((json, Some(message)))
             }
         }
     }
@@ -74,7 +73,7 @@ impl Schema {
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         match self {
-            Self::Avro(schema) => schema.encode(json, out),
+            Self::Avro(schema) => schema.encode_body(json, out),
             Self::Protobuf(schema) => schema.encode(message, json, out),
             Self::Json(schema) => schema.encode(json, out),
         }

@@ -1,28 +1,6 @@
 //! Confluent's wire format: the id of a schema, before the data or in a header.
 
-use std::fmt;
-
-use crate::{Error, Part, Record, format::hyphenated};
-
-const MAGIC_ID: u8 = 0;
-const MAGIC_GUID: u8 = 1;
-
-/// The name of a schema in its registry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SchemaId {
-    /// Counts from 1.
-    Number(i32),
-    Guid([u8; 16]),
-}
-
-impl fmt::Display for SchemaId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Number(id) => id.fmt(f),
-            Self::Guid(bytes) => f.write_str(&hyphenated(bytes)),
-        }
-    }
-}
+use crate::{Error, Part, Record, SchemaId};
 
 /// A key or value that names its schema.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,38 +18,20 @@ impl<'a> Framed<'a> {
         bytes: &'a [u8],
         record: &'a impl Record,
     ) -> Result<Option<Self>, Error> {
-        let name = match part {
-            Part::Key => "__key_schema_id",
-            Part::Value => "__value_schema_id",
-        };
+        let name = SchemaId::HEADERS[part as usize];
         let header = record.headers().filter(|(key, _)| *key == name.as_bytes()).last();
         if let Some((_, Some(header))) = header {
             let malformed = || Error::Data(format!("the header {name} holds no schema id"));
-            let (id, rest) = split_id(header).ok_or_else(malformed)?;
+            let (id, rest) = SchemaId::split_header(header).ok_or_else(malformed)?;
             return Ok(Some(Self { id, in_header: Some(rest), body: bytes }));
         }
-        // No serializer writes a GUID before the data, where it would claim much binary data.
-        let found = split_id(bytes).filter(|(id, _)| matches!(id, SchemaId::Number(_)));
-        Ok(found.map(|(id, body)| Self { id, in_header: None, body }))
-    }
-}
-
-fn split_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
-    match bytes.split_first()? {
-        (&MAGIC_ID, rest) => {
-            let (id, rest) = rest.split_first_chunk()?;
-            // This also rules out the small numbers of Kafka's LongSerializer.
-            let id = Some(i32::from_be_bytes(*id)).filter(|id| *id > 0)?;
-            Some((SchemaId::Number(id), rest))
-        }
-        (&MAGIC_GUID, rest) => rest.split_first_chunk().map(|(id, it)| (SchemaId::Guid(*id), it)),
-        _ => None,
+        Ok(SchemaId::split(bytes).map(|(id, body)| Self { id, in_header: None, body }))
     }
 }
 
 /// The bytes before the data of a schema.
 pub(crate) fn prefix(id: i32) -> Vec<u8> {
-    [MAGIC_ID].into_iter().chain(id.to_be_bytes()).collect()
+    [0].into_iter().chain(id.to_be_bytes()).collect()
 }
 
 #[cfg(test)]

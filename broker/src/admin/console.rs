@@ -26,6 +26,7 @@ mod quorum;
 mod reassignments;
 mod records;
 mod replication;
+mod schemas;
 mod security;
 mod source;
 mod topics;
@@ -191,6 +192,9 @@ impl Console {
             "groups" => groups::list(source, query).await,
             "group" => groups::describe(source, query).await,
             "transactions" => transactions::list(source, query).await,
+            "subjects" => schemas::list(source, query).await,
+            "subject" => schemas::describe(source, query).await,
+            "samples" => schemas::samples(source, query).await,
             "mirrors" => mirrors::list(source, query).await,
             "events" => events::list(source, query, &self.last_voters).await,
             "records" => {
@@ -211,6 +215,7 @@ impl Console {
             "sees_configs": viewer.sees_configs(),
             "has_mirrors": !source.image.mirrors().is_empty() && viewer.sees_cluster(),
             "has_registry": source.registry().is_some(),
+            "has_schemas": source.cluster_registry().is_some(),
             "may_act": guard::admits(access, &request.head, request.peer.ip()),
             "destructive_keys": actions::DESTRUCTIVE_KEYS,
             "id": self.broker.id().0,

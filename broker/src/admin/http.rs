@@ -18,12 +18,10 @@ const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) head: Parts,
-    #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console reads it.
     pub(super) peer: SocketAddr,
     /// The principal of the client's certificate, if it presented one.
     pub(super) principal: Option<base::security::Principal>,
     pub(super) is_tls: bool,
-    #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console's actions read it.
     pub(super) body: Body,
 }
 
@@ -45,7 +43,6 @@ impl Body {
     }
 
     /// Reads the whole body, once. One that announces more than the limit is refused unread.
-    #[cfg_attr(not(feature = "cli"), allow(dead_code))]
     pub(super) async fn read(&self, bytes_max: usize) -> Result<Vec<u8>, BodyError> {
         let incoming = self.0.lock().take();
         let (mut incoming, mut bytes) = (incoming.ok_or(BodyError::Incomplete)?, Vec::new());

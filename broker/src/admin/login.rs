@@ -1,4 +1,4 @@
-//! Identifies the client of the admin port, by HTTP Basic (RFC 7617) or by its TLS certificate.
+//! Identifies the client of the admin port or the registry, by HTTP Basic (RFC 7617), an OAuth token or its TLS certificate.
 //!
 //! A password is checked against the PLAIN and SCRAM users of the node's listeners. A browser sends it
 //! with every request, so a SCRAM password is derived once, and then recognized for as long as the
@@ -37,7 +37,6 @@ const VERIFIED_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum LoginError {
     #[error("log in as a PLAIN or SCRAM user of this node, or with a client certificate")]
-    #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console needs a user.
     Missing,
     /// One text for an unknown user and for a wrong password.
     #[error("invalid user name or password")]
@@ -95,11 +94,47 @@ impl Logins {
         if !self.broker.authorizer.is_enabled() {
             return Ok(self.viewer_as(Principal::anonymous(), request));
         }
-        match self.identify(request).await? {
-            Some(principal) => Ok(self.viewer_as(principal, request)),
-            None if is_private(request) => Err(LoginError::Missing),
-            None => Err(LoginError::Unencrypted),
+        Ok(self.viewer_as(self.require(request).await?, request))
+    }
+
+    /// The request's user, who must have logged in.
+    pub(super) async fn require(&self, request: &Request) -> Result<Principal, LoginError> {
+        let missing =
+            if is_private(request) { LoginError::Missing } else { LoginError::Unencrypted };
+        self.identify(request).await?.ok_or(missing)
+    }
+
+    /// Checks a token by the rules of the listeners that have OAUTHBEARER.
+    async fn check_bearer(&self, host: IpAddr, token: &str) -> Result<Principal, LoginError> {
+        if !self.limiter.lock().begin_attempt(host, Instant::now()) {
+            return Err(LoginError::TooMany);
         }
+        let listeners: Vec<_> = self
+            .broker
+            .authenticator
+            .listeners()
+            .filter_map(|(_, it)| it.settings.oauth.as_ref().zip(it.jwks.as_ref()))
+            .collect();
+        for (oauth, jwks) in listeners {
+            let validate = || {
+                oauth.rules.validate(
+                    token,
+                    &jwks.keys().unwrap_or_default(),
+                    self.broker.env.clock.now(),
+                )
+            };
+            let mut result = validate();
+            if result.is_err() {
+                // The issuer may have a new key.
+                jwks.refresh_for_unknown_key().await;
+                result = validate();
+            }
+            if let Ok(identity) = result {
+                self.limiter.lock().succeeded(host);
+                return Ok(Principal::user(&identity.name));
+            }
+        }
+        Err(LoginError::Invalid)
     }
 
     fn viewer_as(&self, principal: Principal, request: &Request) -> Viewer {
@@ -112,14 +147,25 @@ impl Logins {
             return Ok(request.principal.clone());
         };
         let (host, basic) = (request.peer.ip(), parse_basic(header.as_bytes()));
-        let checked = match &basic {
+        let bearer = request
+            .header(&AUTHORIZATION)
+            .and_then(|it| it.split_once(' '))
+            .filter(|it| it.0.eq_ignore_ascii_case("bearer"));
+        let checked = match (&basic, bearer) {
             _ if !is_private(request) => Err(LoginError::Unencrypted),
-            Some((name, password)) => self.check(host, name, password).await,
-            None => Err(LoginError::Invalid),
+            (Some((name, password)), _) => self.check(host, name, password).await,
+            (_, Some((_, token))) => self.check_bearer(host, token.trim()).await,
+            _ => Err(LoginError::Invalid),
         };
         if let Err(reason) = &checked {
             let user = basic.as_ref().map(|(name, _)| name.as_str());
-            let login = FailedLogin { listener: "admin", host, mechanism: "Basic", user, reason };
+            let login = FailedLogin {
+                listener: "admin",
+                host,
+                mechanism: bearer.map_or("Basic", |_| "Bearer"),
+                user,
+                reason,
+            };
             self.broker.audit.login_failed(&login);
         }
         checked.map(Some)

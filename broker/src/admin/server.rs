@@ -1,4 +1,4 @@
-//! The admin port's HTTP/1.1 server: hyper on the injected network, with or without TLS.
+//! The HTTP/1.1 server of the admin port and the schema registry: hyper on the injected network, with or without TLS.
 //!
 //! Connections, request size and time are all bounded. Each connection gets one response and is then
 //! closed, so that idle browsers hold no connection that a probe needs. While the port is crowded,
@@ -27,31 +27,41 @@ use tracing::{debug, error, info, warn};
 
 use super::{
     health::{NodePhase, Probes},
-    http::{Body, Request},
+    http::{Body, Request, Response},
 };
 use crate::api::Broker;
 
-/// The limit on concurrent connections. Further ones wait in the kernel's accept queue.
-const CONNECTIONS_MAX: usize = 64;
+/// The routes and the limits of a port. It is crowded while half of its connections are in use.
+pub(super) trait Service: Send + Sync + 'static {
+    /// The limit on concurrent connections. Further ones wait in the kernel's accept queue.
+    const CONNECTIONS_MAX: usize;
+    /// The timeout for a whole connection: reading the request and writing the response.
+    const CONNECTION_TIMEOUT: Duration;
+    /// The same while the port is crowded.
+    const CROWDED_CONNECTION_TIMEOUT: Duration;
+    /// The timeout for the request while the port is crowded, and the interval at which each connection
+    /// checks its timeouts. A client sends its request right after it has connected.
+    const CROWDED_REQUEST_TIMEOUT: Duration;
 
-/// The timeout for a whole connection: reading the request and writing the response.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+    fn respond(&self, request: Request) -> impl Future<Output = Response> + Send;
+}
 
-/// With more connections than this, the port is crowded.
-const CROWDED_ABOVE: usize = CONNECTIONS_MAX / 2;
+impl Service for Probes {
+    const CONNECTIONS_MAX: usize = 64;
+    const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+    const CROWDED_CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+    const CROWDED_REQUEST_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// The timeout for a whole connection while the port is crowded.
-const CROWDED_CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+    fn respond(&self, request: Request) -> impl Future<Output = Response> + Send {
+        Self::respond(self, request)
+    }
+}
 
-/// The timeout for the request while the port is crowded, and the interval at which each connection
-/// checks its timeouts. A client sends its request right after it has connected.
-const CROWDED_REQUEST_TIMEOUT: Duration = Duration::from_millis(50);
-
-/// [`CROWDED_REQUEST_TIMEOUT`] with TLS, whose handshake takes up to two more round trips.
+/// The least [`Service::CROWDED_REQUEST_TIMEOUT`] with TLS, whose handshake takes up to two more round trips.
 const CROWDED_TLS_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The size limit of the request line and headers, with space for the cookies that a browser
-/// holds for other ports of the host. Only the console's actions read a body.
+/// holds for other ports of the host.
 const REQUEST_BYTES_MAX: usize = 32 << 10;
 
 /// The limit on the number of request headers.
@@ -110,13 +120,13 @@ impl std::fmt::Debug for AdminPort {
     }
 }
 
-async fn accept(
+pub(super) async fn accept<S: Service>(
     mut listener: Box<dyn Listener>,
     tls: Option<Arc<ListenerTls>>,
-    probes: Arc<Probes>,
+    routes: Arc<S>,
     closing: Shutdown,
 ) {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(S::CONNECTIONS_MAX));
     loop {
         let next = async {
             let permit = Arc::clone(&permits).acquire_owned().await;
@@ -130,26 +140,26 @@ async fn accept(
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                warn!(%error, "accept failed on the admin port");
+                warn!(%error, "accept failed on an HTTP port");
                 sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        let (probes, permits, closing) =
-            (Arc::clone(&probes), Arc::clone(&permits), closing.clone());
+        let (routes, permits, closing) =
+            (Arc::clone(&routes), Arc::clone(&permits), closing.clone());
         let tls = tls.clone();
         tokio::spawn(async move {
             let has_request = AtomicBool::new(false);
             tokio::select! {
                 biased;
                 () = closing.requested() => {}
-                served = Box::pin(serve(stream, peer, tls.as_deref(), &probes, &has_request)) => {
+                served = Box::pin(serve(stream, peer, tls.as_deref(), &*routes, &has_request)) => {
                     if let Err(error) = served {
-                        debug!(%peer, %error, "admin request failed");
+                        debug!(%peer, %error, "HTTP request failed");
                     }
                 }
-                () = wait_for_timeout(&permits, &has_request, tls.is_some()) => {
-                    debug!(%peer, "admin request timed out");
+                () = wait_for_timeout::<S>(&permits, &has_request, tls.is_some()) => {
+                    debug!(%peer, "HTTP request timed out");
                 }
             }
             drop(permit);
@@ -158,16 +168,16 @@ async fn accept(
 }
 
 /// Returns when a connection that was accepted just now has had its time.
-async fn wait_for_timeout(permits: &Semaphore, has_request: &AtomicBool, is_tls: bool) {
+async fn wait_for_timeout<S: Service>(permits: &Semaphore, has_request: &AtomicBool, is_tls: bool) {
     let accepted_at = Instant::now();
     loop {
-        sleep(CROWDED_REQUEST_TIMEOUT).await;
-        let is_crowded = CONNECTIONS_MAX - permits.available_permits() > CROWDED_ABOVE;
+        sleep(S::CROWDED_REQUEST_TIMEOUT).await;
+        let is_crowded = S::CONNECTIONS_MAX - permits.available_permits() > S::CONNECTIONS_MAX / 2;
         let time_max = match (is_crowded, has_request.load(Ordering::Relaxed)) {
-            (false, _) => CONNECTION_TIMEOUT,
-            (true, true) => CROWDED_CONNECTION_TIMEOUT,
-            (true, false) if is_tls => CROWDED_TLS_REQUEST_TIMEOUT,
-            (true, false) => CROWDED_REQUEST_TIMEOUT,
+            (false, _) => S::CONNECTION_TIMEOUT,
+            (true, true) => S::CROWDED_CONNECTION_TIMEOUT,
+            (true, false) if is_tls => CROWDED_TLS_REQUEST_TIMEOUT.max(S::CROWDED_REQUEST_TIMEOUT),
+            (true, false) => S::CROWDED_REQUEST_TIMEOUT,
         };
         if accepted_at.elapsed() >= time_max {
             return;
@@ -179,7 +189,7 @@ async fn serve(
     stream: Stream,
     peer: SocketAddr,
     tls: Option<&ListenerTls>,
-    probes: &Probes,
+    routes: &impl Service,
     has_request: &AtomicBool,
 ) -> hyper::Result<()> {
     let accepted = match tls {
@@ -193,7 +203,7 @@ async fn serve(
         let (head, body) = request.into_parts();
         let request =
             Request { head, peer, principal: principal.clone(), is_tls, body: Body::new(body) };
-        Ok::<_, Infallible>(probes.respond(request).await)
+        Ok::<_, Infallible>(routes.respond(request).await)
     });
     http1::Builder::new()
         .keep_alive(false)

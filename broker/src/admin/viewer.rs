@@ -10,10 +10,10 @@ use crate::api::Broker;
 
 /// Without an authorizer, a viewer sees everything.
 pub(super) struct Viewer {
-    broker: Arc<Broker>,
+    pub(super) broker: Arc<Broker>,
     /// `User:ANONYMOUS` for a request without credentials.
     pub(super) principal: Principal,
-    host: IpAddr,
+    pub(super) host: IpAddr,
 }
 
 impl Viewer {

@@ -18,8 +18,9 @@ use replica_manager::ReplicaManager;
 
 use crate::{
     coordinators::{
-        group::GroupCoordinator, markers::MarkerWriter, share::ShareCoordinator,
-        transaction::TransactionCoordinator, verification::TransactionVerifier,
+        group::GroupCoordinator, markers::MarkerWriter, schemas::SchemaRegistry,
+        share::ShareCoordinator, transaction::TransactionCoordinator,
+        verification::TransactionVerifier,
     },
     mirroring::Mirrors,
     share_partitions::SharePartitionManager,
@@ -54,6 +55,7 @@ pub(crate) struct Broker {
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) share_coordinator: Arc<ShareCoordinator>,
+    pub(crate) schemas: Arc<SchemaRegistry>,
     pub(crate) verifier: TransactionVerifier,
     pub(crate) marker_writer: Arc<MarkerWriter>,
     pub(crate) shares: Arc<SharePartitionManager>,

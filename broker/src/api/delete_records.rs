@@ -92,7 +92,9 @@ fn delete_on_leader(
     if !context.allows(broker, Operation::Delete, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
-    if is_internal(topic) {
+    if is_internal(topic)
+        || topic.as_str() == ::metadata::SCHEMAS_TOPIC && broker.image().has_registry()
+    {
         return Err(ErrorCode::InvalidTopicException);
     }
     let image = broker.image();

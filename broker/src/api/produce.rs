@@ -258,6 +258,7 @@ impl Appender<'_> {
             follows_refused,
             protocol: transactional::protocol(context),
             verification: verified?,
+            schemas: Some(&*broker.schemas),
             request_bytes,
         };
         partition
@@ -278,9 +279,14 @@ fn writable_partition(
         true => partitions.by_id(&image, destination.topic_id, destination.partition)?,
         false => partitions.by_name(&image, destination.topic, destination.partition)?,
     };
-    if is_internal(partition.topic()) {
+    let registry = (partition.topic().as_str() == ::metadata::SCHEMAS_TOPIC)
+        .then(|| image.registry_broker())
+        .flatten();
+    if is_internal(partition.topic()) || registry.is_some() {
         if context.client_id.as_deref() != Some(ADMIN_CLIENT) {
-            return Err(ErrorCode::InvalidTopicException.into());
+            // Two registries would give out one id twice.
+            let message = registry.map(|id| format!("Only the built-in registry writes to this topic while a broker such as {id} has ottla.registry.listener."));
+            return Err(RefusedBatch { message, ..ErrorCode::InvalidTopicException.into() });
         }
         // Any client can claim that id, and these records set the offsets of every group and the
         // state of every transaction. Write on all topics must not grant that.

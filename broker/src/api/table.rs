@@ -174,6 +174,8 @@ static APIS: &[Api] = &[
     api!(remote_logs::report_manifests, Controllers),
     api!(remote_logs::manage, Both).forwardable(),
     api!(resume_dead_letters::handle, Brokers),
+    api!(schemas::call, Brokers),
+    api!(schemas::read, Brokers),
 ];
 
 impl Api {

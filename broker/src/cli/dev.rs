@@ -269,6 +269,8 @@ fn print_welcome(
     };
     let bootstrap = text(&status["bootstrap"]);
     let console = console.map(|url| format!("The console is on {url}\n"));
+    let registry =
+        status["registry"].as_str().map(|url| format!("The schema registry is on {url}\n"));
     let control = status["control"]
         .as_str()
         .map(|url| format!("Faults are injected on request: curl -X POST {url}/nodes/1/isolate\n"));
@@ -285,12 +287,13 @@ fn print_welcome(
         output,
         "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
          Their process ids are {}: kill -9 one to see a failover.\n\
-         Their metrics are on {}.\n{}{}{examples}{}",
+         Their metrics are on {}.\n{}{}{}{examples}{}",
         nodes.len(),
         dir.display(),
         list("pid", ""),
         list("admin", "/metrics"),
         console.unwrap_or_default(),
+        registry.unwrap_or_default(),
         control.unwrap_or_default(),
         tiering.unwrap_or_default(),
     )?;

@@ -13,9 +13,10 @@ use base::{
 };
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
-use protocol::Offset;
+use protocol::{Offset, TopicId};
 use tiering::{
-    Heartbeat, Kind, Manifest, Page, SegmentIndex, StoreError, StoreErrorKind,
+    Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError, StoreErrorKind,
+    UploadKind,
     restore::{Audit, Inventory, Survey},
 };
 use tokio::time::sleep;
@@ -83,6 +84,7 @@ impl Restore {
         };
         let (inventory, unread_uploads) =
             Box::pin(read(&bucket, &old_id, &old, &self.flags, target)).await?;
+        let schemas = Box::pin(read_schemas(&bucket, &old, target)).await?;
         let check_is_gone = async || match &before {
             Some(before) => Box::pin(source.check_unchanged(before)).await,
             None => Ok(()),
@@ -100,8 +102,15 @@ impl Restore {
         }
         check_is_gone().await?;
         let final_check = async { check_is_gone().await.map_err(|error| error.to_string()) };
-        let running =
-            self.flags.run(&old_id, &inventory, unread_uploads, target, final_check, context);
+        let running = self.flags.run(
+            &old_id,
+            &inventory,
+            unread_uploads,
+            schemas,
+            target,
+            final_check,
+            context,
+        );
         Ok(Box::pin(running).await?)
     }
 
@@ -125,6 +134,7 @@ impl Restore {
             let own = survey(bucket, Survey::of_cluster(target.cluster_id())).await?;
             let logs = target.remote_logs().await?;
             let is_reused = own.manifests().any(|(it, _)| !logs.writes(it.prefix))
+                || own.uploads_of(UploadKind::Schemas).any(|(id, _)| !logs.has_topic(id))
                 || logs.sources().any(|(it, _)| it.starts_with(target.cluster_id()));
             clusters.retain(|id| is_reused || *id != target.cluster_id());
         }
@@ -186,6 +196,28 @@ async fn read(
         .await?;
     }
     Ok((inventory, unread_uploads))
+}
+
+/// The old cluster's latest snapshot of its schemas, or the error of a damaged one.
+async fn read_schemas(
+    bucket: &Bucket,
+    old: &Survey,
+    target: Option<&RestoreTarget>,
+) -> Result<Option<Result<SchemasUpload, String>>, Error> {
+    let mut uploads = Vec::new();
+    for (_, key) in
+        old.uploads_of(UploadKind::Schemas).filter(|(id, _)| !is_own_registry(target, *id))
+    {
+        uploads.push(unless_store_fails(
+            bucket.get(&key, None, |bytes| tiering::unseal::<SchemasUpload>(&bytes)).await,
+        )?);
+    }
+    Ok(uploads.into_iter().max_by_key(|it| it.as_ref().map_or(i64::MAX, |it| it.uploaded_at.0)))
+}
+
+/// The new cluster may have the old one's id.
+fn is_own_registry(target: Option<&RestoreTarget>, topic_id: TopicId) -> bool {
+    target.is_some_and(|it| it.has_topic(&metadata::SCHEMAS_TOPIC.into(), topic_id))
 }
 
 async fn survey(bucket: &Bucket, survey: Survey) -> Result<Survey, Error> {

@@ -28,6 +28,7 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 pub(crate) use lease::Lease;
+pub(super) use log_chunk::LogChunk;
 pub(crate) use log_chunk::LogEntry;
 pub(crate) use shard::Shard;
 pub(super) use shard::ShardContext;

@@ -23,6 +23,7 @@ use crate::{
     coordinators::{
         group::GroupCoordinator,
         markers::{MarkerSender, MarkerWriter},
+        schemas::SchemaRegistry,
         share::ShareCoordinator,
         transaction::TransactionCoordinator,
         verification::TransactionVerifier,
@@ -112,6 +113,12 @@ pub(super) fn assemble(
         authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
     Broker {
+        schemas: Arc::new(SchemaRegistry::new(
+            &config,
+            &inter_broker_env,
+            Arc::clone(&cluster),
+            Arc::clone(&authorizer),
+        )),
         tls,
         authenticator,
         authorizer,

@@ -78,11 +78,17 @@ pub(super) fn start(
         let heartbeat =
             move || super::store_heartbeat::run(Arc::clone(&beating), Arc::clone(&store));
         tasks.push(supervisor.spawn("object store heartbeat", heartbeat));
+        let (uploading, store) = (Arc::clone(broker), Arc::clone(&remote));
+        let uploader =
+            move || super::schemas_uploader::run(Arc::clone(&uploading), Arc::clone(&store));
+        tasks.push(supervisor.spawn("schemas upload", uploader));
         let purging = Arc::clone(broker);
         let purger =
             move || super::remote_log_purger::run(Arc::clone(&purging), Arc::clone(&remote));
         tasks.push(supervisor.spawn("remote log purger", purger));
     }
+    let schemas = Arc::clone(&broker.schemas);
+    tasks.push(supervisor.spawn("schema registry", move || Arc::clone(&schemas).run()));
     let mirrors = Arc::clone(&broker.mirrors);
     tasks.push(supervisor.spawn("mirror manager", move || Arc::clone(&mirrors).run()));
     let creating = Arc::clone(broker);

@@ -9,24 +9,17 @@ use std::{
     sync::Arc,
 };
 
-use base::{
-    remote_storage::{Bucket, RemoteStorage},
-    runtime::Supervisor,
-};
+use base::{remote_storage::RemoteStorage, runtime::Supervisor};
 use metadata::ClusterImage;
 use protocol::{
     Stored as _, TopicId,
     group_record::{OffsetCommitKey, OffsetCommitValue},
 };
-use tiering::{
-    CommittedOffset, Listing, ObjectId, OffsetsDirectory, OffsetsUpload, StoreError, seal,
-};
-use tokio::{
-    task::JoinHandle,
-    time::{Instant, sleep},
-};
+use tiering::{CommittedOffset, OffsetsUpload, UploadDirectory, UploadKind, seal};
+use tokio::{task::JoinHandle, time::sleep};
 use tracing::warn;
 
+use super::uploads::Uploaded;
 use crate::{api::Broker, coordinators::group::ShardTerm};
 
 /// The largest upload of one shard. It holds about a million offsets.
@@ -34,19 +27,6 @@ const UPLOAD_BYTES_MAX: usize = 64 << 20;
 
 /// The memory of an offset without its metadata.
 const OFFSET_BYTES: usize = size_of::<CommittedOffset>();
-
-/// The state of one shard's objects, during one leadership.
-#[derive(Debug, Default)]
-struct Uploaded {
-    /// The digest of the offsets in the latest upload. `None` at the start, and after a failed write.
-    digest: Option<u64>,
-    /// The objects before this id are obsolete.
-    current: Option<ObjectId>,
-    /// Whether obsolete objects may exist.
-    is_sweep_due: bool,
-    /// The time by which a failed write, or one of an earlier coordinator, has landed if it ever does.
-    late_sweep_at: Option<Instant>,
-}
 
 /// Starts the task, if the broker has tiered storage.
 pub(super) fn start(broker: &Arc<Broker>, supervisor: &Supervisor) -> Option<JoinHandle<()>> {
@@ -72,7 +52,23 @@ async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
                 warn!(%partition, limit = UPLOAD_BYTES_MAX, "group offsets are too large to upload");
                 continue;
             };
-            if let Err(error) = Box::pin(state.update(&broker, &remote, term, upload, digest)).await
+            let directory = UploadDirectory {
+                cluster_id: broker.cluster.cluster_id.clone(),
+                kind: UploadKind::Offsets,
+                topic_id: term.topic_id,
+                shard: partition,
+            };
+            let upload = OffsetsUpload { uploaded_at: broker.env.clock.now(), ..upload };
+            // A shard without offsets has no object, so a deleted topic leaves none behind.
+            let object = async { (!upload.groups.is_empty()).then(|| seal(&upload)) };
+            if let Err(error) = Box::pin(state.update(
+                &broker,
+                &remote,
+                (directory, term.leader_epoch),
+                digest,
+                object,
+            ))
+            .await
             {
                 warn!(%partition, %error, "upload of group offsets failed; retrying at the next interval");
             }
@@ -106,66 +102,4 @@ fn collect(
     let mut hasher = DefaultHasher::new();
     hasher.write(&upload.to_bytes());
     Some((upload, hasher.finish()))
-}
-
-impl Uploaded {
-    /// Writes the offsets if they have changed, and deletes the earlier uploads.
-    async fn update(
-        &mut self,
-        broker: &Broker,
-        remote: &RemoteStorage,
-        term: ShardTerm,
-        mut upload: OffsetsUpload,
-        digest: u64,
-    ) -> Result<(), StoreError> {
-        let directory = OffsetsDirectory {
-            cluster_id: broker.cluster.cluster_id.clone(),
-            offsets_topic_id: term.topic_id,
-            shard: term.partition,
-        };
-        let broker_epoch = broker.cluster.broker_epoch();
-        if self.digest != Some(digest) && broker_epoch.0 >= 0 {
-            let id = remote.bucket.next_id(term.leader_epoch, broker_epoch);
-            let was_known = self.digest.take().is_some();
-            // A shard without offsets has no object, so a deleted topic leaves none behind.
-            if !upload.groups.is_empty() {
-                upload.uploaded_at = broker.env.clock.now();
-                let key = directory.key(id);
-                remote
-                    .in_store(
-                        broker.cluster.store_identity(),
-                        remote.bucket.put(&key, vec![seal(&upload)]),
-                    )
-                    .await?;
-            }
-            (self.digest, self.current, self.is_sweep_due) = (Some(digest), Some(id), true);
-            if !was_known {
-                self.late_sweep_at = Instant::now().checked_add(remote.config.orphan_grace);
-            }
-        }
-        self.is_sweep_due |= self.late_sweep_at.take_if(|at| *at <= Instant::now()).is_some();
-        let may_sweep = self.is_sweep_due && !broker.image().recovery().is_open;
-        if let Some(current) = self.current.filter(|_| may_sweep) {
-            delete_older(&remote.bucket, &directory, current).await?;
-            self.is_sweep_due = false;
-        }
-        Ok(())
-    }
-}
-
-async fn delete_older(
-    bucket: &Bucket,
-    directory: &OffsetsDirectory,
-    current: ObjectId,
-) -> Result<(), StoreError> {
-    let (prefix, mut after) = (directory.prefix(), None);
-    loop {
-        let Listing { mut keys, is_truncated, .. } = bucket.list(&prefix, after.as_deref()).await?;
-        after = keys.last().filter(|_| is_truncated).cloned();
-        keys.retain(|key| directory.is_older(key, current));
-        bucket.delete(&keys).await?;
-        if after.is_none() {
-            return Ok(());
-        }
-    }
 }

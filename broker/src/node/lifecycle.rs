@@ -419,12 +419,19 @@ impl Lifecycle {
     fn registration_request(&self) -> BrokerRegistrationRequest {
         let RegistrationInfo { incarnation_id, previous_epoch, listeners, log_dirs } =
             self.registration_info.clone();
+        let registry = self.config.registry_listener.as_ref().map(|_| {
+            protocol::api::broker_registration::Feature {
+                name: metadata::REGISTRY_FEATURE.to_owned(),
+                min_supported_version: 0,
+                max_supported_version: 1,
+            }
+        });
         BrokerRegistrationRequest {
             broker_id: self.cluster.node_id,
             cluster_id: self.cluster.cluster_id.clone(),
             incarnation_id,
             listeners,
-            features: Feature::offered(),
+            features: Feature::offered().into_iter().chain(registry).collect(),
             rack: self.config.rack.clone(),
             log_dirs,
             previous_broker_epoch: previous_epoch,

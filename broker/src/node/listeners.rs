@@ -68,14 +68,15 @@ fn with_listen_context(
     })
 }
 
-/// Binds `ottla.admin.listener`, if it is set.
-pub(super) async fn bind_admin(
-    config: &BrokerConfig,
+/// Binds the HTTP listener of a key, if it is set.
+pub(super) async fn bind_http(
+    key: &str,
+    address: Option<&Address>,
     env: &Env,
 ) -> Result<Option<Box<dyn Bound>>, Error> {
-    let Some(Address { host, port }) = &config.admin_listener else { return Ok(None) };
+    let Some(Address { host, port }) = address else { return Ok(None) };
     env.net.listen(host, *port).await.map(Some).map_err(|source| Error::Listen {
-        listener: "ottla.admin.listener".to_owned(),
+        listener: key.to_owned(),
         host: host.clone(),
         port: *port,
         source,

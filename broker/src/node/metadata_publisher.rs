@@ -33,14 +33,14 @@ impl BrokerMetadataPublisher {
         loop {
             let _changing = self.changing.lock().await;
             if replicas.finish_pending_opens().await {
-                self.update_coordinators();
+                self.update_coordinators(&self.broker.image());
             }
             last = replicas.retry_failed_opens(last).await;
             if last.is_none() {
                 replicas.retry_failed_deletions().await;
                 return;
             }
-            self.update_coordinators();
+            self.update_coordinators(&self.broker.image());
         }
     }
 
@@ -51,10 +51,12 @@ impl BrokerMetadataPublisher {
             self.broker.groups.destroy_store_if_unused(dir.path());
             self.broker.transactions.destroy_store_if_unused(dir.path());
             self.broker.share_coordinator.destroy_store_if_unused(dir.path());
+            self.broker.schemas.destroy_store_if_unused(dir.path());
         }
     }
 
-    fn update_coordinators(&self) {
+    fn update_coordinators(&self, image: &ClusterImage) {
+        self.broker.schemas.update_partitions(image, &self.broker.replicas.partitions);
         let hosted = self.broker.replicas.partitions.of_topics(|it| is_internal(it.topic()));
         self.broker.groups.update_partitions(&hosted);
         self.broker.transactions.update_partitions(&hosted);
@@ -76,7 +78,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         let is_recovery = image.generation() != cluster.metadata.image().generation();
         let delta = replicas.apply_delta(&image).await;
         preemption_point().await;
-        self.update_coordinators();
+        self.update_coordinators(&image);
         if cluster.metadata.index() < 0 {
             self.destroy_unused_view_stores();
         }

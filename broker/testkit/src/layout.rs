@@ -62,6 +62,7 @@ pub struct Layout {
     /// The addresses of the nodes that are in network namespaces. They need `first_port`.
     pub hosts: BTreeMap<u16, IpAddr>,
     pub has_admin_ports: bool,
+    pub has_registry: bool,
     /// Whether the brokers have two listeners, `CLIENTS` and `INTERNAL`, instead of `PLAINTEXT`.
     pub has_internal_listener: bool,
     /// Whether the Kafka listeners bind other ports than they advertise, where a proxy must listen.
@@ -90,6 +91,7 @@ impl Layout {
             first_port: None,
             hosts: BTreeMap::new(),
             has_admin_ports: false,
+            has_registry: false,
             has_internal_listener: false,
             is_proxied: false,
             settings,
@@ -126,7 +128,17 @@ impl Layout {
         let host = self.hosts.get(&id).copied().unwrap_or_else(|| Ipv4Addr::LOCALHOST.into());
         let (mut ports, mut proxied) = (BTreeMap::new(), BTreeMap::new());
         for listener in Listener::ALL {
-            let is_used = listener != Listener::Internal || self.has_internal_listener;
+            let is_used = match listener {
+                Listener::Internal => self.has_internal_listener,
+                // A first port that leaves no space for the registry's gets a free one.
+                Listener::Registry => {
+                    self.has_registry
+                        && self
+                            .first_port
+                            .is_some_and(|it| it.checked_add(listener.port_offset() + id).is_some())
+                }
+                _ => true,
+            };
             let port = match self.first_port.filter(|_| is_used) {
                 Some(first) => {
                     let port = first.checked_add(listener.port_offset() + id - 1);
@@ -175,6 +187,9 @@ impl Layout {
         }
         if self.has_admin_ports {
             properties.set("ottla.admin.listener", node.address(Listener::Admin));
+        }
+        if self.has_registry {
+            properties.set("ottla.registry.listener", node.address(Listener::Registry));
         }
         properties.set("log.dirs", node.data_dir().display());
 

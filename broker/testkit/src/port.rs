@@ -14,10 +14,13 @@ pub enum Listener {
     Admin,
     /// The listener between brokers, if it is not the one for clients.
     Internal,
+    /// The HTTP port of the schema registry.
+    Registry,
 }
 
 impl Listener {
-    pub(crate) const ALL: [Self; 4] = [Self::Client, Self::Controller, Self::Admin, Self::Internal];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Client, Self::Controller, Self::Admin, Self::Internal, Self::Registry];
 
     /// The distance from the client port, in a cluster with fixed ports.
     pub fn port_offset(self) -> u16 {

@@ -235,13 +235,28 @@ impl Supervisor {
     /// The cluster's addresses, and the state of its nodes and faults.
     pub fn status(&self) -> Value {
         let (state, faults) = (self.state(), self.faults.get());
+        let scheme = |node: &Node| {
+            if node.properties.get("ottla.admin.security.protocol") == Some("SSL") {
+                "https"
+            } else {
+                "http"
+            }
+        };
+        let registry = |node: &Node| {
+            Some(format!(
+                "{}://{}",
+                scheme(node),
+                node.properties.get("ottla.registry.listener").filter(|it| !it.is_empty())?
+            ))
+        };
+        let registries = Vec::from_iter(state.cluster.nodes().filter_map(registry)).join(",");
         let node = |node: &Node| {
-            let has_tls = node.properties.get("ottla.admin.security.protocol") == Some("SSL");
-            let scheme = if has_tls { "https" } else { "http" };
+            let scheme = scheme(node);
             json!({
                 "id": node.id,
                 "address": node.bootstrap().to_string(),
                 "admin": format!("{scheme}://{}", node.address(Listener::Admin)),
+                "registry": registry(node),
                 "dir": node.data_dir().to_string_lossy(),
                 "config": node.properties_file().to_string_lossy(),
                 "pid": node.pid(),
@@ -256,6 +271,7 @@ impl Supervisor {
         };
         json!({
             "bootstrap": state.cluster.bootstrap(),
+            "registry": Some(registries).filter(|it| !it.is_empty()),
             "control": faults.map(|faults| &faults.url),
             "nodes": state.cluster.nodes().map(node).collect::<Value>(),
             "request_faults": faults.map_or_else(|| json!([]), |it| it.network.requests.status()),

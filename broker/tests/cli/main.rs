@@ -9,6 +9,7 @@
 #![allow(clippy::disallowed_methods)] // These tests use real threads and files.
 
 mod node;
+mod schemas;
 mod session;
 
 mod acls;

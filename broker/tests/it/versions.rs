@@ -13,6 +13,7 @@ use protocol::{
         alter_share_group_offsets::AlterShareGroupOffsetsRequest,
         alter_user_scram_credentials::AlterUserScramCredentialsRequest,
         api_versions::ApiVersionsRequest,
+        call_registry::CallRegistryRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
         copy_mirror_offsets::CopyMirrorOffsetsRequest,
@@ -66,6 +67,7 @@ use protocol::{
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         produce::ProduceRequest,
         read_replica::ReadReplicaRequest,
+        read_schemas::ReadSchemasRequest,
         read_share_group_state::ReadShareGroupStateRequest,
         read_share_group_state_summary::ReadShareGroupStateSummaryRequest,
         remove_raft_voter::RemoveRaftVoterRequest,
@@ -214,7 +216,10 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_061, 0, 0),
                     (10_063, 0, 0),
                     (10_064, 0, 0),
-                    (10_066, 0, 0)
+                    (10_066, 0, 0),
+                    (10_067, 0, 0),
+                    (10_068, 0, 0),
+                    (10_069, 0, 0)
                 ]
             ]
             .concat()
@@ -338,6 +343,8 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
     call_at_every_version(&mut c, ResumeDeadLettersRequest::default()).await;
+    call_at_every_version(&mut c, CallRegistryRequest::default()).await;
+    call_at_every_version(&mut c, ReadSchemasRequest::default()).await;
     call_at_every_version(&mut c, DescribeHistoryRequest::default()).await;
 }
 

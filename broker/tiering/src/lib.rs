@@ -2,7 +2,6 @@
 
 mod batches;
 mod download;
-mod group_offsets;
 mod identity;
 mod key;
 mod lineage;
@@ -15,10 +14,10 @@ mod store;
 mod sweep;
 #[cfg(test)]
 mod test_data;
+mod uploads;
 
 pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
 pub use download::{ReadRate, batches_in_prefix};
-pub use group_offsets::{CommittedOffset, GroupOffsets, OffsetsDirectory, OffsetsUpload};
 pub use identity::{Heartbeat, StoreIdentity};
 pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};
 pub use lineage::{
@@ -34,3 +33,7 @@ pub use store::{
     DELETE_KEYS_MAX, Listing, ObjectStore, Progress, StoreError, StoreErrorKind, StoreFuture,
 };
 pub use sweep::{Sweep, SweepScope, Verdict};
+pub use uploads::{
+    CommittedOffset, GroupOffsets, OffsetsUpload, SchemasRecord, SchemasUpload, UploadDirectory,
+    UploadKind,
+};

@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::{
     Context, Error, acl, cluster, config, consume, group, mirror, perf, probe, produce, profile,
-    quota, token, topic, txn, user, verify,
+    quota, schema, token, topic, txn, user, verify,
 };
 
 /// A parsed client command.
@@ -20,6 +20,8 @@ pub enum Command {
     Produce(produce::Produce),
     /// Print new records, or a range of records.
     Consume(consume::Consume),
+    /// List, show, register, check and delete the schemas of a registry.
+    Schema(schema::Schema),
     /// Benchmark a cluster, or compare codecs on your own data.
     Perf(perf::Perf),
     /// List, describe and delete groups of every type, and reset their offsets.
@@ -61,6 +63,7 @@ impl Command {
         match self {
             Self::Topic(topic) => cancel_on_stop(context, |context| topic.run(context)).await,
             Self::Group(group) => cancel_on_stop(context, |context| group.run(context)).await,
+            Self::Schema(schema) => cancel_on_stop(context, |context| schema.run(context)).await,
             Self::Txn(txn) => cancel_on_stop(context, |context| txn.run(context)).await,
             Self::Config(config) => cancel_on_stop(context, |context| config.run(context)).await,
             Self::Acl(acl) => cancel_on_stop(context, |context| acl.run(context)).await,

@@ -6,6 +6,7 @@ mod filter;
 mod format_string;
 mod group;
 mod json;
+mod last_records;
 mod layout;
 mod printing;
 mod range;
@@ -25,6 +26,7 @@ use protocol::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 use serdes::Part;
 use tokio::{select, time::Instant};
 
+pub(crate) use self::last_records::read_range;
 use self::{
     decoding::DecodingFlags,
     filter::FilterFlags,
@@ -141,8 +143,12 @@ fn after_help() -> String {
 impl Consume {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let now = SystemClock.now();
-        let renderer = self.renderer(context.output_is_terminal, now)?;
-        let stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
+        let mut stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
+        let renderer = select! {
+        biased;
+        renderer = self.renderer(context.output_is_terminal, now) => renderer?,
+        () = &mut stop => return Err(Error::Interrupted),
+        };
         let mut printing = Printing::new(renderer, context);
         // Without an end condition, a signal is the normal way to stop, and not an error.
         let is_endless =
@@ -177,20 +183,28 @@ impl Consume {
             let cluster = self.connect.cluster(false).await?;
             let lookup = OffsetLookup { admin: Admin::new(cluster.clone()), isolation };
             let partitions = self.partitions(&lookup.admin).await?;
+            Ok((cluster, lookup, partitions))
+        };
+        let (cluster, lookup, partitions) = self.connect.within(setup).await?;
+        let counting = Box::pin(self.range.count_back(&cluster, &lookup, &partitions));
+        let [counted_starts, counted_ends] =
+            self.connect.while_reachable(&cluster, counting).await?;
+        let setup = async {
             let mut consumer = consumer(cluster.clone(), isolation).with_rack(self.rack());
             consumer.assign(partitions.iter().cloned());
-            for (partition, spec) in self.range.start_positions(&lookup, &partitions, now).await? {
+            for (partition, spec) in
+                self.range.start_positions(&lookup, &partitions, counted_starts, now).await?
+            {
                 consumer.seek(&partition, spec)?;
             }
-            let ends = self.range.ends(&lookup, &partitions, now, is_search).await?;
+            let ends = self.range.ends(&lookup, &partitions, counted_ends, now, is_search).await?;
             let stored_ends = match is_search && idle_max.is_some() {
                 true => lookup.offsets(&partitions, OffsetSpec::End).await?,
                 false => Offsets::new(),
             };
-            Ok((cluster, lookup, consumer, ends, stored_ends))
+            Ok((consumer, ends, stored_ends))
         };
-        let (cluster, lookup, mut consumer, mut ends, stored_ends) =
-            self.connect.within(setup).await?;
+        let (mut consumer, mut ends, stored_ends) = self.connect.within(setup).await?;
         // A search must pass all stored records, but new ones must not keep it running for ever.
         let defers_timeout = |record: &ConsumerRecord| {
             stored_ends.get(&record.partition).is_none_or(|end| record.offset < *end)
@@ -251,14 +265,14 @@ impl Consume {
         Ok(partitions)
     }
 
-    fn renderer(&self, is_on_terminal: bool, now: Timestamp) -> Result<Renderer, Error> {
+    async fn renderer(&self, is_on_terminal: bool, now: Timestamp) -> Result<Renderer, Error> {
         let printer = self.printer()?;
         let mut filter = self.filter.filter()?;
         if !filter.is_empty() {
             self.refuse_filter_in_group()?;
             filter.time = self.range.times(now);
         }
-        let decoding = self.decoding.decoding(&self.connect)?;
+        let decoding = self.decoding.decoding(&self.connect).await?;
         let is_advised = |part: &Part| {
             decoding.is_unset(*part)
                 && (is_on_terminal && printer.shows(*part) || self.filter.may_read(*part))

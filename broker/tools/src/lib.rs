@@ -32,6 +32,7 @@ mod quota;
 mod reassignments;
 mod registry;
 mod restore;
+mod schema;
 mod setting;
 mod time;
 mod timeout;

@@ -56,21 +56,6 @@ impl OffsetLookup {
         Ok(available.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
     }
 
-    /// The offset `count` before each partition's end, but not before its start.
-    pub(crate) async fn before_end(
-        &self,
-        partitions: &[TopicPartition],
-        count: i64,
-    ) -> Result<Offsets, Error> {
-        let start_offsets = self.offsets(partitions, OffsetSpec::Beginning).await?;
-        let mut offsets = self.offsets(partitions, OffsetSpec::End).await?;
-        for (partition, offset) in &mut offsets {
-            let start = start_offsets.get(partition).copied().unwrap_or_default();
-            *offset = Offset(offset.0.saturating_sub(count)).max(start);
-        }
-        Ok(offsets)
-    }
-
     /// The offset of the first record at or after `time` in each partition, or the end offset if
     /// there is none.
     pub(crate) async fn offsets_for_time(

@@ -5,9 +5,11 @@ mod encoding;
 mod input;
 mod pace;
 mod record_builder;
+mod replay;
 mod report;
 mod sink;
 
+use std::sync::Arc;
 use std::{future, mem, path::PathBuf, time::Duration};
 
 use clap::Args;
@@ -17,6 +19,7 @@ use futures_util::{
     future::{BoxFuture, try_join},
 };
 use protocol::{PartitionIndex, TopicName};
+use serdes::Part;
 use tokio::{
     select,
     sync::mpsc::{self, Receiver, Sender},
@@ -28,11 +31,12 @@ use self::{
     input::{Block, Framing, Input},
     pace::{Pace, Rate},
     record_builder::{RecordOptions, parse_separator},
+    replay::{Replay, ReplayFlags},
     report::Report,
     sink::{Sink, TransactionFlags},
 };
 use crate::{
-    Context, Error, connect::Connect, consume::no_such_partition, output::Output,
+    Context, Error, connect::Connect, consume::no_such_partition, output::Output, printable,
     producer_flags::ProducerFlags, progress::Progress,
 };
 
@@ -79,6 +83,8 @@ pub struct Produce {
     #[command(flatten)]
     encoding: EncodingFlags,
     #[command(flatten)]
+    replay: ReplayFlags,
+    #[command(flatten)]
     sending: ProducerFlags,
     #[command(flatten)]
     transactions: TransactionFlags,
@@ -92,7 +98,8 @@ const EXAMPLES: &str = r"Examples:
   ottla produce orders day.csv --transactional-id import    all of the file or none
   echo truck-7: | ottla produce positions -K : -Z    delete a key of a compacted topic
   ottla produce orders day.jsonl --value-schema --schema-registry http://localhost:8081
-  echo 7:shipped | ottla produce states -K : --key-format int64";
+  echo 7:shipped | ottla produce states -K : --key-format int64
+  ottla consume failed --from-beginning --exit -o json | ottla produce orders --replay";
 
 impl Produce {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
@@ -122,7 +129,7 @@ impl Produce {
         let input = Input::new(&files, framing.clone(), options.request_bytes_max);
         let size = input.size_in_bytes().map_err(|error| self.explain_missing_file(error))?;
         let builder = self.recipe.builder(name.clone());
-        if self.encoding.encodes_keys() && !builder.has_keys() {
+        if self.encoding.encodes_keys() && !builder.has_keys() && !self.replay.replay {
             let error = Error::Usage("the records have no keys to encode".to_owned());
             return Err(
                 error.with_tip("-K SEPARATOR takes them from the lines, and -k KEY sets one")
@@ -131,6 +138,12 @@ impl Produce {
         // The schemas come first, so that a wrong subject creates no topic and fences no producer.
         let encoders = self.encoding.encoders(&self.connect, &name);
         let encoders = unless_stopped(&mut stop, encoders).await?;
+        let registry = match self.replay.replay {
+            true => unless_stopped(&mut stop, self.encoding.registry.find(&self.connect))
+                .await?
+                .map(Arc::new),
+            false => None,
+        };
         let start = async {
             let cluster = self.connect.cluster(true).await?;
             let topic = destination::find_or_create(&cluster, &name, context).await?;
@@ -138,14 +151,43 @@ impl Produce {
             if let Some(missing) = partition.filter(|it| !topic.partitions.contains_key(it)) {
                 return Err(no_such_partition(&topic, missing));
             }
+            if !self.replay.replay {
+                let warnings = self.encoding.plain_text_warnings(
+                    &self.connect,
+                    &cluster,
+                    &name,
+                    builder.has_keys(),
+                );
+                warnings.await.into_iter().for_each(|warning| context.warn(warning));
+            }
             Ok((topic, self.transactions.open(cluster, options).await?))
         };
         let start = Box::pin(self.connect.within(start));
         let (topic, mut sink) = unless_stopped(&mut stop, start).await?;
         let explain = |error| destination::explain_refusal(&topic, error);
-        let build = |line, source: &str, number| {
+        let replay = Replay {
+            keep: &self.replay.keep,
+            registry,
+            encoders: &encoders,
+            partitions: topic.partitions.len(),
+        };
+        let skips_blank_lines =
+            (self.replay.replay || encoders.of(Part::Value).is_some()) && !self.whole_file;
+        let build = async |line: bytes::Bytes, source: &str, number| {
+            let (is_blank, place) =
+                (line.trim_ascii().is_empty(), || framing.place(source, number));
             let mut record = builder.record(line);
-            encoders.encode(&mut record, || framing.place(source, number)).map(|()| record)
+            // With -Z, an empty line is a null.
+            if skips_blank_lines && is_blank && record.value.is_some() {
+                Ok(None)
+            } else if self.replay.replay {
+                Box::pin(replay.record(record))
+                    .await
+                    .map(Some)
+                    .map_err(|reason| Error::Usage(printable(&format!("{}: {reason}", place()))))
+            } else {
+                encoders.encode(&mut record, place).map(|()| Some(record))
+            }
         };
         let mut report = Report::new(context, &self.output, self.verbose);
         // No progress bar for input of unknown size, which may be typed at the terminal.
@@ -223,7 +265,7 @@ async fn unless_stopped<T>(
 async fn send_all(
     sink: &mut Sink,
     mut input: Receiver<Result<Block, Error>>,
-    build: impl Fn(bytes::Bytes, &str, usize) -> Result<ProducerRecord, Error>,
+    build: impl AsyncFn(bytes::Bytes, &str, usize) -> Result<Option<ProducerRecord>, Error>,
     mut pace: Pace,
     sent: Sender<DeliveryFuture>,
     progress: Option<Progress>,
@@ -237,7 +279,7 @@ async fn send_all(
         pace.was_idle(idle_since, Instant::now());
         let Block { records, bytes, source, records_before } = block?;
         for (number, line) in (records_before + 1..).zip(records) {
-            let record = build(line, &source, number)?;
+            let Some(record) = build(line, &source, number).await? else { continue };
             pace.next().await;
             // Reserve the slot first, so that every queued record is awaited. The channel is closed
             // only if an earlier delivery failed, and the caller reports that error.

@@ -2,6 +2,7 @@
 //! binary reads the bucket, since that needs a node's configuration.
 
 mod report;
+mod schemas;
 mod target;
 
 use std::{collections::BTreeSet, pin::pin};
@@ -10,9 +11,12 @@ use clap::Args;
 use client::env::{Clock as _, SystemClock};
 use futures_util::{StreamExt as _, stream};
 use protocol::{TopicName, TopicPartition};
-use tiering::restore::{DamagedTopic, Inventory, Plan, TopicPlan};
+use tiering::{
+    SchemasUpload,
+    restore::{DamagedTopic, Inventory, Plan, TopicPlan},
+};
 
-use self::report::{GroupView, Report, TopicView};
+use self::report::{GroupView, Report, SchemasView, TopicView};
 pub use self::target::{RestoreTarget, TargetLogs};
 use crate::{
     Context, Error,
@@ -26,6 +30,9 @@ use crate::{
 
 /// The most topics or groups that are being restored at once.
 const CONCURRENCY_MAX: usize = 16;
+
+/// The replication factor of a restored `_schemas`, if there are enough brokers.
+const SCHEMAS_REPLICAS: i16 = 3;
 
 /// The flags of `ottla restore`, other than those of the node's configuration.
 #[derive(Debug, Args)]
@@ -104,7 +111,7 @@ impl RestoreFlags {
         Err(error.with_tip(format!("--from takes one of: {}", printable(&clusters.join(", ")))))
     }
 
-    /// Restores the topics and then the group offsets, or without a `target` only shows them. `unread_uploads` has an
+    /// Restores the schemas, the topics and the group offsets, or without a `target` only shows them. `unread_uploads` has an
     /// error for each upload of group offsets that is missing from the inventory. `check_source_is_gone` precedes the
     /// effect of `--own-objects`.
     ///
@@ -115,6 +122,7 @@ impl RestoreFlags {
         old_cluster_id: &str,
         inventory: &Inventory,
         unread_uploads: Vec<String>,
+        schemas: Option<Result<SchemasUpload, String>>,
         target: Option<&RestoreTarget>,
         check_source_is_gone: impl Future<Output = Result<(), String>>,
         mut context: Context,
@@ -130,8 +138,18 @@ impl RestoreFlags {
         }
         let mut report = Report::new(old_cluster_id, self.dry_run, self.own_objects);
         let mut failures = Vec::new();
+        match schemas {
+            Some(Ok(upload)) => {
+                report.schemas =
+                    Some(Box::pin(self.restore_schemas(upload, target, &mut failures)).await)
+            }
+            Some(Err(error)) => {
+                failures.push(Error::Cluster(format!("the schemas are not restored: {error}")))
+            }
+            None => {}
+        }
         let restored = self.restore_topics(&plan, target, &mut report, &mut failures).await;
-        let missing = self.missing_topics(&plan, old_cluster_id);
+        let missing = self.missing_topics(&plan, report.schemas.is_some(), old_cluster_id);
         for damaged in &plan.damaged {
             let error = damage(damaged);
             // A log without a name must not fail every restore of other topics.
@@ -163,6 +181,31 @@ impl RestoreFlags {
             )));
         }
         context.report_failures(failures).map_err(explain)
+    }
+
+    async fn restore_schemas(
+        &self,
+        upload: SchemasUpload,
+        target: Option<&RestoreTarget>,
+        failures: &mut Vec<Error>,
+    ) -> SchemasView {
+        let records: Vec<_> = upload.records.into_iter().map(|it| (it.key, it.value)).collect();
+        let snapshot = registry::Registry::from_records((0..).zip(&records));
+        let mut view = SchemasView::planned(
+            snapshot.version_count(),
+            upload.uploaded_at.0,
+            SystemClock.now().0,
+        );
+        if let Some(target) = target {
+            let factor = self
+                .replication_factor
+                .unwrap_or_else(|| target.broker_count().min(SCHEMAS_REPLICAS));
+            let result =
+                self.connect.within(target.restore_schemas(&records, &snapshot, factor)).await;
+            view.finish(&result);
+            failures.extend(result.err());
+        }
+        view
     }
 
     /// Lets a restored topic delete the old objects, unless a second restore could get more out of them.
@@ -270,10 +313,13 @@ impl RestoreFlags {
     }
 
     /// An error for each topic of `--topic` that the plan lacks, or for an empty plan.
-    fn missing_topics(&self, plan: &Plan, cluster_id: &str) -> Vec<Error> {
+    fn missing_topics(&self, plan: &Plan, has_schemas: bool, cluster_id: &str) -> Vec<Error> {
         let damaged = plan.damaged.iter().filter_map(|topic| topic.name.as_ref());
         let names = plan.topics.iter().map(|topic| &topic.name).chain(damaged);
-        let names: BTreeSet<_> = names.map(TopicName::as_str).collect();
+        let names: BTreeSet<_> = names
+            .map(TopicName::as_str)
+            .chain(has_schemas.then_some(metadata::SCHEMAS_TOPIC))
+            .collect();
         if self.topics.is_empty() && names.is_empty() && plan.damaged.is_empty() {
             return vec![Error::NotFound(format!("cluster {cluster_id} has no tiered topics"))];
         }

@@ -115,15 +115,26 @@ pub(crate) fn rfc3339(millis: i64) -> String {
     }
 }
 
-/// Splits off the UTC offset, and returns it in minutes.
-fn split_utc_offset(time: &str) -> Option<(&str, i64)> {
-    if let Some(time) = time.strip_suffix(['Z', 'z']) {
-        return Some((time, 0));
-    }
-    let Some(at) = time.find(['+', '-']) else { return Some((time, 0)) };
-    let (hours, minutes) = time[at + 1..].split_once(':')?;
-    let minutes = number::<i64>(hours, 2, 0..=23)? * 60 + number::<i64>(minutes, 2, 0..=59)?;
-    Some((&time[..at], if time[at..].starts_with('-') { -minutes } else { minutes }))
+/// Splits off a zone such as Z, UTC, +01:00, +0100 or UTC+01, and returns its offset in minutes.
+fn split_utc_offset(text: &str) -> Option<(&str, i64)> {
+    let (time, zone) = text.split_at(
+        text.find(|c: char| !c.is_ascii_digit() && !":.".contains(c)).unwrap_or(text.len()),
+    );
+    let zone = zone.trim();
+    let (sign, digits) = match zone.strip_prefix("UTC").unwrap_or(zone) {
+        "" | "Z" | "z" => return Some((time, 0)),
+        offset => offset
+            .strip_prefix('+')
+            .map(|it| (1, it))
+            .or_else(|| offset.strip_prefix('-').map(|it| (-1, it)))?,
+    };
+    let (hours, rest) = digits.split_at_checked(2)?;
+    let minutes = if rest.is_empty() {
+        0
+    } else {
+        number(rest.strip_prefix(':').unwrap_or(rest), 2, 0..=59)?
+    };
+    Some((time, sign * (number::<i64>(hours, 2, 0..=23)? * 60 + minutes)))
 }
 
 /// Parses 12:30, 12:30:59 or 12:30:59.999.

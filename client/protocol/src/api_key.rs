@@ -184,6 +184,10 @@ api_keys! {
     ManageRemoteLogs = 10_066,
     /// Ottla's extension, between brokers: loads share-partitions that have pending dead letters.
     ResumeDeadLetters = 10_067,
+/// Ottla's extension: a request of the schema registry's REST API.
+CallRegistry = 10_068,
+/// Ottla's extension, between brokers: reads the committed records of `_schemas`.
+ReadSchemas = 10_069,
 }
 
 impl ApiKey {

@@ -304,6 +304,10 @@ bugs! {
     JournalNotSynced,
     /// A truncation leaves the journal's entries valid, so that a replay revives the records.
     TruncationKeepsJournalEntries,
+    /// The schema registry decides a change without an earlier one that is not yet committed.
+    RegistryIgnoresUncommitted,
+    /// A broker says that a schema does not exist, without the latest changes of the registry.
+    RegistryServesStaleState,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

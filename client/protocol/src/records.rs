@@ -39,7 +39,7 @@ pub use header::{
 };
 pub use record::{HeaderRefs, Record, RecordHeader, RecordRef, Records};
 pub use rewrite::{Retained, recompress};
-pub use stream::{DECOMPRESSED_BYTES_MAX, RECORD_TOO_LARGE, RecordInfo, RecordStream};
+pub use stream::{DECOMPRESSED_BYTES_MAX, RECORD_TOO_LARGE, RecordField, RecordInfo, RecordStream};
 pub use validate::{RecordsSummary, check_records, validate, validate_produced};
 
 #[cfg(test)]

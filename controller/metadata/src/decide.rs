@@ -37,6 +37,7 @@ mod producer_ids;
 mod reassignments;
 mod registration;
 mod remote_logs;
+mod schemas;
 mod scram_credentials;
 mod slow_log_dirs;
 mod unresponsive;
@@ -51,6 +52,7 @@ pub use features::{FeatureUpdate, UpgradeType};
 pub use full_log_dirs::FullLogDirs;
 pub use mirrors::MirrorAclPlan;
 pub use remote_logs::Purge;
+pub use schemas::{REGISTRY_FEATURE, SCHEMAS_TOPIC};
 pub use scram_credentials::{DeriveScramKeys, ScramKeys, scram_credential_record};
 pub use unresponsive::EarlyFencing;
 

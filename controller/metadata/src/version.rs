@@ -54,6 +54,9 @@ impl MetadataVersion {
     /// The first level at which a share-partition's state is stored as changes, with the epochs of its log.
     pub const SHARE_STATE_CHANGES: Self = Self(6);
 
+    /// The first level at which every broker can lead `_schemas` for the schema registry, and validates records.
+    pub const SCHEMA_REGISTRY: Self = Self(6);
+
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]
     pub fn from_level(level: i16) -> Option<Self> {

@@ -14,6 +14,7 @@ pub(super) mod presets;
 mod reconciliation;
 mod records;
 mod restore;
+mod schemas;
 mod security;
 mod site;
 mod transactions;
@@ -60,6 +61,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("ShareGroup", |part| Box::pin(groups::share(part))),
     ("ChangingQueues", |part| Box::pin(changing_queues::run(part))),
     ("StreamsGroup", |part| Box::pin(groups::stream(part))),
+    ("Registry", |part| Box::pin(schemas::run(part))),
     ("Security", |part| Box::pin(security::change_access(part))),
     ("Misdirect", |part| Box::pin(security::run_strangers(part))),
     ("Monitoring", |part| Box::pin(monitoring::run(part))),

@@ -10,6 +10,7 @@ mod mirroring;
 mod network;
 mod produce;
 mod read;
+mod schemas;
 mod search;
 mod security;
 mod startup;
@@ -72,6 +73,7 @@ fn single_node_cells() -> Vec<Cell> {
         librdkafka::cells(),
         read::cells(),
         search::cells(),
+        schemas::cells(),
         latency::cells(),
         startup::cells(),
         memory::cells(),

@@ -23,6 +23,8 @@ pub(crate) enum Payload {
     Json,
     /// The same positions as one valid document, which is padded with spaces.
     Document,
+    /// Noise that names the schema with id 1.
+    Framed,
 }
 
 impl Payload {
@@ -31,6 +33,9 @@ impl Payload {
         let mut rng = SplitMix64(7);
         std::iter::repeat_with(move || match self {
             Self::Noise => noise(&mut rng, size),
+            Self::Framed => {
+                [0, 0, 0, 0, 1].into_iter().chain(noise(&mut rng, size)).take(size).collect()
+            }
             Self::Json => json(&mut rng, size),
             Self::Document => document(&mut rng, size),
         })

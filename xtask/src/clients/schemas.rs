@@ -1,23 +1,53 @@
-//! confluent-kafka's Avro, Protobuf and JSON Schema serializers against `ottla consume`, `ottla
-//! produce` and the console. The program in `clients/schemas` starts a node and a mock registry.
+//! Real serializers: against `ottla consume`, `ottla produce` and the console with a mock registry, and against the
+//! built-in registry. The programs in `clients/schemas` start their own nodes.
 
 use super::{CLIENT_TIMEOUT, checks_step, ottla};
 use crate::project::require;
-use crate::python;
 use crate::step::{Outcome, StepContext};
+use crate::{go, npm, python};
 use anyhow::Result;
+use serde_json::json;
+use std::process::Command;
 
 const REQUIREMENTS: &str = include_str!("../../clients/schemas/requirements.txt");
 
 pub(crate) fn schemas(context: &mut StepContext<'_>) -> Result<Outcome> {
     checks_step(context, |context| {
         require(&["openssl"])?;
-        let python = python::environment(context.project, "schemas", REQUIREMENTS)?;
-        let clients = context.project.clients();
-        let mut program = python::program(&python, &clients, "schemas/with_confluent_kafka.py");
-        let fixture = context.project.root.join("broker/testkit/fixtures/python");
-        program.env("PYTHONPATH", std::env::join_paths([clients, fixture])?);
-        program.env("OTTLA", ottla(context)?);
+        let mut program = program(context, "schemas/with_confluent_kafka.py")?;
         context.log.run(&mut program, CLIENT_TIMEOUT)
     })
+}
+
+pub(crate) fn built_in_registry(context: &mut StepContext<'_>) -> Result<Outcome> {
+    checks_step(context, |context| {
+        let (sources, franz_go) = (
+            context.project.clients().join("schemas"),
+            context.project.target.join("go/franz-go-registry"),
+        );
+        let modules =
+            npm::modules(context, "schemaregistry", &["@confluentinc/schemaregistry@1.10.1"])?;
+        context.build(
+            go::command(context.project, &sources.join("franz-go"), "build")?
+                .arg("-o")
+                .arg(&franz_go),
+        )?;
+        let others =
+            [json!([franz_go]), json!(["node", sources.join("with_confluent_javascript.js")])];
+        let mut program = program(context, "schemas/built_in_registry.py")?;
+        context.log.run(
+            program.args(others.map(|it| it.to_string())).env("NODE_PATH", modules),
+            CLIENT_TIMEOUT,
+        )
+    })
+}
+
+fn program(context: &mut StepContext<'_>, file: &str) -> Result<Command> {
+    let python = python::environment(context.project, "schemas", REQUIREMENTS)?;
+    let clients = context.project.clients();
+    let mut program = python::program(&python, &clients, file);
+    let fixture = context.project.root.join("broker/testkit/fixtures/python");
+    program.env("PYTHONPATH", std::env::join_paths([clients, fixture])?);
+    program.env("OTTLA", ottla(context)?);
+    Ok(program)
 }

@@ -134,15 +134,19 @@ impl Endpoints {
         self.controller_listeners.contains(&listener.name)
     }
 
-    /// Parses `ottla.admin.listener`, whose port no other listener may use.
-    pub(super) fn admin_listener(
+    /// Parses the address of an HTTP listener, whose port no other listener may use.
+    pub(super) fn http_listener(
         &self,
         settings: &Settings,
+        key: &str,
+        usual_port: u16,
     ) -> Result<Option<Address>, ConfigError> {
-        let Some(text) = settings.text("ottla.admin.listener") else { return Ok(None) };
-        let setting = settings.describe("ottla.admin.listener");
+        let Some(text) = settings.text(key) else { return Ok(None) };
+        let setting = settings.describe(key);
         let Some(address) = Address::parse(text.trim()) else {
-            return rule_error(format!("{setting}: expected host:port, such as 127.0.0.1:9644"));
+            return rule_error(format!(
+                "{setting}: expected host:port, such as 127.0.0.1:{usual_port}"
+            ));
         };
         let clash = self.listeners.iter().find(|own| own.port == address.port && own.port != 0);
         match clash {

@@ -124,7 +124,9 @@ impl TlsSettings {
                 listeners.insert(name.clone(), listener);
             }
         }
-        let has_admin = settings.text("ottla.admin.listener").is_some()
+        let has_admin = ["ottla.admin.listener", "ottla.registry.listener"]
+            .iter()
+            .any(|key| settings.text(key).is_some())
             && settings.text("ottla.admin.security.protocol").is_some_and(|it| it == "SSL");
         let mut admin = TlsListener::new(ADMIN, &overrides, default_trust, false);
         if listeners.contains_key(&ADMIN.to_ascii_uppercase()) {
@@ -333,6 +335,13 @@ impl TlsListener {
             None if self.prefixed.contains(key) => format!("{}{key}", self.prefix()),
             None => key.to_owned(),
         }
+    }
+
+    /// Whether a client needs a certificate.
+    pub fn requires_certificates(&self) -> bool {
+        self.values
+            .get(CLIENT_AUTH)
+            .is_some_and(|it| it.expose().trim().eq_ignore_ascii_case("required"))
     }
 
     pub(crate) fn allows_dn_changes(&self) -> bool {

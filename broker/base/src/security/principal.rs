@@ -41,7 +41,7 @@ impl Principal {
     }
 
     /// Splits `kind:name` at its first colon.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         text.split_once(':').map(|(kind, name)| Self::new(kind, name))
     }
 

@@ -25,6 +25,8 @@ pub struct RecordError {
 #[derive(Clone, Copy, Debug)]
 enum Violation {
     NoKey,
+    /// The key or the value.
+    NoSchema(&'static str),
     Timestamp(Timestamp),
 }
 
@@ -57,11 +59,18 @@ impl RecordRules {
     }
 
     #[inline]
-    pub(super) fn check(&mut self, index: i32, record: &RecordInfo) {
+    pub(super) fn check(
+        &mut self,
+        index: i32,
+        record: &RecordInfo,
+        without_schema: Option<&'static str>,
+    ) {
         if self.needs_keys && !record.has_key {
             self.add_violation(index, Violation::NoKey);
         } else if !self.allows(record.timestamp) {
             self.add_violation(index, Violation::Timestamp(record.timestamp));
+        } else if let Some(part) = without_schema {
+            self.add_violation(index, Violation::NoSchema(part));
         }
     }
 
@@ -81,7 +90,7 @@ impl RecordRules {
     pub(super) fn finish(self) -> Result<(), RefusedBatch> {
         let Some(cause) = self.cause else { return Ok(()) };
         let error = match cause {
-            Violation::NoKey => ErrorCode::InvalidRecord,
+            Violation::NoKey | Violation::NoSchema(_) => ErrorCode::InvalidRecord,
             Violation::Timestamp(_) => ErrorCode::InvalidTimestamp,
         };
         let message = Some(self.describe(cause));
@@ -93,6 +102,9 @@ impl RecordRules {
     fn describe(&self, violation: Violation) -> String {
         match violation {
             Violation::NoKey => "Compacted topic cannot accept message without key.".to_owned(),
+            Violation::NoSchema(part) => format!(
+                "The {part} names no schema, and the topic has confluent.{part}.schema.validation=true."
+            ),
             Violation::Timestamp(timestamp) => format!(
                 "Timestamp {timestamp} of the message is out of range. \
                  The timestamp should be within [{}, {}]",

@@ -48,7 +48,7 @@ impl BatchValidator {
         zstd_allowed: bool,
         now: Timestamp,
     ) -> Result<ProducedBatch, RefusedBatch> {
-        let batch = ReceivedBatch::new(bytes, &config, zstd_allowed)?;
+        let mut batch = ReceivedBatch::new(bytes, &config, zstd_allowed)?;
         if !self.validates_compressed && batch.may_skip_records(&config, now) {
             let max_timestamp = batch.header.max_timestamp;
             return batch.finish(max_timestamp, &config, now);

@@ -3,6 +3,7 @@
 use std::{collections::HashMap, str::FromStr, sync::Arc};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use registry::{hyphenated, parse_uuid};
 
 use super::{
     binary::{Input, put_bytes, put_count, put_long},
@@ -12,7 +13,7 @@ use super::{
 use crate::{
     excerpt::excerpt,
     failure::{Failure, some_of},
-    format::{float_json, hyphenated, parse_uuid},
+    format::{float_json, integer},
     json::{Json, put_json},
 };
 
@@ -88,6 +89,26 @@ impl Scalar {
         }
     }
 
+    /// A value of this type, as JSON.
+    pub(super) fn sample(&self) -> String {
+        let text = match self {
+            Self::Null => return "null".to_owned(),
+            Self::Boolean => return "false".to_owned(),
+            Self::Int | Self::Long | Self::Float | Self::Double => return "0".to_owned(),
+            Self::String => String::new(),
+            Self::UuidString | Self::Binary(_, Form::Uuid) => hyphenated(&[0; 16]),
+            Self::Enum { symbols, .. } => {
+                symbols.first().map(ToString::to_string).unwrap_or_default()
+            }
+            Self::Temporal(temporal) => temporal.text(0).unwrap_or_default(),
+            Self::Binary(_, Form::Decimal(_)) => "0".to_owned(),
+            Self::Binary(size, Form::Base64) => {
+                STANDARD.encode([0; 256].get(..size.unwrap_or(0)).unwrap_or_default())
+            }
+        };
+        serde_json::Value::from(text).to_string()
+    }
+
     /// Appends the next value as JSON.
     pub(super) fn decode(&self, input: &mut Input<'_>, out: &mut Vec<u8>) -> Result<(), Failure> {
         match self {
@@ -131,8 +152,10 @@ impl Scalar {
         match (self, json) {
             (Self::Null, Json::Null) => {}
             (Self::Boolean, Json::Boolean(value)) => out.push((*value).into()),
-            (Self::Int, Json::Number(text)) => put_long(text.parse::<i32>().ok()?.into(), out),
-            (Self::Long, Json::Number(text)) => put_long(text.parse().ok()?, out),
+            (Self::Int, Json::Number(text)) => {
+                put_long(i32::try_from(integer(text)?).ok()?.into(), out)
+            }
+            (Self::Long, Json::Number(text)) => put_long(integer(text)?.try_into().ok()?, out),
             (Self::Float, _) => out.extend(float::<f32>(json)?.to_le_bytes()),
             (Self::Double, _) => out.extend(float::<f64>(json)?.to_le_bytes()),
             (Self::UuidString, Json::String(text))

@@ -9,7 +9,7 @@ use std::{
 };
 
 use super::{
-    scalar::Origin,
+    scalar::{Origin, Scalar},
     type_table::{Kind, Record, Type, TypeId},
 };
 use crate::{
@@ -111,7 +111,18 @@ impl Union {
         // A default belongs to the first branch that accepts it, in the schema's order.
         let mut scratch = Vec::new();
         let first = (origin == Origin::Default).then_some(0..self.branches.len());
-        for position in first.into_iter().flatten().chain(self.scalars.iter().copied()) {
+        let positions = first.into_iter().flatten().chain(self.scalars.iter().copied());
+        // 2.0 is an integer only if no other branch takes it.
+        let is_fraction = matches!(json, Json::Number(text) if text.contains(['.', 'e', 'E']));
+        let is_last = |at: &usize| {
+            is_fraction
+                && matches!(
+                    self.kind(*at, types),
+                    Kind::Scalar(Scalar::Int | Scalar::Long | Scalar::Temporal(_))
+                )
+        };
+        for position in positions.clone().filter(|at| !is_last(at)).chain(positions.filter(is_last))
+        {
             work.spend(trial_cost(size))?;
             if let Kind::Scalar(scalar) = self.kind(position, types)
                 && scalar.encode(json, origin, &mut scratch).is_some()

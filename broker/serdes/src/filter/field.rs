@@ -2,12 +2,14 @@
 //!
 //! The value is read as a stream: no tree is built, and everything beside the path is skipped.
 
+use std::sync::LazyLock;
 use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
 
+use regex::Regex;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::Text;
-use crate::{Part, Record, View, limits::DEPTH_MAX};
+use crate::{Error, Part, Record, View, limits::DEPTH_MAX};
 
 const SYNTAX: &str = "expected a path, alone or with one of = != < <= > >= ~ and a value, such as \
                       customer.id=7, items[0].price>10 or \"a.b\"~text";
@@ -16,6 +18,7 @@ const SYNTAX: &str = "expected a path, alone or with one of = != < <= > >= ~ and
 /// no index, any element may match. A path that starts with `$key` reads the key.
 #[derive(Clone, Debug)]
 pub struct FieldFilter {
+    text: String,
     part: Part,
     path: Vec<Step>,
     condition: Condition,
@@ -51,12 +54,29 @@ struct Number {
 }
 
 impl FieldFilter {
-    /// Text that is not JSON matches nothing.
     pub(super) fn matches(&self, view: &View<'_, impl Record>) -> bool {
-        let Some(Ok(json)) = view.readable(self.part).map(str::from_utf8) else { return false };
-        let mut deserializer = serde_json::Deserializer::from_str(json);
-        let walk = Walk { path: &self.path, condition: &self.condition };
-        walk.deserialize(&mut deserializer).unwrap_or(false) && deserializer.end().is_ok()
+        self.holds(&self.condition, view)
+    }
+
+    /// Whether the record has the field, with any value.
+    pub fn is_present(&self, view: &View<'_, impl Record>) -> bool {
+        self.holds(&Condition::Exists, view)
+    }
+
+    /// Text that is not JSON matches nothing.
+    fn holds(&self, condition: &Condition, view: &View<'_, impl Record>) -> bool {
+        let Some(bytes) = view.readable(self.part) else { return false };
+        let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let mut deserializer = serde_json::Deserializer::from_slice(json);
+        let found = Walk { path: &self.path, condition }.deserialize(&mut deserializer);
+        found.and_then(|found| deserializer.end().map(|()| found)).unwrap_or_else(|error| {
+            if json.trim_ascii_start().starts_with(b"{") {
+                view.malformed.get_or_init(|| {
+                    (self.part, Error::Data(format!("it is not valid JSON: {error}")))
+                });
+            }
+            false
+        })
     }
 }
 
@@ -99,7 +119,10 @@ impl Operand {
         let (field, operand) = match (field, self.number) {
             (Field::Null, _) => return (self.text == "null").then_some(Ordering::Equal),
             (_, None) => return Some((*field.text()).cmp(&self.text)),
-            (Field::Text(text), Some(operand)) => (Number::parse(text)?, operand),
+            (Field::Text(text), Some(operand)) => match Number::parse(text) {
+                Some(number) => (number, operand),
+                None => return Some(text.cmp(&self.text)),
+            },
             (Field::Number(number), Some(operand)) => (number, operand),
         };
         match field.integer.zip(operand.integer) {
@@ -229,6 +252,12 @@ impl Visitor<'_> for IsNamed<'_> {
     }
 }
 
+impl fmt::Display for FieldFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
 impl FromStr for FieldFilter {
     type Err = String;
 
@@ -242,7 +271,7 @@ impl FromStr for FieldFilter {
             (">=", &[Greater, Equal]),
             (">", &[Greater]),
         ];
-        let text = text.trim();
+        let (text, whole) = (text.trim(), text.to_owned());
         let (part, text) = match text.strip_prefix("$key") {
             Some(rest) if rest.starts_with(ends_name) => (Part::Key, rest),
             _ => (Part::Value, text),
@@ -251,17 +280,17 @@ impl FromStr for FieldFilter {
         let comparison =
             COMPARISONS.iter().find_map(|(sign, orders)| Some((*orders, rest.strip_prefix(sign)?)));
         let condition = if let Some((orders, value)) = comparison {
-            Condition::Compares(orders, operand(value))
+            Condition::Compares(orders, operand(value)?)
         } else if let Some(value) = rest.strip_prefix("!=") {
-            Condition::Differs(operand(value))
+            Condition::Differs(operand(value)?)
         } else if let Some(value) = rest.strip_prefix('~') {
-            Condition::Contains(Text::new(&operand(value).text)?)
+            Condition::Contains(Text::new(&operand(value)?.text)?)
         } else if rest.is_empty() {
             Condition::Exists
         } else {
             return Err(SYNTAX.to_owned());
         };
-        Ok(Self { part, path, condition })
+        Ok(Self { text: whole, part, path, condition })
     }
 }
 
@@ -298,10 +327,27 @@ fn parse_path(text: &str) -> Option<(Vec<Step>, &str)> {
     None
 }
 
-fn operand(text: &str) -> Operand {
+fn operand(text: &str) -> Result<Operand, String> {
+    /// The operators of other languages, which would otherwise become part of the value.
+    static FOREIGN: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?i)^[=>~]|^<\s*\d|(\|\||\s(and|or|&)\s)\s*[\w.$\[\]]+\s*(!=|[=<>~])")
+            .expect("the pattern is valid")
+    });
     let text = text.trim();
-    match serde_json::from_str(text) {
-        Ok(text) => Operand { text, number: None },
-        Err(_) => Operand { text: text.to_owned(), number: Number::parse(text) },
+    match unquoted(text) {
+        Some(text) => Ok(Operand { text, number: None }),
+        None if FOREIGN.is_match(text) => Err(format!(
+            "the operators are = != < <= > >= ~, and && joins conditions; if {text} is the value, put it in quotes"
+        )),
+        None => Ok(Operand { text: text.to_owned(), number: Number::parse(text) }),
     }
+}
+
+/// The content of a JSON string, or of single quotes.
+pub(super) fn unquoted(text: &str) -> Option<String> {
+    let single = text
+        .strip_prefix('\'')
+        .and_then(|it| it.strip_suffix('\''))
+        .filter(|it| !it.contains('\''));
+    single.map(str::to_owned).or_else(|| serde_json::from_str(text).ok())
 }

@@ -49,7 +49,7 @@ fn fields_are_compared_as_numbers_or_text() {
         "id=9007199254740992",
         "state=NEW",
         "state!=new",
-        "state>1",
+        "state<1",
         "state.x",
         "note>a",
         "customer~zip",
@@ -131,5 +131,26 @@ proptest! {
             prop_assert!(!has_field(&condition, b"["));
             has_field(&condition, ORDER.as_bytes());
         }
+    }
+}
+
+#[test]
+fn conditions_are_joined_and_quoted_and_foreign_operators_are_refused() {
+    let parse = |text: &str| text.parse::<Conditions<FieldFilter>>().map(|it| it.0.len());
+    for (text, count) in
+        [("a=1&&b=2", 2), ("a='x && y'", 1), ("a=it's && b=\"'&&\"", 2), ("a=black and white", 1)]
+    {
+        assert_eq!(parse(text), Ok(count), "{text}");
+    }
+    for text in ["a=1 || b=2", "a='x' AND b='y'", "a=>1", "a<>1", "a=~x", "a=1 &&"] {
+        assert!(parse(text).is_err(), "{text}");
+    }
+    assert!(has_field("a='x'", br#"{"a":"x"}"#) && has_field("a>2025", br#"{"a":"2026-01-01"}"#));
+}
+
+#[test]
+fn text_is_found_in_any_escaping() {
+    for stored in [r"a\u0026b\/\ud83d\ude00", r"\u0041&b/😀\", r"a\\u0026b\\\/😀"] {
+        assert!(Text::new("a&b/😀").unwrap().is_in(stored.as_bytes()), "{stored}");
     }
 }

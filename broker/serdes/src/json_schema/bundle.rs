@@ -30,13 +30,16 @@ pub(super) struct Bundle {
     pub(super) documents: Vec<(String, Value)>,
     /// The first is the root.
     pub(super) nodes: Vec<Node>,
+    /// For [`formats::FACTORS`].
+    pub(super) factors: Vec<f64>,
 }
 
 /// Bundles the first of the named documents.
 pub(super) fn bundle(documents: &[(&str, Value)]) -> Result<Bundle, String> {
     let (references, root) = References::new(documents)?;
     let (nodes, targets, pending, patterns) = Default::default();
-    let mut copier = Copier { references, nodes, targets, pending, patterns, steps: 0 };
+    let mut copier =
+        Copier { references, nodes, targets, pending, patterns, factors: Vec::new(), steps: 0 };
     copier.target(root)?;
     let mut documents = Vec::new();
     while let Some((index, place)) = copier.pending.pop() {
@@ -47,7 +50,7 @@ pub(super) fn bundle(documents: &[(&str, Value)]) -> Result<Bundle, String> {
         }
         documents.push((url(index), document));
     }
-    Ok(Bundle { documents, nodes: copier.nodes })
+    Ok(Bundle { documents, nodes: copier.nodes, factors: copier.factors })
 }
 
 fn url(index: usize) -> String {
@@ -62,6 +65,7 @@ struct Copier<'a> {
     /// The targets that are not yet copied. A chain of references causes no recursion.
     pending: Vec<(usize, Place<'a>)>,
     patterns: Patterns,
+    factors: Vec<f64>,
     /// The work of copying, and of the validator's check of the copies.
     steps: usize,
 }
@@ -118,7 +122,7 @@ impl<'a> Copier<'a> {
                 copy.insert(name.clone(), value);
             }
         }
-        formats::adjust(&mut copy, draft);
+        formats::adjust(&mut copy, draft, &mut self.factors);
         self.nodes[index] = node;
         Ok(copy.into())
     }

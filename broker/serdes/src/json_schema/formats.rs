@@ -1,28 +1,32 @@
 //! The checks of `format`, and those of `multipleOf` for decimal fractions.
 
-use std::error::Error;
+use std::{cell::RefCell, error::Error};
 
 use boon::Format;
-use serde_json::{Map, Value};
+use num_bigint::BigInt;
+use serde_json::{Map, Value, json};
 
 use super::keywords::Draft;
 
 /// The formats whose checks may take quadratic time.
 const UNCHECKED: [&str; 3] = ["regex", "idn-hostname", "idn-email"];
 
-/// The validator divides in floating point, where 19.99 is no multiple of 0.01. These formats
-/// replace such a `multipleOf`.
-pub(super) const DECIMALS: [(f64, Format); 6] = [
-    (1e-1, Format { name: "as a multipleOf 0.1", func: has_decimals::<1> }),
-    (1e-2, Format { name: "as a multipleOf 0.01", func: has_decimals::<2> }),
-    (1e-3, Format { name: "as a multipleOf 0.001", func: has_decimals::<3> }),
-    (1e-4, Format { name: "as a multipleOf 0.0001", func: has_decimals::<4> }),
-    (1e-5, Format { name: "as a multipleOf 0.00001", func: has_decimals::<5> }),
-    (1e-6, Format { name: "as a multipleOf 0.000001", func: has_decimals::<6> }),
-];
+/// The validator divides in floating point, where 19.99 is no multiple of 0.01. A format replaces each such `multipleOf`.
+/// A format is a bare function, so it finds its factor in [`FACTORS`].
+pub(super) const MULTIPLES: [Format; 16] = {
+    macro_rules! formats {
+        ($($at:literal)*) => { [$(Format { name: concat!("multipleOf ", $at), func: is_multiple::<$at> }),*] };
+    }
+    formats!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15)
+};
+
+thread_local! {
+    /// The factors of the schema that this thread is validating with.
+    pub(super) static FACTORS: RefCell<Vec<f64>> = RefCell::default();
+}
 
 /// Leaves a subschema with the `format` that is to be asserted, if any.
-pub(super) fn adjust(keywords: &mut Map<String, Value>, draft: Draft) {
+pub(super) fn adjust(keywords: &mut Map<String, Value>, draft: Draft, factors: &mut Vec<f64>) {
     let text = |name| keywords.get(name).and_then(Value::as_str);
     // Since 2019-09, a format is only an annotation. All known formats are for strings.
     if draft >= Draft::V2019
@@ -31,19 +35,36 @@ pub(super) fn adjust(keywords: &mut Map<String, Value>, draft: Draft) {
     {
         keywords.remove("format");
     }
-    let factor = keywords.get("multipleOf").and_then(Value::as_f64);
-    if let Some((_, format)) = DECIMALS.iter().find(|(unit, _)| Some(*unit) == factor)
-        && !keywords.contains_key("format")
+    let Some(factor) =
+        keywords.get("multipleOf").and_then(Value::as_f64).filter(|it| it.fract() > 0.0)
+    else {
+        return;
+    };
+    let at =
+        factors.iter().position(|it| it.to_bits() == factor.to_bits()).unwrap_or(factors.len());
+    if let Some(format) = MULTIPLES.get(at)
+        && let Value::Array(all) = keywords.entry("allOf").or_insert(json!([]))
     {
+        all.push(json!({ "format": format.name }));
         keywords.remove("multipleOf");
-        keywords.insert("format".to_owned(), format.name.into());
+        factors.extend((at == factors.len()).then_some(factor));
     }
 }
 
-fn has_decimals<const MAX: usize>(value: &Value) -> Result<(), Box<dyn Error>> {
-    let digits = value.as_f64().unwrap_or_default().to_string();
-    match digits.split_once('.') {
-        Some((_, decimals)) if decimals.len() > MAX => Err("it has too many decimals".into()),
-        _ => Ok(()),
+fn is_multiple<const AT: usize>(value: &Value) -> Result<(), Box<dyn Error>> {
+    let Some((number, factor)) = value.as_f64().zip(FACTORS.with_borrow(|it| it.get(AT).copied()))
+    else {
+        return Ok(());
+    };
+    // The shortest digits that give a double are those of the document.
+    let texts = [number, factor].map(|it| it.to_string());
+    let parts = texts.each_ref().map(|it| it.split_once('.').unwrap_or((it, "")));
+    let scale = parts[0].1.len().max(parts[1].1.len());
+    let [scaled, divisor] =
+        parts.map(|(whole, decimals)| format!("{whole}{decimals:0<scale$}").parse::<BigInt>());
+    if scaled? % divisor? == BigInt::ZERO {
+        Ok(())
+    } else {
+        Err(format!("{number} is not a multiple of {factor}").into())
     }
 }

@@ -79,7 +79,7 @@ fn violation_names_its_path_and_rule() {
     assert_eq!(encode(&schema, r#"{"items":[{}]}"#).unwrap_err(), error);
     for (members, part) in [
         (r#""sku":"é1""#, "at /items/0/sku: 'é1' does not match pattern"),
-        (r#""sku":"a1","price":19.999"#, "19.999 is not valid as a multipleOf 0.01"),
+        (r#""sku":"a1","price":19.999"#, "19.999 is not a multiple of 0.01"),
         (r#""sku":"a1","day":"2026-02-30""#, "rule format"),
         (r#""sku":"a1","old":1"#, "at /items/0/old: no value is allowed"),
         (r#""sku":"a1","\u001b":1"#, r"'\u{1b}' not allowed (rule additionalProperties"),

@@ -8,6 +8,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use super::{
     UNKNOWN,
     budget::Budget,
+    declared_name,
     fields::{Field, WireType, numbered, unzigzag, wire_type},
     well_known::{WellKnown, has_null, packed_type},
 };
@@ -93,12 +94,14 @@ impl Writer {
             let values = numbered(fields, field.number());
             known += values.len();
             if values.is_empty() && field.is_required() {
-                return Err(Failure::from("it is required, but absent").in_field(field.name()));
+                return Err(
+                    Failure::from("it is required, but absent").in_field(declared_name(&field))
+                );
             }
             // A field with presence would come back as set if its default were shown.
             if !values.is_empty() || !field.supports_presence() {
-                self.key(field.name())?;
-                self.field(&field, values).map_err(|it| it.in_field(field.name()))?;
+                self.key(declared_name(&field))?;
+                self.field(&field, values).map_err(|it| it.in_field(declared_name(&field)))?;
             }
         }
         if known < fields.len() {

@@ -8,6 +8,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use super::{
     UNKNOWN,
     budget::Budget,
+    declared_name,
     fields::{Field, WireType, wire_type},
     scalar::{self, expected},
     well_known::{WellKnown, has_null, packed_type},
@@ -103,7 +104,7 @@ impl Encoder {
                 message.get_field_by_name(key).or_else(|| message.get_field_by_json_name(key));
             let field = field.ok_or_else(|| no_such_field(message, key))?;
             if given.insert(field.number(), json).is_some() {
-                return Err(Failure::from("it is given twice").in_field(field.name()));
+                return Err(Failure::from("it is given twice").in_field(declared_name(&field)));
             }
         }
         let (mut out, mut oneofs) = (Vec::new(), BTreeMap::new());
@@ -112,17 +113,20 @@ impl Encoder {
                 |json: &&str| *json != "null" || !field.is_list() && has_null(&field.kind());
             let Some(json) = given.remove(&field.number()).copied().filter(is_set) else {
                 if field.is_required() {
-                    return Err(Failure::from("it is required, but absent").in_field(field.name()));
+                    return Err(
+                        Failure::from("it is required, but absent").in_field(declared_name(&field))
+                    );
                 }
                 continue;
             };
             if let Some(oneof) = field.field_descriptor_proto().oneof_index
                 && let Some(other) = oneofs.insert(oneof, field.clone())
             {
-                let reason = format!("{} is also set, and in the same oneof", other.name());
-                return Err(Failure::from(reason).in_field(field.name()));
+                let reason =
+                    format!("{} is also set, and in the same oneof", declared_name(&other));
+                return Err(Failure::from(reason).in_field(declared_name(&field)));
             }
-            self.field(&field, json, &mut out).map_err(|it| it.in_field(field.name()))?;
+            self.field(&field, json, &mut out).map_err(|it| it.in_field(declared_name(&field)))?;
         }
         out.extend(unknown);
         Ok(out)
@@ -226,7 +230,7 @@ impl Encoder {
 }
 
 fn no_such_field(message: &MessageDescriptor, key: &str) -> String {
-    let names = Vec::from_iter(message.fields().map(|it| it.name().to_owned())).join(", ");
+    let names = Vec::from_iter(message.fields().map(|it| declared_name(&it).to_owned())).join(", ");
     let (message, key) = (message.full_name(), excerpt(key));
     format!("{message} has no field \"{key}\"; its fields are: {}", excerpt(&names))
 }
@@ -237,7 +241,7 @@ fn unknown_fields(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Fa
     let mut input = &bytes[..];
     while !input.is_empty() {
         if let Some(known) = message.get_field(Field::read(&mut input)?.number) {
-            return Err(format!("it has the number of the field {}", known.name()).into());
+            return Err(format!("it has the number of the field {}", declared_name(&known)).into());
         }
     }
     Ok(bytes)

@@ -8,7 +8,7 @@ use prost_reflect::{
 };
 use protox::file::{FileResolver, GoogleFileResolver};
 
-use super::{built_in, prune::Pruner, text};
+use super::{prune::Pruner, text};
 use crate::{excerpt::excerpt, limits::REFERENCES_MAX};
 
 /// The name of the schema's own file.
@@ -77,7 +77,7 @@ impl Linker<'_> {
         if let Ok(file) = GoogleFileResolver::new().open_file(name) {
             return Ok(file.into());
         }
-        match (self.references.iter().find(|it| it.0 == name), built_in::text(name)) {
+        match (self.references.iter().find(|it| it.0 == name), registry::built_in_proto(name)) {
             (Some((_, text)), _) => parse(name, text),
             (None, Some(text)) => parse(name, &text),
             (None, None) => {

@@ -3,6 +3,8 @@
 //! prost-reflect trusts its descriptors. It parses options recursively, compares each field with
 //! each reserved range, stores the full name of each definition, and panics on some malformed ones.
 
+use std::collections::BTreeMap;
+
 use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, EnumOptions, FieldDescriptorProto, FieldOptions,
     FileDescriptorProto, MessageOptions, UninterpretedOption,
@@ -82,6 +84,7 @@ impl Pruner {
             oneof.options = None;
         }
         message.field.iter_mut().try_for_each(|it| self.field(it, scope))?;
+        separate_similar_names(&mut message.field);
         message.enum_type.iter_mut().try_for_each(|it| self.enumeration(it, scope))?;
         message.nested_type.iter_mut().try_for_each(|it| self.message(it, scope, depth + 1))
     }
@@ -108,6 +111,27 @@ impl Pruner {
         }
         Ok(())
     }
+}
+
+/// prost-reflect refuses names that differ only in case and underscores, which protoc accepts. Such fields get their number
+/// as a suffix, and are found by their JSON name.
+fn separate_similar_names(fields: &mut [FieldDescriptorProto]) {
+    let mut by_letters = BTreeMap::<_, Vec<_>>::new();
+    for field in fields {
+        by_letters
+            .entry(field.name().replace('_', "").to_ascii_lowercase())
+            .or_default()
+            .push(field);
+    }
+    for field in by_letters.into_values().filter(|it| it.len() > 1).flatten() {
+        let unique = format!("{}#{}", field.name(), field.number());
+        field.json_name = field.name.replace(unique);
+    }
+}
+
+/// A field's name in the `.proto` file.
+pub(crate) fn declared_name(field: &prost_reflect::FieldDescriptor) -> &str {
+    field.name().split('#').next().unwrap_or_default()
 }
 
 /// A boolean option of `.proto` text.

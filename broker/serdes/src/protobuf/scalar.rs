@@ -7,10 +7,8 @@ use prost_reflect::{
 };
 
 use super::{fields::zigzag, well_known::has_null};
+use crate::format::integer;
 use crate::{excerpt::excerpt, failure::Failure};
-
-/// A double holds every integer below this.
-const EXACT_INTEGER_MAX: f64 = (1_u64 << 53) as f64;
 
 /// The bytes of the value, without a tag or a length.
 pub(super) fn encode(kind: &Kind, json: &str) -> Result<Vec<u8>, Failure> {
@@ -77,11 +75,4 @@ fn bits(kind: &Kind, json: &str, text: &str) -> Option<u64> {
         Kind::Uint64 | Kind::Fixed64 => u64::try_from(integer(text)?).ok(),
         Kind::String | Kind::Bytes | Kind::Message(_) => None,
     }
-}
-
-/// Also accepts `1.0` and `1e3`, if they are exact.
-#[expect(clippy::cast_possible_truncation, reason = "the range and the fraction are checked")]
-fn integer(text: &str) -> Option<i128> {
-    let is_exact = |it: &f64| it.fract() == 0.0 && it.abs() < EXACT_INTEGER_MAX;
-    text.parse().ok().or_else(|| text.parse().ok().filter(is_exact).map(|it| it as i128))
 }

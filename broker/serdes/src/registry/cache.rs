@@ -6,8 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{http::Failure, lookup::Found};
-use crate::{Error, SchemaId, schema::Schema};
+use super::{Key, Subject, http::Failure, lookup::Found};
+use crate::{Error, SchemaId};
 
 /// The limit on cached schemas, and that on cached failures.
 pub(super) const ENTRIES_MAX: usize = 1000;
@@ -35,10 +35,10 @@ const DEBT_MAX: Duration = Duration::from_secs(10);
 /// have their own debt, so that they do not keep real schemas from being read.
 const LIKELY_ID_MAX: i32 = 1 << 20;
 
-type Outcome = Result<Arc<Schema>, Error>;
+type Outcome = Result<Arc<Found>, Error>;
 
 struct Entry {
-    schema: Arc<Schema>,
+    schema: Arc<Found>,
     bytes: usize,
     used_at: Instant,
     refresh_at: Instant,
@@ -46,20 +46,49 @@ struct Entry {
 
 #[derive(Default)]
 pub(super) struct Cache {
-    schemas: BTreeMap<SchemaId, Entry>,
+    schemas: BTreeMap<Key, Entry>,
     bytes: usize,
     /// Each with its expiry. They are apart from the schemas, so that they evict none.
-    failures: BTreeMap<SchemaId, (Instant, Error)>,
+    failures: BTreeMap<Key, (Instant, Error)>,
     outage: Option<(Instant, Error)>,
-    /// The end of the debt, and the last failure, for likely and for unlikely ids.
-    debts: [Option<(Instant, Error)>; 2],
+    /// The end of the debt, and the last failure, by [`debt_index`].
+    debts: [Option<(Instant, Error)>; 6],
+    /// By the unqualified name, each with its expiry.
+    subjects: BTreeMap<String, (Instant, Subject)>,
 }
 
 impl Cache {
-    /// `None` if the caller is to ask the registry, and to [`Self::insert`] the result.
-    pub(super) fn get(&mut self, id: SchemaId, now: Instant) -> Option<Outcome> {
+    /// `None` if the caller is to ask the registry, and to pass the result to [`Self::insert_subject`].
+    pub(super) fn subject(&self, name: &str, now: Instant) -> Option<Result<Subject, Error>> {
         let outage = self.outage.as_ref().filter(|(until, _)| now < *until);
-        if let Some(entry) = self.schemas.get_mut(&id) {
+        let known = self.subjects.get(name).filter(|(until, _)| now < *until || outage.is_some());
+        known.map(|it| Ok(it.1.clone())).or_else(|| outage.map(|it| Err(it.1.clone())))
+    }
+
+    pub(super) fn insert_subject(
+        &mut self,
+        name: String,
+        result: Result<Subject, Failure>,
+        now: Instant,
+    ) -> Result<Subject, Error> {
+        let subject = result.map_err(Error::from).or_else(|error| {
+            self.outage = Some((now + BACKOFF, error.clone()));
+            self.subjects.get(&name).map(|it| it.1.clone()).ok_or(error)
+        })?;
+        if self.subjects.len() >= ENTRIES_MAX {
+            self.subjects.pop_first();
+        }
+        self.subjects.insert(
+            name,
+            (now + if subject.exists { SCHEMA_AGE_MAX } else { BACKOFF }, subject.clone()),
+        );
+        Ok(subject)
+    }
+
+    /// `None` if the caller is to ask the registry, and to [`Self::insert`] the result.
+    pub(super) fn get(&mut self, key: &Key, now: Instant) -> Option<Outcome> {
+        let outage = self.outage.as_ref().filter(|(until, _)| now < *until);
+        if let Some(entry) = self.schemas.get_mut(key) {
             entry.used_at = now;
             if now < entry.refresh_at || outage.is_some() {
                 return Some(Ok(Arc::clone(&entry.schema)));
@@ -68,13 +97,16 @@ impl Cache {
             entry.refresh_at = now + SCHEMA_AGE_MAX;
             return None;
         }
-        let failure = self.failures.get(&id).filter(|(until, _)| now < *until);
+        let failure = self.failures.get(key).filter(|(until, _)| now < *until);
         if let Some((_, error)) = failure.or(outage) {
             return Some(Err(error.clone()));
         }
-        let (until, last) = self.debts[debt_index(id)].as_ref()?;
+        let (until, last) = self.debts[debt_index(key)].as_ref()?;
         (*until >= now + DEBT_MAX).then(|| {
-            Err(Error::Registry(format!(
+            // Without a subject, the bytes probably name no schema, so a search goes on.
+            let (id, kind): (_, fn(_) -> _) =
+                (key.id, if key.subject.exists { Error::Registry } else { Error::Schema });
+            Err(kind(format!(
                 "schema {id} was not looked up, because too many lookups have just failed; try \
                  again, or read the data as bytes. The last failure: {last}"
             )))
@@ -84,42 +116,43 @@ impl Cache {
     /// Records the result of a lookup that ran from `started` to `now`.
     pub(super) fn insert(
         &mut self,
-        id: SchemaId,
+        key: &Key,
         result: Result<Found, Failure>,
         started: Instant,
         now: Instant,
     ) -> Outcome {
         match result {
-            Ok(found) => Ok(self.insert_schema(id, found, now)),
+            Ok(found) => Ok(self.insert_schema(key, found, now)),
             Err(failure) => {
-                let error = self.insert_failure(id, failure, now - started, now);
+                let error = self.insert_failure(key, failure, now - started, now);
                 // A schema whose refresh has failed stays in use.
-                self.schemas.get(&id).map(|entry| Arc::clone(&entry.schema)).ok_or(error)
+                self.schemas.get(key).map(|entry| Arc::clone(&entry.schema)).ok_or(error)
             }
         }
     }
 
-    fn insert_schema(&mut self, id: SchemaId, found: Found, now: Instant) -> Arc<Schema> {
-        let (schema, bytes) = (Arc::new(found.schema), found.bytes);
-        self.remove(id);
+    fn insert_schema(&mut self, key: &Key, found: Found, now: Instant) -> Arc<Found> {
+        let (bytes, schema) = (found.bytes, Arc::new(found));
+        self.remove(key);
         while (self.schemas.len() >= ENTRIES_MAX || self.bytes + bytes > BYTES_MAX)
-            && let Some((&oldest, _)) = self.schemas.iter().min_by_key(|(_, entry)| entry.used_at)
+            && let Some((oldest, _)) = self.schemas.iter().min_by_key(|(_, entry)| entry.used_at)
         {
-            self.remove(oldest);
+            self.remove(&oldest.clone());
         }
         let refresh_at = now + SCHEMA_AGE_MAX;
-        self.schemas.insert(id, Entry { schema: schema.clone(), bytes, used_at: now, refresh_at });
+        self.schemas
+            .insert(key.clone(), Entry { schema: schema.clone(), bytes, used_at: now, refresh_at });
         self.bytes += bytes;
         schema
     }
 
-    fn remove(&mut self, id: SchemaId) {
-        self.bytes -= self.schemas.remove(&id).map_or(0, |entry| entry.bytes);
+    fn remove(&mut self, key: &Key) {
+        self.bytes -= self.schemas.remove(key).map_or(0, |entry| entry.bytes);
     }
 
     fn insert_failure(
         &mut self,
-        id: SchemaId,
+        key: &Key,
         failure: Failure,
         duration: Duration,
         now: Instant,
@@ -134,18 +167,20 @@ impl Cache {
         if matches!(failure, Failure::Outage(_)) {
             self.outage = Some((now + BACKOFF, error.clone()));
         } else {
-            let debt = &mut self.debts[debt_index(id)];
+            let debt = &mut self.debts[debt_index(key)];
             let from = debt.as_ref().map_or(now, |(until, _)| now.max(*until));
             *debt = Some((from + FAILURE_DEBT + duration * DEBT_PER_DURATION, error.clone()));
         }
         self.failures.retain(|_, (until, _)| now < *until);
         if self.failures.len() < ENTRIES_MAX {
-            self.failures.insert(id, (now + age_max, error.clone()));
+            self.failures.insert(key.clone(), (now + age_max, error.clone()));
         }
         error
     }
 }
 
-fn debt_index(id: SchemaId) -> usize {
-    usize::from(matches!(id, SchemaId::Number(id) if id > LIKELY_ID_MAX))
+/// Keys and values without a subject have their own debts too.
+fn debt_index(Key { id, subject }: &Key) -> usize {
+    let class = if subject.exists { 0 } else { 1 + usize::from(subject.name.ends_with("-key")) };
+    2 * class + usize::from(matches!(id, SchemaId::Number(id) if *id > LIKELY_ID_MAX))
 }

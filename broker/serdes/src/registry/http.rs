@@ -1,10 +1,11 @@
-//! GET requests to the registry's servers, and the meaning of their responses.
+//! Requests to the registry's servers, and the meaning of their responses.
 
 use std::{
     sync::atomic::{AtomicUsize, Ordering},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
+use protocol::api::call_registry::{CallRegistryRequest, CallRegistryResponse};
 use serde::{Deserialize, de::DeserializeOwned};
 use ureq::Agent;
 
@@ -16,6 +17,9 @@ use crate::{Error, excerpt::excerpt, limits::SCHEMA_BYTES_MAX};
 
 /// The size of a response, in which the schema is an escaped string.
 const RESPONSE_BYTES_MAX: u64 = 4 * SCHEMA_BYTES_MAX as u64;
+
+/// The same for a list.
+const LIST_BYTES_MAX: u64 = 64 << 20;
 
 const ACCEPT: &str = "application/vnd.schemaregistry.v1+json, application/json";
 
@@ -52,8 +56,20 @@ struct ErrorBody {
     message: String,
 }
 
+/// Sends a request to the cluster's registry within a timeout. An error is the reason that there is no response.
+pub type Transport =
+    dyn Fn(CallRegistryRequest, Duration) -> Result<CallRegistryResponse, String> + Send + Sync;
+
+enum Channel {
+    Http(Agent),
+    Cluster(Box<Transport>),
+}
+
+/// The status and the body.
+type Response = Result<(u16, Result<Vec<u8>, ureq::Error>), ureq::Error>;
+
 pub(super) struct Http {
-    agent: Agent,
+    channel: Channel,
     pub(super) servers: Vec<Server>,
     /// The index of the server that responded last. It is tried first.
     current: AtomicUsize,
@@ -70,15 +86,105 @@ impl Http {
             .accept(ACCEPT)
             .build();
         let agent = tls::http_agent(config, settings.connector()?);
-        Ok(Self { agent, servers: settings.servers, current: AtomicUsize::new(0), clock })
+        Ok(Self {
+            channel: Channel::Http(agent),
+            servers: settings.servers,
+            current: AtomicUsize::new(0),
+            clock,
+        })
     }
 
-    /// Tries the servers in turn until one responds. `name` is the resource's name in messages.
+    pub(super) fn over(transport: Box<Transport>, clock: Clock) -> Self {
+        let servers = vec![Server { url: "the cluster".to_owned(), login: None }];
+        Self { channel: Channel::Cluster(transport), servers, current: AtomicUsize::new(0), clock }
+    }
+
+    /// `name` is the resource's name in messages.
     pub(super) fn get<T: DeserializeOwned>(
         &self,
         path: &str,
         name: &str,
         deadline: Instant,
+    ) -> Result<T, Failure> {
+        self.try_servers(name, deadline, |server, timeout| {
+            parse(
+                server,
+                &read(
+                    server,
+                    name,
+                    self.send(server, ["GET", path, ""], timeout, RESPONSE_BYTES_MAX),
+                )?,
+            )
+        })
+    }
+
+    /// A refusal of the request is a result.
+    pub(super) fn call<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+        deadline: Instant,
+    ) -> Result<(u16, T), Failure> {
+        self.try_servers(path, deadline, |server, timeout| {
+            match self.send(server, [method, path, body], timeout, LIST_BYTES_MAX) {
+                Ok((status @ (400 | 403..500), Ok(body))) => Ok((status, parse(server, &body)?)),
+                response => Ok((200, parse(server, &read(server, path, response)?)?)),
+            }
+        })
+    }
+
+    fn send(
+        &self,
+        server: &Server,
+        [method, path, body]: [&str; 3],
+        timeout: Duration,
+        bytes_max: u64,
+    ) -> Response {
+        let agent = match &self.channel {
+            Channel::Http(agent) => agent,
+            Channel::Cluster(transport) => {
+                let request = CallRegistryRequest {
+                    method: method.to_owned(),
+                    target: path.to_owned(),
+                    body: body.to_owned().into(),
+                    principal: None,
+                    client_host: String::new(),
+                };
+                let response = transport(request, timeout).map_err(std::io::Error::other)?;
+                return Ok((response.status, Ok(response.body.into())));
+            }
+        };
+        let mut request =
+            ureq::http::Request::builder().method(method).uri(format!("{}{path}", server.url));
+        if let Some(Login { scheme, credentials, .. }) = &server.login {
+            request = request.header("authorization", format!("{scheme} {}", credentials.expose()));
+        }
+        let mut response = match body {
+            "" => agent.run(
+                agent.configure_request(request.body(())?).timeout_global(Some(timeout)).build(),
+            ),
+            _ => agent.run(
+                agent
+                    .configure_request(
+                        request.header("content-type", "application/json").body(body)?,
+                    )
+                    .timeout_global(Some(timeout))
+                    .build(),
+            ),
+        }?;
+        Ok((
+            response.status().as_u16(),
+            response.body_mut().with_config().limit(bytes_max).read_to_vec(),
+        ))
+    }
+
+    /// Tries the servers in turn until one responds.
+    fn try_servers<T>(
+        &self,
+        name: &str,
+        deadline: Instant,
+        attempt: impl Fn(&Server, Duration) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (first, count) = (self.current.load(Ordering::Relaxed), self.servers.len());
         let mut outages = Vec::new();
@@ -91,19 +197,7 @@ impl Http {
                 outages.push(format!("the registry is too slow: no time is left to read {name}"));
                 break;
             }
-            let server = &self.servers[index];
-            let mut request = self.agent.get(format!("{}{path}", server.url));
-            if let Some(Login { scheme, credentials, .. }) = &server.login {
-                let value = format!("{scheme} {}", credentials.expose());
-                request = request.header("authorization", value);
-            }
-            let response = request.config().timeout_global(Some(timeout)).build().call();
-            let parsed = read(server, name, response).and_then(|body| {
-                // The parser's error may quote the response.
-                let advice = "sent a response that is not of Confluent's API; check the URL";
-                serde_json::from_slice(&body).map_err(|_| outage(server, advice))
-            });
-            match parsed {
+            match attempt(&self.servers[index], timeout) {
                 Err(Failure::Outage(message)) => outages.push(message),
                 result => {
                     self.current.store(index, Ordering::Relaxed);
@@ -115,15 +209,16 @@ impl Http {
     }
 }
 
+/// The parser's error may quote the response, so it is left out.
+fn parse<T: DeserializeOwned>(server: &Server, body: &[u8]) -> Result<T, Failure> {
+    serde_json::from_slice(body).map_err(|_| {
+        outage(server, "sent a response that is not of Confluent's API; check the URL")
+    })
+}
+
 /// The body of a successful response.
-fn read(
-    server: &Server,
-    name: &str,
-    response: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
-) -> Result<Vec<u8>, Failure> {
-    let mut response = response.map_err(|error| unreachable(server, &error))?;
-    let status = response.status().as_u16();
-    let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
+fn read(server: &Server, name: &str, response: Response) -> Result<Vec<u8>, Failure> {
+    let (status, body) = response.map_err(|error| unreachable(server, &error))?;
     let error = match (status, body) {
         (200, Ok(body)) => return Ok(body),
         (200, Err(ureq::Error::BodyExceedsLimit(limit))) => {

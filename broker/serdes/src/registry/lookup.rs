@@ -3,9 +3,12 @@
 use std::{collections::BTreeMap, rc::Rc, time::Instant};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 
-use super::http::{Failure, Http};
+use super::{
+    Key, Subject,
+    http::{Failure, Http},
+};
 use crate::{
     SchemaId,
     excerpt::excerpt,
@@ -15,6 +18,9 @@ use crate::{
 
 const SUBJECT_BYTES_MAX: usize = 1024;
 
+/// The contexts in which a topic's subject is looked for.
+const CONTEXTS_MAX: usize = 32;
+
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 /// A schema as the registry describes it.
@@ -23,6 +29,8 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 struct Registered {
     /// Absent if the request named the id.
     id: Option<i32>,
+    /// One of its subjects. Older registries leave it out likewise.
+    subject: Option<String>,
     schema: String,
     schema_type: Option<String>,
     references: Option<Vec<Reference>>,
@@ -36,20 +44,55 @@ struct Reference {
     version: i32,
 }
 
-pub(super) struct Found {
-    pub(super) schema: Schema,
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) schema: Schema,
+    /// Whether the registry names a subject of values for it.
+    pub(crate) is_for_values: bool,
     /// The size of its text, with that of its references.
     pub(super) bytes: usize,
 }
 
-pub(super) fn by_id(http: &Http, id: SchemaId, deadline: Instant) -> Result<Found, Failure> {
+/// Looks for a subject in the default context, and then in the others. It fails only in an outage.
+pub(super) fn subject(http: &Http, name: &str, deadline: Instant) -> Result<Subject, Failure> {
+    fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+        match result {
+            Err(outage @ Failure::Outage(_)) => Err(outage),
+            other => Ok(other.ok()),
+        }
+    }
+    let find = |name: &str| {
+        let latest = version_path(name, None, name)
+            .and_then(|path| http.get::<IgnoredAny>(&path, &version_name(name, None), deadline));
+        Ok(optional(latest)?.map(|_| Subject { name: name.into(), exists: true }))
+    };
+    if let Some(found) = find(name)? {
+        return Ok(found);
+    }
+    let contexts = optional(http.get::<Vec<String>>("/contexts", "the contexts", deadline))?
+        .unwrap_or_default();
+    let found = contexts
+        .iter()
+        .filter(|it| *it != ".")
+        .take(CONTEXTS_MAX)
+        .find_map(|it| find(&format!(":{it}:{name}")).transpose());
+    found.unwrap_or_else(|| Ok(Subject { name: name.into(), exists: false }))
+}
+
+pub(super) fn by_id(
+    http: &Http,
+    Key { id, subject }: &Key,
+    deadline: Instant,
+) -> Result<Found, Failure> {
     let path = match id {
-        SchemaId::Number(_) => format!("/schemas/ids/{id}"),
+        SchemaId::Number(_) => {
+            format!("/schemas/ids/{id}?subject={}", utf8_percent_encode(&subject.name, RESERVED))
+        }
         SchemaId::Guid(_) => format!("/schemas/guids/{id}"),
     };
     let name = format!("schema {id}");
     let root = http.get(&path, &name, deadline)?;
-    Lookup::new(http, &name, deadline).compile(root)
+    Lookup::new(http, &name, deadline).compile(root, &subject.name)
 }
 
 /// Also returns the schema's id.
@@ -58,12 +101,12 @@ pub(super) fn by_version(
     subject: &str,
     version: Option<i32>,
     deadline: Instant,
-) -> Result<(i32, Schema), Failure> {
+) -> Result<(i32, Found), Failure> {
     let name = version_name(subject, version);
     let root: Registered = http.get(&version_path(subject, version, &name)?, &name, deadline)?;
     let id = root.id.filter(|id| *id > 0);
     let id = id.ok_or_else(|| Failure::unusable(&name, "the registry gives it no positive id"))?;
-    Ok((id, Lookup::new(http, &name, deadline).compile(root)?.schema))
+    Ok((id, Lookup::new(http, &name, deadline).compile(root, subject)?))
 }
 
 struct Lookup<'a> {
@@ -85,17 +128,18 @@ impl<'a> Lookup<'a> {
         Self { http, root_name, deadline, read, open, names, references, bytes: 0 }
     }
 
-    fn compile(mut self, root: Registered) -> Result<Found, Failure> {
-        self.resolve(&root)?;
+    fn compile(mut self, root: Registered, subject: &str) -> Result<Found, Failure> {
+        self.resolve(&root, root.subject.as_deref().unwrap_or(subject))?;
+        let is_for_values = root.subject.is_some_and(|it| it.ends_with("-value"));
         let source = Source { text: root.schema, references: self.references };
         match Schema::compile(root.schema_type.as_deref(), &source) {
-            Ok(schema) => Ok(Found { schema, bytes: self.bytes }),
+            Ok(schema) => Ok(Found { schema, is_for_values, bytes: self.bytes }),
             Err(reason) => Err(Failure::unusable(self.root_name, &reason)),
         }
     }
 
     /// Adds the schema's references, each after its own. [`REFERENCES_MAX`] bounds the recursion.
-    fn resolve(&mut self, schema: &Registered) -> Result<(), Failure> {
+    fn resolve(&mut self, schema: &Registered, own_subject: &str) -> Result<(), Failure> {
         let root_name = self.root_name;
         let unusable = |reason: String| Err(Failure::unusable(root_name, &reason));
         let references = schema.references.as_deref().unwrap_or_default();
@@ -105,6 +149,13 @@ impl<'a> Lookup<'a> {
             return unusable(format!("with its references, it exceeds {SCHEMA_BYTES_MAX} bytes"));
         }
         for Reference { name, subject, version } in references {
+            // A reference is in its referrer's context, unless it names another.
+            let context = own_subject
+                .strip_prefix(":.")
+                .and_then(|it| it.split_once(':'))
+                .filter(|_| !subject.starts_with(":."));
+            let subject = &context
+                .map_or_else(|| subject.clone(), |(context, _)| format!(":.{context}:{subject}"));
             let version = Some(*version).filter(|version| *version != -1);
             let described =
                 format!("{}, which {root_name} refers to", version_name(subject, version));
@@ -130,7 +181,7 @@ impl<'a> Lookup<'a> {
             };
             self.read.insert(path.clone(), Rc::clone(&target));
             self.open.push(path);
-            self.resolve(&target)?;
+            self.resolve(&target, subject)?;
             self.open.pop();
             self.references.push((name.clone(), target.schema.clone()));
         }
@@ -145,16 +196,20 @@ fn version_name(subject: &str, version: Option<i32>) -> String {
     }
 }
 
-/// The subject stays one segment of the path, whatever it contains. An error blames `name`.
+/// An error blames `name`.
 fn version_path(subject: &str, version: Option<i32>, name: &str) -> Result<String, Failure> {
     if !(1..=SUBJECT_BYTES_MAX).contains(&subject.len()) {
         let reason = format!("the name of a subject must have 1 to {SUBJECT_BYTES_MAX} bytes");
         return Err(Failure::unusable(name, &reason));
     }
-    let segment = match subject {
+    let version = version.map_or_else(|| "latest".to_owned(), |version| version.to_string());
+    Ok(format!("/subjects/{}/versions/{version}", subject_path(subject)))
+}
+
+/// A subject as one segment of a path, whatever it contains.
+pub fn subject_path(subject: &str) -> String {
+    match subject {
         "." | ".." => subject.replace('.', "%2E"),
         _ => utf8_percent_encode(subject, RESERVED).to_string(),
-    };
-    let version = version.map_or_else(|| "latest".to_owned(), |version| version.to_string());
-    Ok(format!("/subjects/{segment}/versions/{version}"))
+    }
 }

@@ -12,12 +12,11 @@ use serde_json::{Value, json};
 
 use super::{
     cache::{BACKOFF, BYTES_MAX, ENTRIES_MAX, SCHEMA_AGE_MAX},
-    lookup::Found,
     *,
 };
 use crate::{
     limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX},
-    schema::Source,
+    schema::{Schema, Source},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -93,7 +92,7 @@ impl Drop for Mock {
 fn respond(mut stream: &TcpStream, state: &mut State) {
     let lines = BufReader::new(stream).lines().map_while(Result::ok);
     let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    let path = head[0].split(' ').nth(1).unwrap();
+    let path = head[0].split(' ').nth(1).unwrap().trim_end_matches("?subject=t-value");
     state.paths.push(path.to_owned());
     state.authorization =
         head.iter().find_map(|it| Some(it.strip_prefix("authorization: ")?.into()));
@@ -119,8 +118,12 @@ fn registered(text: &str, subjects: &[&str]) -> Value {
     json!({ "schemaType": "JSON", "schema": text, "references": references.collect::<Vec<_>>() })
 }
 
-fn get(registry: &Registry, id: i32) -> Result<Arc<Schema>, Error> {
-    registry.schema(SchemaId::Number(id))
+fn key(id: SchemaId) -> Key {
+    Key { id, subject: Subject { name: "t-value".into(), exists: true } }
+}
+
+fn get(registry: &Registry, id: i32) -> Result<Arc<Found>, Error> {
+    registry.schema(&key(SchemaId::Number(id)))
 }
 
 #[track_caller]
@@ -193,7 +196,7 @@ fn schema_is_cached_and_survives_a_failed_refresh() {
     let first = get(&registry, 1).unwrap();
     let cached = thread::scope(|scope| scope.spawn(|| get(&registry, 1)).join().unwrap());
     assert!(Arc::ptr_eq(&first, &cached.unwrap()));
-    assert_eq!(registry.schema(guid).unwrap().language(), "json-schema");
+    assert_eq!(registry.schema(&key(guid)).unwrap().schema.language(), "json-schema");
     assert_eq!(mock.take_paths().len(), 2);
 
     mock.state.lock().elapsed += SCHEMA_AGE_MAX;
@@ -202,7 +205,7 @@ fn schema_is_cached_and_survives_a_failed_refresh() {
     mock.set("/schemas/ids/1", 503, "");
     mock.state.lock().elapsed += SCHEMA_AGE_MAX;
     assert!(Arc::ptr_eq(&second, &get(&registry, 1).unwrap()));
-    assert!(get(&registry, 1).is_ok() && registry.schema(guid).is_ok());
+    assert!(get(&registry, 1).is_ok() && registry.schema(&key(guid)).is_ok());
     assert_eq!(mock.take_paths().len(), 2);
 }
 
@@ -215,10 +218,17 @@ fn cache_evicts_the_least_recently_used() {
         for id in 1..=last {
             now += Duration::from_millis(1);
             let schema = Schema::compile(Some("JSON"), &Source::default()).unwrap();
-            cache.insert(SchemaId::Number(id), Ok(Found { schema, bytes }), now, now).unwrap();
-            cache.get(SchemaId::Number(1), now).unwrap().unwrap();
+            cache
+                .insert(
+                    &key(SchemaId::Number(id)),
+                    Ok(Found { schema, is_for_values: false, bytes }),
+                    now,
+                    now,
+                )
+                .unwrap();
+            cache.get(&key(SchemaId::Number(1)), now).unwrap().unwrap();
         }
-        let evicted = (1..=last).filter(|id| cache.get(SchemaId::Number(*id), now).is_none());
+        let evicted = (1..=last).filter(|id| cache.get(&key(SchemaId::Number(*id)), now).is_none());
         assert_eq!(evicted.collect::<Vec<_>>(), [2]);
     }
 }

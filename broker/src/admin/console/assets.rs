@@ -39,6 +39,7 @@ const FILES: &[(&str, &str)] = embed![
     "pages/record.js",
     "pages/record_filters.js",
     "pages/records.js",
+    "pages/schemas.js",
     "pages/security.js",
     "pages/topics.js",
     "pages/transactions.js",

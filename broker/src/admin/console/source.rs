@@ -47,9 +47,15 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The node's client of the schema registry, if one is set. Its calls block.
+    /// The schema registry of the console's URL, or else the cluster's. Its calls block.
     pub(super) fn registry(&self) -> Option<Arc<serdes::Registry>> {
-        self.broker.schema_registry.clone()
+        self.broker.schema_registry.clone().or_else(|| self.cluster_registry())
+    }
+
+    /// The cluster's registry, with the viewer's rights. Only a broker has it.
+    pub(super) fn cluster_registry(&self) -> Option<Arc<serdes::Registry>> {
+        (self.broker.config.roles.broker && self.image.has_registry())
+            .then(|| Arc::new(super::schemas::client(&self.viewer)))
     }
 
     /// The unfenced brokers that did not respond while no controller was active to fence them.

@@ -9,6 +9,7 @@ use base::{
     config::BrokerConfig,
     security::{Operation, Resource},
 };
+use metadata::SCHEMAS_TOPIC;
 use protocol::{
     ErrorCode, Message, TopicName,
     api::create_topics::{
@@ -111,6 +112,14 @@ pub(in crate::api) fn topic_to_create(name: &TopicName, config: &BrokerConfig) -
             // Kafka's default, which the largest state fits, even if the broker's own is lower.
             configs.push(entry("max.message.bytes", 1_048_588));
             (share.topic_partitions, share.topic_replication_factor, configs)
+        }
+        SCHEMAS_TOPIC => {
+            let factor = config.offsets_topic.replication_factor;
+            (
+                1,
+                factor,
+                registry::topic_configs(factor).map(|(key, value)| entry(key, value)).into(),
+            )
         }
         _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
     };

@@ -47,6 +47,7 @@ pub(super) fn of(flags: &Dev, dir: &Path) -> Result<(Layout, Option<Credentials>
     }
     layout.first_port = Some(flags.base_port).filter(|port| *port != 0 && !flags.ephemeral);
     layout.has_admin_ports = true;
+    layout.has_registry = true;
     layout.has_internal_listener = flags.secure;
     layout.is_proxied = flags.has_faults();
     check_ports(&layout, nodes)?;

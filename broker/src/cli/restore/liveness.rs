@@ -4,9 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use base::remote_storage::Bucket;
 use client::env::{Clock as _, SystemClock};
-use tiering::{
-    Heartbeat, OffsetsDirectory, StoreErrorKind, StoreIdentity, restore::Survey, unseal,
-};
+use tiering::{Heartbeat, StoreErrorKind, StoreIdentity, UploadDirectory, restore::Survey, unseal};
 use tools::{RestoreTarget, TargetLogs};
 
 use super::{Error, store_failure, survey};
@@ -47,7 +45,7 @@ impl Source<'_> {
         let manifests =
             found.manifests().filter(|(it, _)| !logs.writes(it.prefix) && !logs.owns(it.prefix));
         let uploads = found.uploads().filter(|key| {
-            OffsetsDirectory::parse(key).is_some_and(|(it, _)| !logs.has_topic(it.offsets_topic_id))
+            UploadDirectory::parse(key).is_some_and(|(it, _)| !logs.has_topic(it.topic_id))
         });
         let names =
             manifests.map(|(directory, id)| directory.manifest(id)).chain(uploads).collect();

@@ -25,16 +25,16 @@ pub(crate) enum LogEntry {
 
 /// The entries of a chunk of the log, and the position at which it ends.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct LogChunk {
-    pub(super) entries: Vec<LogEntry>,
+pub(in crate::coordinators) struct LogChunk {
+    pub(in crate::coordinators) entries: Vec<LogEntry>,
     /// The position after the last complete batch, or `None` if there is no complete batch.
-    pub(super) end: Option<Stamp>,
+    pub(in crate::coordinators) end: Option<Stamp>,
 }
 
 impl LogChunk {
     /// Decodes the complete batches. Skips records before `from`, as the first batch may start
     /// earlier.
-    pub(super) fn read(bytes: &Bytes, from: Offset) -> Result<Self, BatchError> {
+    pub(in crate::coordinators) fn read(bytes: &Bytes, from: Offset) -> Result<Self, BatchError> {
         let mut chunk = Self::default();
         for batch in Batches::new(bytes) {
             let (header, batch) = batch?;

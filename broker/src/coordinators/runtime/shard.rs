@@ -155,6 +155,11 @@ impl<M: StateMachine> Shard<M> {
         self.stop.request();
     }
 
+    /// Completes after [`Self::stop`].
+    pub(in crate::coordinators) async fn stopped(&self) {
+        self.stop.requested().await;
+    }
+
     /// Runs a client's request that may write records, and waits for its response.
     ///
     /// # Errors

@@ -91,16 +91,18 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     }
 
     /// Called before each request and each round of timers, to pick up new cluster metadata.
-    fn refresh(&mut self);
+    fn refresh(&mut self) {}
 
     /// One batch of a write is in the log, which now ends at `end`.
-    fn batch_appended(&mut self, write: &Self::Write, records: &[Self::Record], end: Offset);
+    fn batch_appended(&mut self, _write: &Self::Write, _records: &[Self::Record], _end: Offset) {}
 
     /// All batches of a write are in the log.
-    fn appended(&mut self, write: &Self::Write);
+    fn appended(&mut self, _write: &Self::Write) {}
 
     /// The view holds all records below `end`, including those of writes that timed out.
-    fn view_advanced(&mut self, end: Offset, now: Now) -> Effects<Self>;
+    fn view_advanced(&mut self, _end: Offset, _now: Now) -> Effects<Self> {
+        Effects::default()
+    }
 
     /// The log refused a batch of the write.
     fn refused(&mut self, write: Self::Write, error: ErrorCode, now: Now) -> Effects<Self>;
@@ -112,17 +114,23 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     fn timed_out(&mut self, write: Self::Write, now: Now) -> Effects<Self>;
 
     /// The time of the next timer, on the scale of [`Now::elapsed`].
-    fn deadline(&self) -> Duration;
+    fn deadline(&self) -> Duration {
+        Duration::MAX
+    }
 
     /// Whether the next timer is due and cannot be put off. Other timers are background work, of
     /// which the runtime fires only a few in a row.
-    fn has_urgent_timer(&self, now: Now) -> bool;
+    fn has_urgent_timer(&self, _now: Now) -> bool {
+        false
+    }
 
     /// Fires the next timer that is due.
-    fn fire_timer(&mut self, now: Now) -> Result<Effects<Self>, store::Error>;
+    fn fire_timer(&mut self, _now: Now) -> Result<Effects<Self>, store::Error> {
+        Ok(Effects::default())
+    }
 
     /// Requests were refused while the leadership was in doubt, so clients only seemed idle.
-    fn requests_were_refused(&mut self, now: Now);
+    fn requests_were_refused(&mut self, _now: Now) {}
 
     /// Gives up the partition. Returns the responses for all requests that still wait.
     fn resign(self, pending: impl Iterator<Item = Self::Write>)

@@ -45,9 +45,9 @@ impl Keyspace {
 
 /// A view's position: it holds all records below the offset, and the last of them has the epoch.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Stamp {
-    pub(super) leader_epoch: LeaderEpoch,
-    pub(super) offset: Offset,
+pub(in crate::coordinators) struct Stamp {
+    pub(in crate::coordinators) leader_epoch: LeaderEpoch,
+    pub(in crate::coordinators) offset: Offset,
 }
 
 protocol::stored! {

@@ -24,7 +24,8 @@ use protocol::{
         allocate_producer_ids::AllocateProducerIdsRequest, alter_partition::AlterPartitionRequest,
         assign_replicas_to_dirs::AssignReplicasToDirsRequest,
         broker_heartbeat::BrokerHeartbeatRequest, broker_registration::BrokerRegistrationRequest,
-        copy_mirror_offsets::CopyMirrorOffsetsRequest, envelope::EnvelopeRequest,
+        call_registry::CallRegistryRequest, copy_mirror_offsets::CopyMirrorOffsetsRequest,
+        envelope::EnvelopeRequest, read_schemas::ReadSchemasRequest,
         report_disk_usage::ReportDiskUsageRequest, report_manifests::ReportManifestsRequest,
         resume_dead_letters::ResumeDeadLettersRequest, update_mirror::UpdateMirrorRequest,
     },
@@ -169,5 +170,15 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ReportManifests => between_nodes::<ReportManifestsRequest>(),
         ApiKey::ManageRemoteLogs => cluster::manage_remote_logs(),
         ApiKey::ResumeDeadLetters => between_nodes::<ResumeDeadLettersRequest>(),
+        ApiKey::CallRegistry => {
+            let request =
+                CallRegistryRequest { principal: Some("User:a".to_owned()), ..Default::default() };
+            vec![
+                row("forwarded for a user", request)
+                    .needs(Operation::ClusterAction, ResourceType::Cluster)
+                    .may_fail(),
+            ]
+        }
+        ApiKey::ReadSchemas => between_nodes::<ReadSchemasRequest>(),
     }
 }

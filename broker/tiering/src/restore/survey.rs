@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::PartitionIndex;
+use protocol::{PartitionIndex, TopicId};
 
 use super::cluster_of;
-use crate::{Directory, Kind, Listing, ObjectId, ObjectKey, OffsetsDirectory, StoreIdentity};
+use crate::{
+    Directory, Kind, Listing, ObjectId, ObjectKey, StoreIdentity, UploadDirectory, UploadKind,
+};
 
 /// The number of keys after which the search for clusters leaves a directory that has none.
 const FOREIGN_KEYS_MAX: usize = 500;
@@ -21,7 +23,7 @@ pub struct Survey {
     is_complete: bool,
     clusters: BTreeSet<String>,
     manifests: BTreeMap<(String, PartitionIndex), ObjectId>,
-    uploads: BTreeMap<OffsetsDirectory, ObjectId>,
+    uploads: BTreeMap<UploadDirectory, ObjectId>,
     /// The partitions that have segments.
     with_data: BTreeSet<(String, PartitionIndex)>,
     heartbeats: Vec<String>,
@@ -74,7 +76,7 @@ impl Survey {
         if StoreIdentity::parse(key).is_some_and(|it| it.heartbeat_key() == key) {
             self.heartbeats.push(key.to_owned());
         }
-        let (object, upload) = (ObjectKey::parse(key), OffsetsDirectory::parse(key));
+        let (object, upload) = (ObjectKey::parse(key), UploadDirectory::parse(key));
         let cluster_id = match &upload {
             Some((directory, _)) => directory.cluster_id.clone(),
             None => cluster_of(object?.directory.prefix)?.to_owned(),
@@ -120,7 +122,15 @@ impl Survey {
 
     /// The keys of the latest upload of each partition of `__consumer_offsets`.
     pub fn uploads(&self) -> impl Iterator<Item = String> {
-        self.uploads.iter().map(|(directory, id)| directory.key(*id))
+        self.uploads_of(UploadKind::Offsets).map(|(_, key)| key)
+    }
+
+    /// The same for any kind, each with the id of its coordinator's topic.
+    pub fn uploads_of(&self, kind: UploadKind) -> impl Iterator<Item = (TopicId, String)> {
+        self.uploads
+            .iter()
+            .filter(move |(it, _)| it.kind == kind)
+            .map(|(directory, id)| (directory.topic_id, directory.key(*id)))
     }
 }
 
@@ -133,9 +143,9 @@ mod tests {
 
     const PAGE_KEYS: usize = 4;
 
-    fn uploads() -> OffsetsDirectory {
-        let (offsets_topic_id, shard) = (Uuid([1; 16]), PartitionIndex(0));
-        OffsetsDirectory { cluster_id: "c".to_owned(), offsets_topic_id, shard }
+    fn uploads() -> UploadDirectory {
+        let (topic_id, shard) = (Uuid([1; 16]), PartitionIndex(0));
+        UploadDirectory { cluster_id: "c".to_owned(), kind: UploadKind::Offsets, topic_id, shard }
     }
 
     /// The names `1` and `10`, and `c` and `c0`, are neighbours in a listing.

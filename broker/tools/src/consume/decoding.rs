@@ -39,7 +39,7 @@ pub(super) struct Decoding {
 }
 
 impl DecodingFlags {
-    pub(super) fn decoding(&self, connect: &Connect) -> Result<Decoding, Error> {
+    pub(super) async fn decoding(&self, connect: &Connect) -> Result<Decoding, Error> {
         // A --command-config file may name a registry for other programs, so that alone changes no
         // output.
         let in_profile =
@@ -47,7 +47,7 @@ impl DecodingFlags {
         let default = (self.decode || self.registry.is_set() || in_profile).then_some(Format::Auto);
         let (key, value) = (self.key_format.or(default), self.value_format.or(default));
         let registry = match [key, value].contains(&Some(Format::Auto)) {
-            true => self.registry.registry(connect)?.map(Arc::new),
+            true => self.registry.find(connect).await?.map(Arc::new),
             false => None,
         };
         Ok(Decoding { key, value, registry })

@@ -1,7 +1,7 @@
 //! The flags that select records by their content.
 
 use clap::Args;
-use serdes::{FieldFilter, Filter, HeaderFilter, Part};
+use serdes::{Conditions, FieldFilter, Filter, HeaderFilter, Part};
 
 use crate::Error;
 
@@ -14,13 +14,14 @@ pub(super) struct FilterFlags {
     /// Print only records with exactly this key.
     #[arg(long, value_name = "KEY", allow_negative_numbers = true)]
     match_key: Option<String>,
-    /// Print only records with this header. May be repeated.
+    /// Print only records with this header. May be repeated, or joined by &&.
     #[arg(long, value_name = "NAME[=VALUE]")]
-    match_header: Vec<HeaderFilter>,
+    match_header: Vec<Conditions<HeaderFilter>>,
     /// Print only records whose JSON meets a condition: a path, alone or with one of = != < <= > >=
-    /// ~ (contains) and a value, such as customer.id=7 or 'items[0].price>10'. May be repeated.
+    /// ~ (contains) and a value, such as customer.id=7 or 'items[0].price>10'. May be repeated,
+    /// or joined by &&.
     #[arg(long, value_name = "CONDITION")]
-    match_field: Vec<FieldFilter>,
+    match_field: Vec<Conditions<FieldFilter>>,
 }
 
 impl FilterFlags {
@@ -30,8 +31,8 @@ impl FilterFlags {
             filter.search(text).map_err(|reason| Error::Usage(format!("--search: {reason}")))?;
         }
         filter.key = self.match_key.clone().map(String::into_bytes);
-        filter.headers.clone_from(&self.match_header);
-        filter.fields.clone_from(&self.match_field);
+        filter.headers.extend(self.match_header.iter().flat_map(|it| it.0.clone()));
+        filter.fields.extend(self.match_field.iter().flat_map(|it| it.0.clone()));
         Ok(filter)
     }
 

@@ -3,7 +3,8 @@
 //! Bytes that are not valid UTF-8 are printed in base64, under a key with the suffix `_base64`. The
 //! output is therefore unambiguous, and can be decoded again.
 //!
-//! A decoded value is a JSON document under `value`, with `value_format` and `value_schema_id`. If it
+//! A decoded value is a JSON document under `value`, with `value_format`, `value_schema_id` and, for
+//! Protobuf, `value_message`. If it
 //! can't be decoded, `value_error` has the reason. The same goes for the key.
 
 use std::{
@@ -11,6 +12,7 @@ use std::{
     io::{self, Write},
 };
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Serialize, Serializer, ser::SerializeMap};
 use serdes::{Part, SchemaId};
 
@@ -61,7 +63,8 @@ fn part(out: &mut impl Write, shown: &Shown<'_>, part: Part) -> io::Result<()> {
         None => Ok(()),
         Some(SchemaId::Number(id)) => member(out, name, "_schema_id", &id),
         Some(guid) => member(out, name, "_schema_id", &guid.to_string()),
-    }
+    }?;
+    decoded.message.as_ref().map_or(Ok(()), |message| member(out, name, "_message", message))
 }
 
 struct PrintedHeader<'a> {
@@ -84,23 +87,8 @@ fn text_or_base64(bytes: Option<&[u8]>) -> (&'static str, Option<Cow<'_, str>>) 
     match bytes.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
         None => ("", None),
         Some((Ok(text), _)) => ("", Some(text.into())),
-        Some((Err(_), bytes)) => ("_base64", Some(base64(bytes).into())),
+        Some((Err(_), bytes)) => ("_base64", Some(BASE64_STANDARD.encode(bytes).into())),
     }
-}
-
-/// Base64 as in RFC 4648, with padding.
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for group in bytes.chunks(3) {
-        let byte = |index: usize| u32::from(group.get(index).copied().unwrap_or(0));
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for position in 0..4 {
-            let digit = DIGITS[(bits >> (18 - 6 * position) & 0x3f) as usize];
-            text.push(if position <= group.len() { char::from(digit) } else { '=' });
-        }
-    }
-    text
 }
 
 #[cfg(test)]
@@ -141,15 +129,5 @@ mod tests {
         let header = PrintedHeader { key: "trace", value: Some(b"\xff\x00") };
         serde_json::to_writer(&mut text, &header).unwrap();
         assert_eq!(text, br#"{"key":"trace","value_base64":"/wA="}"#);
-    }
-
-    #[test]
-    fn base64_matches_rfc_4648_vectors() {
-        let vectors =
-            [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg==")];
-        for (bytes, text) in vectors {
-            assert_eq!(base64(bytes.as_bytes()), text);
-        }
-        assert_eq!(base64(&[0xfb, 0xff, 0xfe]), "+//+");
     }
 }

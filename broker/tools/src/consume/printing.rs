@@ -123,11 +123,14 @@ impl Printing {
 
     /// Announces a search on a terminal: with its progress if it has an end.
     pub(super) fn start_search(&mut self, has_start: bool, has_end: bool) {
+        if !has_start && has_end {
+            self.context.warn("the search starts at the end, after the stored records; --from-beginning includes them");
+        }
         if !io::stderr().is_terminal() {
             return;
         }
         self.has_summary = true;
-        if !has_start {
+        if !has_start && !has_end {
             self.context
                 .note("only new records are searched; --from-beginning includes the others");
         }
@@ -161,6 +164,16 @@ impl Printing {
                 warning += &format!(", so {MISSED_MATCHES}");
             }
             self.context.warn(warning);
+        }
+        let absent = self
+            .renderer
+            .filter
+            .fields
+            .iter()
+            .zip(0..u64::BITS)
+            .filter(|(_, bit)| self.tally.present_fields >> bit & 1 == 0);
+        for (field, _) in absent.filter(|_| self.tally.read > undecoded) {
+            self.context.note(format_args!("no record is JSON with the field of {field}"));
         }
         if self.has_summary {
             self.context.note(self.totals());

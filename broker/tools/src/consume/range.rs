@@ -4,11 +4,12 @@ use std::{collections::BTreeMap, ops, str::FromStr};
 
 use clap::Args;
 use client::{
-    Consumer, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
+    Cluster, Consumer, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
     env::{Clock as _, SystemClock},
 };
 use protocol::{Offset, Timestamp, TopicPartition};
 
+use super::last_records;
 use crate::{
     Error,
     offset_lookup::{OffsetLookup, Offsets},
@@ -51,7 +52,7 @@ enum OffsetOption {
     Beginning,
     End,
     At(Offset),
-    /// This many offsets before the end.
+    /// This many records before the end.
     BeforeEnd(i64),
 }
 
@@ -83,7 +84,9 @@ impl Range {
 
     /// Whether a flag sets the start, which is otherwise the end of each partition.
     pub(super) fn has_start(&self) -> bool {
-        self.from_beginning || self.offset.is_some() || self.from_time.is_some()
+        self.from_beginning
+            || self.offset.is_some_and(|it| it != OffsetOption::End)
+            || self.from_time.is_some()
     }
 
     /// The timestamps between `--from-time` and `--to-time`, if either is given.
@@ -97,11 +100,28 @@ impl Range {
         !self.exit && self.to_offset.is_none() && self.to_time.is_none()
     }
 
+    /// The offsets that a negative start and a negative end stand for.
+    pub(super) async fn count_back(
+        &self,
+        cluster: &Cluster,
+        lookup: &OffsetLookup,
+        partitions: &[TopicPartition],
+    ) -> Result<[Offsets; 2], Error> {
+        let find = async |option| match option {
+            Some(OffsetOption::BeforeEnd(count)) => {
+                last_records::first_offsets(cluster, lookup, partitions, count).await
+            }
+            _ => Ok(Offsets::new()),
+        };
+        Ok([find(self.offset).await?, find(self.to_offset).await?])
+    }
+
     /// The start position in each partition.
     pub(super) async fn start_positions(
         &self,
         lookup: &OffsetLookup,
         partitions: &[TopicPartition],
+        counted: Offsets,
         now: Timestamp,
     ) -> Result<BTreeMap<TopicPartition, OffsetSpec>, Error> {
         let spec = match (self.from_time, self.offset) {
@@ -119,9 +139,11 @@ impl Range {
                     .map(|at| (at.clone(), OffsetSpec::At(begin(at))))
                     .collect());
             }
-            (None, Some(OffsetOption::BeforeEnd(count))) => {
-                let offsets = lookup.before_end(partitions, count).await?.into_iter();
-                return Ok(offsets.map(|(at, offset)| (at, OffsetSpec::At(offset))).collect());
+            (None, Some(OffsetOption::BeforeEnd(_))) => {
+                return Ok(counted
+                    .into_iter()
+                    .map(|(at, offset)| (at, OffsetSpec::At(offset)))
+                    .collect());
             }
             (None, Some(OffsetOption::Beginning)) => OffsetSpec::Beginning,
             (None, None) if self.from_beginning => OffsetSpec::Beginning,
@@ -135,6 +157,7 @@ impl Range {
         &self,
         lookup: &OffsetLookup,
         partitions: &[TopicPartition],
+        counted: Offsets,
         now: Timestamp,
         is_search: bool,
     ) -> Result<Ends, Error> {
@@ -147,7 +170,7 @@ impl Range {
                 lookup.offsets(partitions, OffsetSpec::Beginning).await?
             }
             Some(OffsetOption::End) => lookup.offsets(partitions, OffsetSpec::End).await?,
-            Some(OffsetOption::BeforeEnd(count)) => lookup.before_end(partitions, count).await?,
+            Some(OffsetOption::BeforeEnd(_)) => counted,
         };
         if self.exit {
             for (partition, log_end) in lookup.offsets(partitions, OffsetSpec::End).await? {

@@ -42,6 +42,8 @@ pub(super) struct Tally {
     /// Records that could not be decoded, apart from those whose output has the reason.
     pub(super) undecoded: u64,
     has_advised: bool,
+    /// A bit for each of the first conditions on fields: whether any record has had that field.
+    pub(super) present_fields: u64,
 }
 
 /// The output for some records.
@@ -123,6 +125,11 @@ impl Renderer {
             }
             chunk.tally.undecoded += 1;
         }
+        for (field, bit) in self.filter.fields.iter().zip(0..u64::BITS) {
+            if chunk.tally.present_fields >> bit & 1 == 0 && field.is_present(view) {
+                chunk.tally.present_fields |= 1 << bit;
+            }
+        }
         if let Some(shown) = shown {
             self.printer.print(&shown, &mut chunk.text)?;
             chunk.tally.printed += 1;
@@ -144,7 +151,7 @@ fn tip(probe: &View<'_, Stored<'_>>, part: Part) -> Option<&'static str> {
     match probe.decoded(part) {
         Ok(Some(_)) => Some("this is an internal topic: --decode reads its records as JSON"),
         Err(serdes::Error::Setting(_)) => Some(
-            "a record seems to name a schema: --decode reads it as JSON, with --schema-registry URL",
+            "a record seems to name a schema: --decode reads it as JSON, with --schema-registry URL or the cluster's registry",
         ),
         _ => None,
     }

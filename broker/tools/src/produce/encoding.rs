@@ -1,25 +1,29 @@
 //! Encodes keys and values: JSON by a schema of the registry, numbers and UUIDs.
 
+use std::time::Duration;
 use std::{convert::Infallible, str::FromStr};
 
 use clap::Args;
-use client::ProducerRecord;
-use controller::blocking;
+use client::{Cluster, ProducerRecord};
 use protocol::TopicName;
-use serdes::{Encoder, Format, Part, Registry};
+use serdes::{Encoder, Format, Part};
+use tokio::time::timeout;
 
 use crate::{
     Error,
     connect::Connect,
     printable,
-    registry::{RegistryFlags, explain, formats},
+    registry::{RegistryFlags, explain, formats, needed_by, of_cluster, off_runtime},
 };
+
+/// How long the records wait for the lookup of their topic's subjects.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Encoding")]
 pub(super) struct EncodingFlags {
     #[command(flatten)]
-    registry: RegistryFlags,
+    pub(super) registry: RegistryFlags,
     /// Encode each value, given as JSON, by a schema of the registry [default: the latest version
     /// of TOPIC-value].
     #[arg(long, value_name = "SUBJECT[:VERSION]", conflicts_with = "value_format")]
@@ -65,6 +69,9 @@ impl FromStr for SchemaName {
     }
 }
 
+/// A part with its schema, its Protobuf message and its format.
+type PartFlags = (Part, Option<SchemaName>, Option<String>, Option<Format>);
+
 /// The encoder of each part that has one.
 #[derive(Debug)]
 pub(super) struct Encoders(Vec<(Part, Encoder)>);
@@ -86,37 +93,74 @@ impl EncodingFlags {
         topic: &TopicName,
     ) -> Result<Encoders, Error> {
         let mut encoders = Vec::new();
-        for (part, schema, message, format) in [
-            (Part::Key, &self.key_schema, &self.key_message, self.key_format),
-            (Part::Value, &self.value_schema, &self.value_message, self.value_format),
-        ] {
-            let Some(SchemaName { mut subject, version }) = schema.clone() else {
+        for (part, schema, message, format) in self.parts() {
+            let Some(SchemaName { mut subject, version }) = schema else {
                 let format = format.filter(|format| *format != Format::Raw);
                 encoders.extend(format.map(|format| (part, Encoder::for_format(format))));
                 continue;
             };
-            if subject.is_empty() {
-                subject = part.subject(topic.as_str());
-            }
-            let (registry, message) = (self.required_registry(connect, part)?, message.clone());
-            let read =
-                move || Encoder::for_subject(&registry, &subject, version, message.as_deref());
-            let encoder = blocking::spawn(read).await.expect("reading a schema does not panic");
-            encoders.push((part, encoder.map_err(|error| explain(&error))?));
+            let registry = self
+                .registry
+                .find(connect)
+                .await?
+                .ok_or_else(|| needed_by(&format!("--{}-schema", part.name())))?;
+            let topic = topic.to_string();
+            let read = move || {
+                if subject.is_empty() {
+                    subject =
+                        registry.subject_of(&topic, part)?.unwrap_or_else(|| part.subject(&topic));
+                }
+                Encoder::for_subject(&registry, &subject, version, message.as_deref())
+            };
+            encoders.push((part, off_runtime(read).await.map_err(|error| explain(&error))?));
         }
         Ok(Encoders(encoders))
     }
 
-    fn required_registry(&self, connect: &Connect, part: Part) -> Result<Registry, Error> {
-        self.registry.registry(connect)?.ok_or_else(|| {
-            Error::Usage(format!("--{}-schema needs a schema registry", part.name())).with_tip(
-                "give --schema-registry URL, or schema.registry.url in --command-config or the profile",
-            )
-        })
+    fn parts(&self) -> [PartFlags; 2] {
+        [
+            (Part::Key, self.key_schema.clone(), self.key_message.clone(), self.key_format),
+            (Part::Value, self.value_schema.clone(), self.value_message.clone(), self.value_format),
+        ]
+    }
+
+    /// A warning for each part that has a subject, and no flag. A registry that fails or is slow gives none.
+    pub(super) async fn plain_text_warnings(
+        &self,
+        connect: &Connect,
+        cluster: &Cluster,
+        topic: &TopicName,
+        has_keys: bool,
+    ) -> Vec<String> {
+        let unflagged =
+            self.parts().into_iter().filter(|it| it.1.is_none() && it.3.is_none()).map(|it| it.0);
+        let (parts, topic) = (
+            Vec::from_iter(unflagged.filter(|it| has_keys || *it == Part::Value)),
+            topic.to_string(),
+        );
+        let checking = async {
+            let registry = match self.registry.registry(connect).ok()? {
+                Some(named) => named,
+                None => of_cluster(cluster.clone(), connect).await.ok()??,
+            };
+            let warning = move |part: Part| {
+                let (subject, part) =
+                    (printable(&registry.subject_of(&topic, part).ok()??), part.name());
+                Some(format!(
+                    "the {part}s of {topic} have the subject {subject}, and plain text would stop its consumers: --{part}-schema encodes JSON, and --{part}-format raw sends the bytes without this warning"
+                ))
+            };
+            Some(off_runtime(move || parts.into_iter().filter_map(warning).collect()).await)
+        };
+        timeout(WARNING_TIMEOUT, checking).await.ok().flatten().unwrap_or_default()
     }
 }
 
 impl Encoders {
+    pub(super) fn of(&self, part: Part) -> Option<&Encoder> {
+        self.0.iter().find(|it| it.0 == part).map(|it| &it.1)
+    }
+
     /// Encodes the parts that are not null. `place` names the record's place in the input.
     pub(super) fn encode(
         &self,

@@ -34,6 +34,8 @@ pub(super) struct Report {
     own_objects: bool,
     pub(super) topics: Vec<TopicView>,
     pub(super) groups: Vec<GroupView>,
+    /// `None` if the bucket has no snapshot of the registry.
+    pub(super) schemas: Option<SchemasView>,
     not_restored: &'static [&'static str],
 }
 
@@ -96,6 +98,46 @@ struct OffsetView {
     uploaded_at: i64,
     /// The offset that the group already had, and keeps.
     kept_offset: Option<i64>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct SchemasView {
+    outcome: Outcome,
+    error: Option<String>,
+    versions: usize,
+    uploaded_at: i64,
+    age_ms: i64,
+}
+
+impl SchemasView {
+    pub(super) fn planned(versions: usize, uploaded_at: i64, now: i64) -> Self {
+        Self {
+            outcome: Outcome::Planned,
+            error: None,
+            versions,
+            uploaded_at,
+            age_ms: now.saturating_sub(uploaded_at).max(0),
+        }
+    }
+
+    /// Records whether anything was written, or the failure.
+    pub(super) fn finish(&mut self, result: &Result<bool, Error>) {
+        self.error = result.as_ref().err().map(ToString::to_string);
+        self.outcome = result.as_ref().map_or(Outcome::Failed, |is_new| {
+            if *is_new { Outcome::Restored } else { Outcome::AlreadyRestored }
+        });
+    }
+}
+
+impl Outcome {
+    fn verb(self) -> &'static str {
+        match self {
+            Self::Planned => "can be restored",
+            Self::Restored => "restored",
+            Self::AlreadyRestored => "was already restored",
+            Self::Failed | Self::HasMembers => "not restored",
+        }
+    }
 }
 
 impl TopicView {
@@ -228,6 +270,7 @@ impl Report {
             own_objects,
             topics: Vec::new(),
             groups: Vec::new(),
+            schemas: None,
             not_restored: &NOT_RESTORED,
         }
     }
@@ -294,13 +337,17 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(SchemasView { outcome, versions, uploaded_at, age_ms, .. }) = &self.schemas {
+            let age = jiff::SignedDuration::from_secs(age_ms / 1000);
+            writeln!(
+                f,
+                "schema registry {} from its snapshot of {}, {age:#} old; versions: {versions}",
+                outcome.verb(),
+                rfc3339(*uploaded_at)
+            )?;
+        }
         for topic in &self.topics {
-            let verb = match topic.outcome {
-                Outcome::Planned => "can be restored",
-                Outcome::Restored => "restored",
-                Outcome::AlreadyRestored => "was already restored",
-                Outcome::Failed | Outcome::HasMembers => "not restored",
-            };
+            let verb = topic.outcome.verb();
             let owned = if topic.owns_objects { ", and owns its objects" } else { "" };
             writeln!(f, "topic {} {verb} from {}{owned}", topic.name(), topic.source)?;
         }

@@ -44,10 +44,10 @@ const COMMIT_OFFSETS_MAX: usize = 200;
 #[derive(Debug)]
 pub struct RestoreTarget {
     connect: Connect,
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     pub(super) serving_at_start: usize,
     pub(super) needs_upgrade: bool,
-    admin: Admin,
+    pub(super) admin: Admin,
     cluster_id: String,
     broker_count: usize,
     /// The topics that existed when the command started.
@@ -257,7 +257,7 @@ impl RestoreTarget {
     }
 
     /// Waits until each partition has a leader that has loaded its manifest. The caller limits the time.
-    async fn offsets_once_led(
+    pub(super) async fn offsets_once_led(
         &self,
         partitions: &[TopicPartition],
         spec: OffsetSpec,

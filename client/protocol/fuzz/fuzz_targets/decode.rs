@@ -110,6 +110,8 @@ const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<update_mirror::UpdateMirrorRequest>,
     both::<report_manifests::ReportManifestsRequest>,
     both::<resume_dead_letters::ResumeDeadLettersRequest>,
+    both::<call_registry::CallRegistryRequest>,
+    both::<read_schemas::ReadSchemasRequest>,
     both::<manage_remote_logs::ManageRemoteLogsRequest>,
     both::<write_share_group_state::WriteShareGroupStateRequest>,
     both::<write_txn_markers::WriteTxnMarkersRequest>,

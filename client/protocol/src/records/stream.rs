@@ -25,6 +25,9 @@ pub const RECORD_TOO_LARGE: BatchError =
 /// The maximum encoded size of a varlong.
 const VARLONG_BYTES_MAX: usize = 10;
 
+/// The bytes of each field that [`RecordStream::next_with_fields`] shows at least.
+const FIELD_START_BYTES: usize = 32;
+
 /// A record without its key, value and headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -37,6 +40,16 @@ pub struct RecordInfo {
     pub has_key: bool,
     /// Whether the value is not null.
     pub has_value: bool,
+}
+
+/// A byte string of a record.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordField {
+    Key,
+    Value,
+    HeaderKey,
+    HeaderValue,
 }
 
 /// Iterates over the records of one batch.
@@ -114,14 +127,40 @@ impl<'a> RecordStream<'a> {
         self.key.as_deref().unwrap_or_default()
     }
 
+    /// Like `next`, and passes the start of each field that is not null to `visit`, in order.
+    #[doc(hidden)]
     #[inline]
-    fn read(&mut self) -> Result<RecordInfo, BatchError> {
+    pub fn next_with_fields(
+        &mut self,
+        visit: Option<impl FnMut(RecordField, &[u8])>,
+    ) -> Option<Result<RecordInfo, BatchError>> {
+        let left = self.left.take()?;
+        if left == 0 {
+            // Reading to the end also verifies the codec's trailer.
+            return match self.decoder.peek() {
+                Ok([]) => None,
+                Ok(_) => Some(Err(BatchError::Record("trailing bytes after the last record"))),
+                Err(error) => Some(Err(error)),
+            };
+        }
+        let record = self.read(visit);
+        self.left = record.is_ok().then_some(left - 1);
+        Some(record)
+    }
+
+    #[inline]
+    fn read(
+        &mut self,
+        mut visit: Option<impl FnMut(RecordField, &[u8])>,
+    ) -> Result<RecordInfo, BatchError> {
         if let Some(key) = &mut self.key {
             key.clear();
         }
-        let parsed = match self.parse_in_chunk()? {
+        let parsed = match self.parse_in_chunk(visit.as_mut())? {
             Some(parsed) => parsed,
-            None => self.parse_across_chunks()?,
+            None => self.parse_across_chunks(&mut |field, start| {
+                visit.iter_mut().for_each(|visit| visit(field, start))
+            })?,
         };
         let Parsed { timestamp_delta, offset_delta, has_key, has_value } = parsed;
         if offset_delta <= self.last_offset_delta || offset_delta > self.header.last_offset_delta {
@@ -135,7 +174,10 @@ impl<'a> RecordStream<'a> {
 
     /// The fast path. `None`, with nothing consumed, unless the current chunk holds the record.
     #[inline]
-    fn parse_in_chunk(&mut self) -> Result<Option<Parsed>, BatchError> {
+    fn parse_in_chunk(
+        &mut self,
+        visit: Option<impl FnMut(RecordField, &[u8])>,
+    ) -> Result<Option<Parsed>, BatchError> {
         let chunk = self.decoder.peek()?;
         let mut rest = chunk;
         let size = take_varint(&mut rest).ok().and_then(|size| usize::try_from(size).ok());
@@ -144,6 +186,14 @@ impl<'a> RecordStream<'a> {
         let record = RecordRef::parse(body)?;
         if let (Some(kept), Some(key)) = (&mut self.key, record.key) {
             kept.extend_from_slice(key);
+        }
+        if let Some(mut visit) = visit {
+            record.key.into_iter().for_each(|key| visit(RecordField::Key, key));
+            record.value.into_iter().for_each(|value| visit(RecordField::Value, value));
+            for (key, value) in record.headers() {
+                visit(RecordField::HeaderKey, key);
+                value.into_iter().for_each(|value| visit(RecordField::HeaderValue, value));
+            }
         }
         let parsed = Parsed {
             timestamp_delta: record.timestamp_delta,
@@ -156,7 +206,10 @@ impl<'a> RecordStream<'a> {
         Ok(Some(parsed))
     }
 
-    fn parse_across_chunks(&mut self) -> Result<Parsed, BatchError> {
+    fn parse_across_chunks(
+        &mut self,
+        visit: &mut dyn FnMut(RecordField, &[u8]),
+    ) -> Result<Parsed, BatchError> {
         let mut body = Body::open(&mut self.decoder)?;
         if body.left > self.record_bytes_max {
             return Err(RECORD_TOO_LARGE);
@@ -164,17 +217,17 @@ impl<'a> RecordStream<'a> {
         let _attributes = body.byte()?;
         let timestamp_delta = body.varlong()?;
         let offset_delta = body.varint()?;
-        let has_key = body.block(self.key.as_mut())?;
-        let has_value = body.block(None)?;
+        let has_key = body.block(self.key.as_mut(), |start| visit(RecordField::Key, start))?;
+        let has_value = body.block(None, |start| visit(RecordField::Value, start))?;
         let headers = body.varint()?;
         if headers < 0 {
             return Err(NEGATIVE_HEADER_COUNT);
         }
         for _ in 0..headers {
-            if !body.block(None)? {
+            if !body.block(None, |start| visit(RecordField::HeaderKey, start))? {
                 return Err(NULL_HEADER_KEY);
             }
-            body.block(None)?;
+            body.block(None, |start| visit(RecordField::HeaderValue, start))?;
         }
         if body.left > 0 {
             return Err(UNUSED_BYTES);
@@ -188,18 +241,7 @@ impl Iterator for RecordStream<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        let left = self.left.take()?;
-        if left == 0 {
-            // Reading to the end also verifies the codec's trailer.
-            return match self.decoder.peek() {
-                Ok([]) => None,
-                Ok(_) => Some(Err(BatchError::Record("trailing bytes after the last record"))),
-                Err(error) => Some(Err(error)),
-            };
-        }
-        let record = self.read();
-        self.left = record.is_ok().then_some(left - 1);
-        Some(record)
+        self.next_with_fields(None::<fn(RecordField, &[u8])>)
     }
 }
 
@@ -288,14 +330,22 @@ impl<'d, 'a> Body<'d, 'a> {
     }
 
     /// Reads a length-prefixed byte string, into `kept` if given. Returns false for a null.
-    fn block(&mut self, mut kept: Option<&mut Vec<u8>>) -> Result<bool, BatchError> {
+    fn block(
+        &mut self,
+        mut kept: Option<&mut Vec<u8>>,
+        visit: impl FnOnce(&[u8]),
+    ) -> Result<bool, BatchError> {
         let Ok(length) = usize::try_from(self.varint()?) else { return Ok(false) };
+        let mut start = [0; FIELD_START_BYTES];
+        let mut unfilled = start.iter_mut();
         self.copy(length, |piece| {
+            piece.iter().zip(&mut unfilled).for_each(|(byte, slot)| *slot = *byte);
             if let Some(kept) = &mut kept {
                 kept.extend_from_slice(piece);
             }
             Ok(())
         })?;
+        visit(&start[..length.min(FIELD_START_BYTES)]);
         Ok(true)
     }
 }

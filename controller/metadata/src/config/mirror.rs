@@ -46,7 +46,9 @@ crate::config_keys! {
 }
 
 /// The prefixes of the topic keys that describe the source's brokers or storage, and not its data.
-const UNCOPIED_TOPIC_KEYS: [&str; 7] = [
+const UNCOPIED_TOPIC_KEYS: [&str; 8] = [
+    // The source validates against its own registry.
+    "confluent.",
     "follower.replication.throttled.",
     "leader.replication.throttled.",
     "min.insync.replicas",

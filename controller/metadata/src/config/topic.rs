@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, TOPIC_KEYS,
-    remote, topic_key,
+    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, SCHEMA_KEYS,
+    SubjectStrategy, TOPIC_KEYS, remote, schemas, topic_key,
 };
 use crate::record::{MirrorTopicRecord, RemoteLogRecord};
 
@@ -55,6 +55,8 @@ pub struct TopicConfig {
     pub retention_bytes: Option<u64>,
     /// The age limit of records. `None` means unlimited.
     pub retention_ms: Option<i64>,
+    /// For the keys and for the values: how their schemas are validated, if at all.
+    pub schema_validation: [Option<SubjectStrategy>; 2],
     /// The size at which a segment is rolled.
     pub segment_bytes: u32,
     /// The maximum size of a segment's offset index.
@@ -153,6 +155,7 @@ impl TopicConfig {
             remote_log: None,
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),
             retention_ms: Some(long("retention.ms")).filter(|ms| *ms >= 0),
+            schema_validation: schemas::resolve(&value),
             segment_bytes: optional("internal.segment.bytes")
                 .map_or_else(|| bytes("segment.bytes"), |value| to_u32(&value)),
             segment_index_bytes: bytes("segment.index.bytes"),
@@ -218,5 +221,6 @@ fn unless_max(number: i64) -> Option<u64> {
 /// Describes a topic's configuration for DescribeConfigs, sorted by key.
 #[must_use]
 pub fn describe_topic(layers: &Layers<'_>) -> Vec<ConfigEntry> {
-    layers.describe(TOPIC_KEYS, ConfigSource::Topic)
+    let set = SCHEMA_KEYS.iter().filter(|def| layers.topic.contains_key(def.name));
+    layers.describe(&Vec::from_iter(TOPIC_KEYS.iter().chain(set).copied()), ConfigSource::Topic)
 }

@@ -152,5 +152,5 @@ crate::config_keys! {
 /// Looks up a topic key by name.
 #[must_use]
 pub fn topic_key(name: &str) -> Option<&'static ConfigDef> {
-    TOPIC_KEYS.iter().find(|def| def.name == name)
+    TOPIC_KEYS.iter().chain(super::SCHEMA_KEYS).find(|def| def.name == name)
 }

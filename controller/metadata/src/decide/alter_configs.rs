@@ -212,6 +212,7 @@ impl ClusterImage {
                 if !is_mirror {
                     self.check_unmirrored_configs(topic, current, &desired)?;
                 }
+                self.check_schema_configs(&topic.name, &desired)?;
                 remote_log =
                     after.remote_log_change((&topic.name, topic.id), &desired, settings)?;
             }

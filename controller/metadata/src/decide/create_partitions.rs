@@ -82,6 +82,7 @@ impl ClusterImage {
                 "This server does not host this topic-partition.",
             ));
         };
+        self.check_unused_by_registry(topic)?;
         let mirrored = self.mirrors().topic(topic.id);
         if let Some(state) = mirrored.filter(|state| !state.is_stopped && !is_by_mirror) {
             let message = format!(

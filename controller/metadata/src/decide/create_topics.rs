@@ -97,6 +97,7 @@ impl TopicCreator<'_> {
     ) -> Result<(Vec<MetadataRecord>, CreatableTopicResult), Refusal> {
         self.check_name(&topic.name)?;
         let configs = self.configs(topic, &context.settings.static_config)?;
+        self.image.check_schema_configs(&topic.name, &configs)?;
         let topic_id = self.new_id(context);
         let mut remote_log =
             self.image.remote_log_change((&topic.name, topic_id), &configs, context.settings)?;

@@ -41,7 +41,7 @@ impl ClusterImage {
             };
             let found = match topic.map(|topic| (topic, found.remove(&topic.id))) {
                 Ok((_, None)) => continue,
-                Ok((topic, Some(1))) => Ok(topic),
+                Ok((topic, Some(1))) => self.check_unused_by_registry(topic).map(|()| topic),
                 Ok((_, Some(_))) => Err(Refusal::new(
                     ErrorCode::InvalidRequest,
                     "The provided topic name maps to an ID that was already supplied.",

@@ -46,6 +46,8 @@ features! {
     /// A share group on topics that lose records.
     ChangingQueues = 15,
     StreamsGroup = 13,
+    /// The schema registry, and a topic that validates.
+    Registry = 15,
     /// Offset commits and fetches without members.
     Offsets = 13,
     Compaction = 22,
@@ -101,7 +103,7 @@ const CONFLICTS: &[(&str, &str)] = &[
 
 /// The workloads whose checks allow for no lost record.
 const NEED_DURABILITY: &str = "Transactions Pipeline ClassicGroup ConsumerGroup ShareGroup StreamsGroup \
-                               Offsets Compaction InvalidRequests Restore";
+                               Offsets Compaction InvalidRequests Restore Registry";
 
 /// The choices of one cluster.
 #[derive(Clone, Debug, Default)]
@@ -213,6 +215,7 @@ impl Plan {
             "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
         let settings = [
             (Feature::FollowerReads, selector),
+            (Feature::Registry, "ottla.registry.listener=0.0.0.0:8081"),
             (Feature::Balancer, "ottla.balancer.enable=true"),
             (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
         ];

@@ -96,6 +96,7 @@ presets! {
         share_swarm_with_changing_logs: [20] ["ChangingQueues UncleanTopic Retention?", CLUSTER, FAULTS]
         share_swarm_with_lost_tails: [20] ["ChangingQueues", SINGLE, POWER]
     }
+    REGISTRY_SWARMS { registry_swarm: [20] ["Registry Elect? Reassign? Tiering?", REQUESTS, FAULTS] }
     STREAMS_SWARMS { streams_swarm_all_faults: [40] ["StreamsGroup", REQUESTS, FAULTS] }
     CLUSTER_OPERATIONS { cluster_swarm_with_operations: [30] [CLUSTER, MOVES, FAULTS] }
     GROUP_OPERATIONS { group_swarm_with_operations: [30] [GROUPS, MOVES, FAULTS] }

@@ -7,6 +7,9 @@ metadata::config_keys! {
     /// The `host:port` of the admin port, which serves metrics, health checks and the console. It
     /// asks for no login unless ACLs are on. The port is off unless this is set.
     "ottla.admin.listener": String = null;
+    /// The `host:port` of the schema registry, which has the admin port's TLS settings. The registry
+    /// is off unless a broker has this key.
+    "ottla.registry.listener": String = null;
     /// The free space on a log directory's disk, in bytes, below which the broker rejects produce
     /// requests there and hands leadership to replicas that have the same records. Below a quarter
     /// of it, the broker also stops replicating there, and leaves a partition's ISR at the first

@@ -13,6 +13,7 @@ use replica::{
 };
 
 use crate::partition::{Partition, RefusedBatch, StateGuard};
+use crate::validation::SchemaCheck;
 use crate::{
     log_dirs::DiskSpaceState, purgatory::ack_queue::PendingAck, validation::BatchValidator,
     validation::ProducedBatch,
@@ -28,7 +29,7 @@ pub struct AppendInfo {
 
 /// Facts about a produced batch that come from its request and connection.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ProduceContext {
+pub struct ProduceContext<'a> {
     /// Whether the request's version allows zstd.
     pub zstd_allowed: bool,
     /// Whether an earlier batch of the same producer was refused and has not been retried yet.
@@ -39,6 +40,8 @@ pub struct ProduceContext {
     pub verification: Option<VerificationGuard>,
     /// The size of the request, whose buffer holds the batch.
     pub request_bytes: usize,
+    /// The registry, for a topic that validates schemas.
+    pub schemas: Option<&'a dyn SchemaCheck>,
 }
 
 /// The result of an append, with a receiver if the acknowledgement is still pending.
@@ -71,7 +74,7 @@ impl Partition {
         validator: &BatchValidator,
         batch: BytesMut,
         acks: Acks,
-        context: ProduceContext,
+        context: ProduceContext<'_>,
         now: Timestamp,
     ) -> Result<AppendResult, RefusedBatch> {
         // Check leadership first: whatever else fails here, the real leader may accept the batch.
@@ -86,9 +89,18 @@ impl Partition {
                  freed.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let ProduceContext { zstd_allowed, follows_refused, protocol, verification, request_bytes } =
-            context;
-        let batch = validator.check(batch, config, zstd_allowed, now).await?;
+        let ProduceContext {
+            zstd_allowed,
+            follows_refused,
+            protocol,
+            verification,
+            request_bytes,
+            schemas,
+        } = context;
+        let batch = validator.check(batch, Arc::clone(&config), zstd_allowed, now).await?;
+        if let Some((ids, schemas)) = batch.schema_ids.as_ref().zip(schemas) {
+            schemas.check(self.topic(), &config, ids).await?;
+        }
         let origin = AppendOrigin::Client { protocol, verification };
         self.append_or_roll(
             batch,

@@ -56,7 +56,11 @@ impl Payload {
                 return from_hex(&data).ok_or_else(|| invalid("it is not pairs of hex digits"));
             }
             SCHEMA => {
-                let unset = || invalid("ottla.console.schema.registry.url is not set");
+                let unset = || {
+                    invalid(
+                        "ottla.console.schema.registry.url is not set, and the cluster has no registry",
+                    )
+                };
                 let subject =
                     subject.ok_or_else(|| invalid("the format schema needs a subject"))?;
                 let registry = registry.ok_or_else(unset)?;

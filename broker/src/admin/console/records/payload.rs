@@ -41,6 +41,8 @@ pub(super) struct Payload {
     format: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     schema_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
     /// The reason that the bytes are not decoded.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
@@ -66,6 +68,7 @@ impl Payload {
             data: text.map_or_else(|| hex(shown), str::to_owned),
             format: None,
             schema_id: None,
+            message: None,
             error: None,
         }
     }
@@ -75,7 +78,7 @@ impl Payload {
         outcome: Result<Option<&Decoded>, &serdes::Error>,
         bytes_max: usize,
     ) -> Self {
-        let Ok(Some(Decoded { json, format, schema_id, .. })) = outcome else {
+        let Ok(Some(Decoded { json, format, schema_id, message, .. })) = outcome else {
             return Self { error: outcome.err().map(reason), ..Self::new(bytes, bytes_max) };
         };
         let shown = &json[..json.floor_char_boundary(bytes_max)];
@@ -86,6 +89,7 @@ impl Payload {
             data: shown.to_owned(),
             format: Some(format),
             schema_id: schema_id.map(|id| id.to_string()),
+            message: message.clone(),
             error: None,
         }
     }

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use serdes::{Decoder, Filter, Registry};
+use serdes::{Conditions, Decoder, Filter, Registry};
 
 use super::{
     super::{error::ApiError, query::Query},
@@ -182,11 +182,15 @@ fn filter(query: &Query) -> Result<Filter, ApiError> {
 
 /// Parses conditions that are joined by ` && `.
 fn conditions<T: FromStr<Err = String>>(query: &Query, name: &str) -> Result<Vec<T>, ApiError> {
-    let texts = query.text(name).into_iter().flat_map(|text| text.split(" && "));
-    if texts.clone().count() > CONDITIONS_MAX {
+    let conditions = query
+        .text(name)
+        .map(|text| parsed::<Conditions<T>>(name, text))
+        .transpose()?
+        .map_or_else(Vec::new, |it| it.0);
+    if conditions.len() > CONDITIONS_MAX {
         return Err(ApiError::bad_request(format!("{name} has over {CONDITIONS_MAX} conditions")));
     }
-    texts.map(|text| parsed(name, text)).collect()
+    Ok(conditions)
 }
 
 fn parsed<T: FromStr<Err = String>>(name: &str, text: &str) -> Result<T, ApiError> {

@@ -27,7 +27,7 @@ export class ApiError extends Error {
  * @param {AbortSignal} signal
  * @returns {Promise<any>} Fails with an ApiError.
  */
-async function get(name, params, signal) {
+export async function get(name, params, signal) {
   let response, text
   try {
     // The URL is relative, so that a proxy can serve the console under a path.

@@ -120,10 +120,10 @@ function jsonLine(topic, { partition, offset, timestamp, key, value, headers }) 
 /** @param {string} name @param {Payload | null} payload */
 function members(name, payload) {
   if (!payload) return `"${name}":null`
-  const { data, format, schema_id, error } = payload
+  const { data, format, schema_id, message, error } = payload
   if (format) {
     const id = schema_id && `,"${name}_schema_id":${/^\d+$/.test(schema_id) ? schema_id : JSON.stringify(schema_id)}`
-    return `"${name}":${data},"${name}_format":"${format}"${id ?? ''}`
+    return `"${name}":${data},"${name}_format":"${format}"${id ?? ''}${message ? `,"${name}_message":${JSON.stringify(message)}` : ''}`
   }
   const reason = error ? `,"${name}_error":${JSON.stringify(error)}` : ''
   const bytes = payloadBytes(payload)

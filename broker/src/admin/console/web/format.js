@@ -57,10 +57,12 @@ export function localIso(timestamp) {
   return timestamp >= 0 && local.getUTCFullYear() <= 9999 ? local.toISOString().slice(0, -1) : null
 }
 
-/** The local date and time. A producer may set any timestamp. @param {number | null} timestamp */
+/** The local date and time with its zone, as the commands read it. A producer may set any timestamp. @param {number | null} timestamp */
 export function dateTime(timestamp) {
   if (timestamp === null || timestamp === -1) return NONE
-  return localIso(timestamp)?.replace('T', ' ') ?? String(timestamp)
+  const [local, behind] = [localIso(timestamp), new Date(timestamp).getTimezoneOffset()]
+  if (local === null) return String(timestamp)
+  return `${local.replace('T', ' ')}${behind > 0 ? '-' : '+'}${new Date(Math.abs(behind) * 60_000).toISOString().slice(11, 16)}`
 }
 
 /** @param {number} timestamp */

@@ -13,6 +13,7 @@ import { mirrorsPage } from './pages/mirrors.js'
 import { health, overviewPage } from './pages/overview.js'
 import { reassignmentsPage } from './pages/reassignments.js'
 import { recordDialog } from './pages/record.js'
+import { subjectPage, subjectsPage } from './pages/schemas.js'
 import { securityPage } from './pages/security.js'
 import { topicPage, topicsPage } from './pages/topics.js'
 import { transactionsPage } from './pages/transactions.js'
@@ -28,6 +29,7 @@ const THEMES = ['auto', 'light', 'dark']
 const SECTIONS = [
   ['Overview', 'M2 8h2.5l2-5 3 10 2-5H14', ['']],
   ['Topics', 'M2.5 4h11M2.5 8h11M2.5 12h7', ['topics', 'topic']],
+  ['Schemas', 'M6 2.5H4.5v4l-2 1.5 2 1.5v4H6m4-11h1.5v4l2 1.5-2 1.5v4H10', ['schemas', 'subject']],
   ['Groups', 'M2 8h5m0 0 3-4.5h4M7 8h7M7 8l3 4.5h4', ['groups', 'group']],
   ['Transactions', 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5', ['transactions']],
   ['Mirrors', 'M5.5 5.5v-3h8v8h-3m-8-5h8v8h-8z', ['mirrors']],
@@ -60,6 +62,8 @@ function openPage() {
     case '': return overviewPage(node, cluster)
     case 'topics': return topicsPage()
     case 'topic': return topicPage(params.name ?? '', params.tab)
+    case 'schemas': return subjectsPage()
+    case 'subject': return subjectPage(params.name ?? '')
     case 'groups': return groupsPage()
     case 'group': return groupPage(params.id ?? '', params.tab)
     case 'transactions': return transactionsPage()

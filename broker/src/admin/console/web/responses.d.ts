@@ -25,11 +25,12 @@ export interface OwnNode extends Response {
   sees_configs: boolean
   /** False without Describe on the cluster. */
   has_mirrors: boolean
+  has_schemas: boolean
   /** Whether `ottla.console.actions.access` admits this client. Its user's rights apply on top. */
   may_act: boolean
   /** The keys of a topic whose change needs a confirmation. */
   destructive_keys: string[]
-  /** Whether the node has the URL of a schema registry. */
+  /** Whether the node has a schema registry: its cluster's, or one at a URL. */
   has_registry: boolean
   version: string
   commit: string
@@ -380,6 +381,8 @@ export interface Payload {
   /** Present if `data` is the JSON that the bytes decode to. */
   format?: string
   schema_id?: string
+  /** The full name of a Protobuf message. */
+  message?: string
   /** The reason that the bytes are not decoded. */
   error?: string
 }
@@ -442,4 +445,19 @@ export interface OffsetChange {
   old_lag: Long | null
   offset: Long
   lag: Long
+}
+
+export interface SubjectVersion {
+  version: number
+  versions: number[]
+  id: number
+  type: string
+  references: { name: string, subject: string, version: number }[] | null
+  /** Each starts with +, - or a space. */
+  lines: string[]
+}
+
+export interface Sample {
+  subject: string
+  json: string
 }

@@ -34,7 +34,9 @@ pub(super) fn read(path: &Path) -> Result<Offsets, Error> {
 }
 
 fn parse(bytes: &[u8]) -> Result<Offsets, String> {
-    let file: OffsetFile = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    let file: OffsetFile =
+        serde_json::from_str(storage::properties::decode(bytes).trim_start_matches('\u{feff}'))
+            .map_err(|error| error.to_string())?;
     if let Some(version) = file.version.filter(|version| *version != 1) {
         return Err(format!("version {version} is not supported"));
     }

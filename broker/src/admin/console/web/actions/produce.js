@@ -1,7 +1,8 @@
 // The dialogs that produce a new record, and that resend a stored one.
 
-/** @import { LogRecord, Produced } from '../responses' */
+/** @import { LogRecord, Produced, Sample } from '../responses' */
 /** @import { Step } from './dialog.js' */
+import { get } from '../api.js'
 import { h } from '../dom.js'
 import { integer } from '../format.js'
 import { href } from '../route.js'
@@ -30,8 +31,15 @@ export function produce(topic, hasRegistry) {
     const fields = { topic, partition: partition.read(), key: key.read(), value: value.read(), headers: headers.read() }
     return { ...produced(topic, await post('produce', fields)), back: 'Produce another' }
   }
+  const problem = h('div')
+  if (hasRegistry) {
+    get('samples', { topic }, new AbortController().signal).then((samples) => {
+      key.preselect(samples.key)
+      value.preselect(samples.value)
+    }, (error) => problem.append(notice('warning', `It is unknown whether the topic has a schema: ${error.message}.`)))
+  }
   openDialog(['Produce to ', name(topic)], {
-    content: [key.element, value.element, headers.element, partition.element],
+    content: [problem, key.element, value.element, headers.element, partition.element],
     submit: { label: 'Produce', run },
   })
 }
@@ -94,6 +102,14 @@ function payloadEditor(part, topic, hasRegistry) {
   update()
   return {
     element: h('div.form-field', {}, h('div.payload-title', {}, h('span', {}, part), format), schema, data),
+    /** It keeps a choice or a text that the user has entered meanwhile. @param {Sample | null} sample */
+    preselect(sample) {
+      if (!sample || format.value !== 'text') return
+      format.value = 'schema'
+      subject.value = sample.subject
+      data.value ||= sample.json
+      update()
+    },
     read() {
       if (format.value === 'null' || (isKey && format.value === 'text' && data.value === '')) return null
       const payload = { format: format.value, data: data.value }

@@ -165,13 +165,14 @@ function part(title, payload) {
   /** @param {string} note */
   const header = (note) => h('div.section-title', {}, h('h3', {}, title), muted(note))
   if (payload === null) return h('section', {}, header('null'))
-  const { size, is_text, is_truncated, data, format, schema_id, error } = payload
+  const { size, is_text, is_truncated, data, format, schema_id, message, error } = payload
   const json = is_text && !is_truncated ? indentedJson(data) : null
   const shownBytes = is_text ? new Blob([data]).size : Math.min(data.length / 2, DUMP_BYTES_MAX)
   const notes = [
     bytes(size),
     format ? FORMAT_NAMES[format] ?? format : json ? 'JSON, indented' : is_text ? 'text' : 'binary',
     schema_id && `schema ${schema_id}`,
+    message,
     (is_truncated || !is_text && shownBytes < size) && `the first ${bytes(shownBytes)} are shown`,
   ]
   const text = json ?? (is_text ? data : hexDump(data.slice(0, 2 * shownBytes)))

@@ -1,11 +1,45 @@
-//! The committed offsets that a group coordinator uploads for a restore, and their keys.
+//! The committed offsets and the schemas that coordinators upload for a restore, and their keys.
 
+use bytes::Bytes;
 use protocol::{GroupId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
 use crate::ObjectId;
 
-/// No topic id has this length, so no remote log has this name.
-const DIRECTORY: &str = "groups";
+/// The content of an upload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UploadKind {
+    /// An [`OffsetsUpload`].
+    Offsets,
+    /// A [`SchemasUpload`].
+    Schemas,
+}
+
+impl UploadKind {
+    /// No topic id has such a length, so no remote log has this name.
+    fn directory(self) -> &'static str {
+        match self {
+            Self::Offsets => "groups",
+            Self::Schemas => "schemas",
+        }
+    }
+}
+
+protocol::stored! {
+    /// The records that give the schema registry's state in an empty topic.
+    type 7, versions 0..=0;
+    SchemasUpload {
+        uploaded_at: Timestamp { 0.. },
+        records: Vec<SchemasRecord> { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// A record of `_schemas`.
+    SchemasRecord {
+        key: Bytes { 0.. },
+        value: Option<Bytes> { 0.. },
+    }
+}
 
 protocol::stored! {
     /// The committed offsets for tiered topics in one partition of `__consumer_offsets`.
@@ -46,22 +80,24 @@ impl OffsetsUpload {
     }
 }
 
-/// The uploads of one partition of `__consumer_offsets`.
+/// The uploads of one partition of a coordinator's topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct OffsetsDirectory {
+pub struct UploadDirectory {
     /// The cluster that uploads.
     pub cluster_id: String,
-    /// The id of `__consumer_offsets`. It tells apart clusters that have the same cluster id.
-    pub offsets_topic_id: TopicId,
-    /// The partition of `__consumer_offsets`.
+    /// Their content.
+    pub kind: UploadKind,
+    /// The id of that topic. It tells apart clusters that have the same cluster id.
+    pub topic_id: TopicId,
+    /// Its partition.
     pub shard: PartitionIndex,
 }
 
-impl OffsetsDirectory {
+impl UploadDirectory {
     /// The prefix that lists the uploads.
     #[must_use]
     pub fn prefix(&self) -> String {
-        format!("{}/{DIRECTORY}/{}/{}/", self.cluster_id, self.offsets_topic_id, self.shard)
+        format!("{}/{}/{}/{}/", self.cluster_id, self.kind.directory(), self.topic_id, self.shard)
     }
 
     /// The key of an upload.
@@ -70,14 +106,18 @@ impl OffsetsDirectory {
         format!("{}{id}", self.prefix())
     }
 
-    /// Parses the output of [`OffsetsDirectory::key`].
+    /// Parses the output of [`UploadDirectory::key`].
     #[must_use]
     pub fn parse(key: &str) -> Option<(Self, ObjectId)> {
         let mut names = key.rsplitn(5, '/');
         let id = ObjectId::parse(names.next()?)?;
         let shard = PartitionIndex(names.next()?.parse().ok()?);
-        let offsets_topic_id = names.next()?.parse().ok()?;
-        let directory = Self { cluster_id: names.nth(1)?.to_owned(), offsets_topic_id, shard };
+        let topic_id = names.next()?.parse().ok()?;
+        let name = names.next()?;
+        let kind = [UploadKind::Offsets, UploadKind::Schemas]
+            .into_iter()
+            .find(|it| it.directory() == name)?;
+        let directory = Self { cluster_id: names.next()?.to_owned(), kind, topic_id, shard };
         (directory.key(id) == key).then_some((directory, id))
     }
 
@@ -95,17 +135,17 @@ mod tests {
     use super::*;
     use crate::{ObjectKey, test_data::id};
 
-    fn directory(shard: i32) -> OffsetsDirectory {
-        let (offsets_topic_id, shard) = (Uuid([7; 16]), PartitionIndex(shard));
-        OffsetsDirectory { cluster_id: "c".to_owned(), offsets_topic_id, shard }
+    fn directory(shard: i32) -> UploadDirectory {
+        let (topic_id, shard) = (Uuid([7; 16]), PartitionIndex(shard));
+        UploadDirectory { cluster_id: "c".to_owned(), kind: UploadKind::Offsets, topic_id, shard }
     }
 
     #[test]
     fn key_parses_back_and_is_no_partitions_key() {
         let key = directory(12).key(id(3, 4));
-        assert_eq!(OffsetsDirectory::parse(&key), Some((directory(12), id(3, 4))));
+        assert_eq!(UploadDirectory::parse(&key), Some((directory(12), id(3, 4))));
         assert_eq!(ObjectKey::parse(&key), None);
-        assert_eq!(OffsetsDirectory::parse(&key.replace(DIRECTORY, "other")), None);
+        assert_eq!(UploadDirectory::parse(&key.replace("groups", "other")), None);
     }
 
     #[test]

@@ -4,9 +4,10 @@
 use serde::de::IgnoredAny;
 
 /// A key, and the text of its value.
-pub(crate) type Entry<'a> = (String, &'a str);
+pub type Entry<'a> = (String, &'a str);
 
-pub(crate) enum Json<'a> {
+#[derive(Debug)]
+pub enum Json<'a> {
     Null,
     Boolean(bool),
     Number(&'a str),
@@ -16,14 +17,14 @@ pub(crate) enum Json<'a> {
 }
 
 /// Checks a document's syntax, without recursion. Returns it without the space around it.
-pub(crate) fn well_formed(text: &str) -> Result<&str, String> {
+pub fn well_formed(text: &str) -> Result<&str, String> {
     serde_json::from_str::<IgnoredAny>(text).map_err(|error| format!("it is not JSON: {error}"))?;
     Ok(text.trim())
 }
 
 impl<'a> Json<'a> {
     /// The text is one well-formed value, without space around it.
-    pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
+    pub fn parse(text: &'a str) -> Result<Self, String> {
         // Only the escapes were not checked with the whole document.
         let string = |text| {
             serde_json::from_str(text)
@@ -63,8 +64,33 @@ fn members(container: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Appends a string or an integer.
-pub(crate) fn put_json(value: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>) {
+pub fn put_json(value: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>) {
     serde_json::to_writer(out, value).expect("writing to a vector cannot fail");
+}
+
+/// JSON with each member on its own line. Any other text stays as it is.
+pub fn indented(text: &str) -> String {
+    const DEPTH_MAX: usize = 16;
+    fn indent(text: &str, depth: usize) -> String {
+        let (brackets, members): (_, Vec<_>) = match Json::parse(text) {
+            Ok(Json::Array(items)) if depth < DEPTH_MAX && text.contains('{') => {
+                ("[]", items.iter().map(|it| indent(it, depth + 1)).collect())
+            }
+            Ok(Json::Object(entries)) if depth < DEPTH_MAX && !entries.is_empty() => (
+                "{}",
+                entries
+                    .into_iter()
+                    .map(|(key, it)| {
+                        format!("{}: {}", serde_json::Value::from(key), indent(it, depth + 1))
+                    })
+                    .collect(),
+            ),
+            _ => return text.to_owned(),
+        };
+        let ((open, close), margin) = (brackets.split_at(1), "  ".repeat(depth));
+        format!("{open}\n{margin}  {}\n{margin}{close}", members.join(&format!(",\n{margin}  ")))
+    }
+    well_formed(text).map_or_else(|_| text.to_owned(), |json| indent(json, 0))
 }
 
 #[cfg(test)]

@@ -1,15 +1,20 @@
-//! The files that Confluent's clients import without registering them, apart from `google/protobuf`.
+//! The files that Confluent's clients import without registering them.
 
-/// The text of the file that this import names.
-pub(super) fn text(name: &str) -> Option<String> {
+/// The text of the file that this import names. Those of `google/protobuf` have only the names of their types.
+pub fn text(name: &str) -> Option<String> {
     let (directory, file) = name.strip_suffix(".proto")?.rsplit_once('/')?;
     let body = match (directory, file) {
         ("google/type", file) => google_type(file)?,
-        // Its extensions are left out, because options are never interpreted.
+        ("google/protobuf", file) => &google_protobuf(file)?,
         ("confluent", "meta") => {
             "message Meta { string doc = 1; map<string, string> params = 2;
                repeated string tags = 3; repeated Rule rules = 4; }
-             message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }"
+             message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }
+            extend google.protobuf.FileOptions { Meta file_meta = 1088; }
+            extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
+            extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
+            extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
+            extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"
         }
         ("confluent/type", "decimal") => {
             "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }"
@@ -20,6 +25,63 @@ pub(super) fn text(name: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("syntax = 'proto3'; package {}; {body}", directory.replace('/', ".")))
+}
+
+/// The standard options, which every file may use.
+pub(super) const OPTIONS: &str = "package google.protobuf;
+    message FileOptions {
+        string java_package = 1; string java_outer_classname = 8; OptimizeMode optimize_for = 9;
+        bool java_multiple_files = 10; string go_package = 11; bool cc_generic_services = 16;
+        bool java_generic_services = 17; bool py_generic_services = 18; bool deprecated = 23;
+        bool java_generate_equals_and_hash = 20; bool java_string_check_utf8 = 27;
+        bool cc_enable_arenas = 31; string objc_class_prefix = 36; string csharp_namespace = 37;
+        string swift_prefix = 39; string php_class_prefix = 40; string php_namespace = 41;
+        string php_metadata_namespace = 44; string ruby_package = 45;
+        enum OptimizeMode { SPEED = 1; CODE_SIZE = 2; LITE_RUNTIME = 3; }
+    }
+    message MessageOptions { bool no_standard_descriptor_accessor = 2; bool deprecated = 3; bool map_entry = 7; }
+    message FieldOptions {
+        CType ctype = 1; bool packed = 2; bool deprecated = 3; bool lazy = 5; JSType jstype = 6; bool debug_redact = 16;
+        enum CType { STRING = 0; CORD = 1; STRING_PIECE = 2; }
+        enum JSType { JS_NORMAL = 0; JS_STRING = 1; JS_NUMBER = 2; }
+    }
+    message OneofOptions {}
+    message EnumOptions { bool allow_alias = 2; bool deprecated = 3; }
+    message EnumValueOptions { bool deprecated = 1; bool debug_redact = 3; }
+    message ServiceOptions { bool deprecated = 33; }
+    message MethodOptions {
+        bool deprecated = 33; IdempotencyLevel idempotency_level = 34;
+        enum IdempotencyLevel { IDEMPOTENCY_UNKNOWN = 0; NO_SIDE_EFFECTS = 1; IDEMPOTENT = 2; }
+    }";
+
+fn google_protobuf(file: &str) -> Option<String> {
+    let (messages, others) = match file {
+        "any" => ("Any", ""),
+        "api" => ("Api Method Mixin", ""),
+        "descriptor" => (
+            "FileDescriptorSet FileDescriptorProto DescriptorProto EnumDescriptorProto ExtensionRangeOptions",
+            "message FieldDescriptorProto { enum Type {} enum Label {} }",
+        ),
+        "duration" => ("", "message Duration { int64 seconds = 1; int32 nanos = 2; }"),
+        "empty" => ("Empty", ""),
+        "field_mask" => ("FieldMask", ""),
+        "source_context" => ("SourceContext", ""),
+        "struct" => ("Struct Value ListValue", "enum NullValue { NULL_VALUE = 0; }"),
+        "timestamp" => ("", "message Timestamp { int64 seconds = 1; int32 nanos = 2; }"),
+        "type" => ("Type Field Enum EnumValue Option", "enum Syntax {}"),
+        "wrappers" => (
+            "DoubleValue FloatValue Int64Value UInt64Value Int32Value UInt32Value BoolValue StringValue BytesValue",
+            "",
+        ),
+        _ => return None,
+    };
+    Some(
+        messages
+            .split_whitespace()
+            .flat_map(|name| ["message ", name, " {} "])
+            .chain([others])
+            .collect(),
+    )
 }
 
 fn google_type(file: &str) -> Option<&'static str> {

@@ -1,0 +1,397 @@
+//! The registry's state, as the records of `_schemas` leave it. Compaction drops and reorders history, so replaying
+//! checks no precondition, and references are resolved when they are used.
+
+use std::sync::{Arc, OnceLock};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use rpds::RedBlackTreeMapSync as Tree;
+use serde_json::{Map, Value, json};
+
+use crate::{
+    error::{Result, refuse, require},
+    limits::{BYTES_PER_STEP, Budget, REFERENCES_MAX, SCHEMA_BYTES_MAX},
+    record::{Key, RawRecord, int},
+    schema::{Digest, Parsed, Schema, digest, parse_uuid},
+    subject::{self, DEFAULT_CONTEXT, GLOBAL, qualify},
+};
+
+/// The fields of a schema's record that [`Version`] has by name.
+const KNOWN_FIELDS: [&str; 9] = [
+    "subject",
+    "version",
+    "id",
+    "deleted",
+    "schema",
+    "schemaType",
+    "references",
+    "metadata",
+    "ruleSet",
+];
+
+/// A clone shares its memory, and costs the same for any number of schemas.
+#[derive(Clone, Default)]
+pub struct Registry {
+    versions: Index<()>,
+    pub(crate) by_id: Index<i32>,
+    pub(crate) by_guid: Index<Digest>,
+    pub(crate) by_text: Index<Digest>,
+    /// By the subject and the version that they refer to.
+    pub(crate) referrers: Index<(String, i32)>,
+    /// Configs and modes.
+    pub(crate) settings: Tree<Key, Map<String, Value>>,
+    /// The highest id of each context.
+    max_ids: Tree<String, i32>,
+    /// The keys in other spellings than ours. Each needs its own tombstone, or compaction would revive its record.
+    spellings: Tree<Key, Vec<Bytes>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Version {
+    pub(crate) subject: Arc<str>,
+    pub(crate) number: i32,
+    pub(crate) id: i32,
+    pub(crate) is_deleted: bool,
+    pub(crate) schema: Schema,
+    pub(crate) guid: Digest,
+    other_fields: Map<String, Value>,
+    pub(crate) fingerprint: OnceLock<Digest>,
+    pub(crate) record_names: OnceLock<Vec<String>>,
+}
+
+/// Versions, ordered by a key, their subject and their number.
+#[derive(Clone, Default)]
+pub(crate) struct Index<K: Ord>(Tree<(K, Arc<str>, i32), Arc<Version>>);
+
+impl<K: Ord + Clone> Index<K> {
+    fn set(&mut self, key: K, version: &Arc<Version>, is_present: bool) {
+        let key = (key, Arc::clone(&version.subject), version.number);
+        if is_present {
+            self.0.insert_mut(key, Arc::clone(version));
+        } else {
+            self.0.remove_mut(&key);
+        }
+    }
+
+    pub(crate) fn all(&self, key: K) -> impl Iterator<Item = &Version> {
+        self.with_prefix(key, "")
+    }
+
+    fn with_prefix(&self, key: K, prefix: &str) -> impl Iterator<Item = &Version> + use<'_, K> {
+        let prefix: Arc<str> = prefix.into();
+        let following = self.0.range((key.clone(), Arc::clone(&prefix), i32::MIN)..);
+        following
+            .take_while(move |(it, _)| it.0 == key && it.1.starts_with(&*prefix))
+            .map(|it| &**it.1)
+    }
+
+    pub(crate) fn in_context(
+        &self,
+        key: K,
+        context: &str,
+    ) -> impl Iterator<Item = &Version> + use<'_, K> {
+        let context = context.to_owned();
+        self.with_prefix(key, &qualify(&context, "")).filter(move |it| it.context() == context)
+    }
+
+    pub(crate) fn in_subject(
+        &self,
+        key: K,
+        subject: &str,
+    ) -> impl DoubleEndedIterator<Item = &Version> + use<'_, K> {
+        let subject: Arc<str> = subject.into();
+        self.0
+            .range((key.clone(), Arc::clone(&subject), i32::MIN)..=(key, subject, i32::MAX))
+            .map(|it| &**it.1)
+    }
+}
+
+impl Version {
+    pub(crate) fn new(subject: &str, number: i32, id: i32, schema: Schema) -> Self {
+        let (guid, mut other_fields) = (schema.guid(), Map::new());
+        if !schema.rule_set.is_null() {
+            // Confluent hashes rules in another way, but takes a stored GUID.
+            other_fields.insert("md5".to_owned(), BASE64_STANDARD.encode(guid).into());
+        }
+        Self {
+            subject: subject.into(),
+            number,
+            id,
+            is_deleted: false,
+            schema,
+            guid,
+            other_fields,
+            fingerprint: OnceLock::new(),
+            record_names: OnceLock::new(),
+        }
+    }
+
+    fn from_record(subject: &str, number: i32, value: Value) -> Option<Self> {
+        let version = Self::new(subject, number, int(&value["id"])?, Schema::from_json(&value)?);
+        let stored =
+            value["md5"].as_str().and_then(|it| BASE64_STANDARD.decode(it).ok()?.try_into().ok());
+        let guid = stored.or_else(|| parse_uuid(value["guid"].as_str()?)).unwrap_or(version.guid);
+        let is_deleted = value["deleted"] == true;
+        let Value::Object(fields) = value else { return None };
+        let other_fields =
+            fields.into_iter().filter(|it| !KNOWN_FIELDS.contains(&it.0.as_str())).collect();
+        Some(Self { is_deleted, guid, other_fields, ..version })
+    }
+
+    pub(crate) fn record(&self, is_deleted: bool) -> RawRecord {
+        let mut value = json!(self.schema);
+        self.other_fields.iter().for_each(|(key, it)| value[key] = it.clone());
+        (value["version"], value["id"], value["deleted"]) =
+            (self.number.into(), self.id.into(), is_deleted.into());
+        self.key().record(value)
+    }
+
+    pub(crate) fn key(&self) -> Key {
+        Key::Schema(self.subject.to_string(), self.number)
+    }
+
+    pub(crate) fn context(&self) -> &str {
+        subject::split(&self.subject).0
+    }
+}
+
+impl Registry {
+    /// Applies a committed record. Returns false if it is malformed, and has no effect.
+    pub fn replay(&mut self, offset: i64, (raw_key, value): &RawRecord) -> bool {
+        let Ok(json) = serde_json::from_slice::<Value>(raw_key) else { return false };
+        // Redpanda's writers name the offset that they expect. The loser of a race stays in the log.
+        let has_lost =
+            value.is_some() && json["seq"].as_i64().is_some_and(|expected| expected != offset);
+        let Some(key) = Key::from_json(&json).filter(|_| !has_lost) else { return true };
+        let Ok(value) = value.as_deref().map(serde_json::from_slice::<Map<_, _>>).transpose()
+        else {
+            return false;
+        };
+        if *raw_key != key.to_bytes() {
+            let others =
+                self.spellings.get(&key).into_iter().flatten().filter(|it| *it != raw_key).cloned();
+            match Vec::from_iter(
+                others.chain(value.is_some().then(|| Bytes::copy_from_slice(raw_key))),
+            ) {
+                all if all.is_empty() => drop(self.spellings.remove_mut(&key)),
+                all => self.spellings.insert_mut(key.clone(), all),
+            }
+        }
+        self.apply(key, value).is_some()
+    }
+
+    fn apply(&mut self, key: Key, value: Option<Map<String, Value>>) -> Option<()> {
+        match (key, value) {
+            (Key::Schema(subject, number), Some(value)) => {
+                self.insert(Version::from_record(&subject, number, value.into())?)
+            }
+            (Key::Schema(subject, number), None) => self.remove(subject.into(), number),
+            (Key::DeleteSubject(subject), Some(value)) => {
+                let last = int(value.get("version")?)?;
+                for version in self
+                    .clone()
+                    .versions_of(&subject)
+                    .filter(|it| it.number <= last && !it.is_deleted)
+                {
+                    self.insert(Version { is_deleted: true, ..version.clone() });
+                }
+            }
+            (Key::ClearSubject(scope), Some(_)) => {
+                for version in self.clone().versions_in(&scope).filter(|it| it.is_deleted) {
+                    self.remove(Arc::clone(&version.subject), version.number);
+                }
+            }
+            (key @ (Key::Config(_) | Key::Mode(_)), Some(mut value)) => {
+                value.retain(|key, it| {
+                    !it.is_null() && !["subject", "offset", "ts"].contains(&key.as_str())
+                });
+                self.settings.insert_mut(key, value);
+            }
+            (Key::Context(context), Some(_)) => self.raise_max_id(&context, 0),
+            (Key::MaxId(context), Some(value)) => {
+                self.raise_max_id(&context, int(value.get("id")?)?)
+            }
+            (key, None) => drop(self.settings.remove_mut(&key)),
+        }
+        Some(())
+    }
+
+    fn insert(&mut self, version: Version) {
+        self.remove(Arc::clone(&version.subject), version.number);
+        self.raise_max_id(version.context(), version.id);
+        self.index(&Arc::new(version), true);
+    }
+
+    fn remove(&mut self, subject: Arc<str>, number: i32) {
+        if let Some(version) = self.versions.0.get(&((), subject, number)).cloned() {
+            self.index(&version, false);
+        }
+    }
+
+    fn index(&mut self, version: &Arc<Version>, is_present: bool) {
+        self.versions.set((), version, is_present);
+        self.by_id.set(version.id, version, is_present);
+        self.by_guid.set(version.guid, version, is_present);
+        self.by_text.set(digest(&version.schema.text), version, is_present);
+        for it in &version.schema.references {
+            self.referrers.set(
+                (qualify(version.context(), &it.subject), it.version),
+                version,
+                is_present,
+            );
+        }
+    }
+
+    fn raise_max_id(&mut self, context: &str, id: i32) {
+        self.max_ids.insert_mut(context.to_owned(), self.max_id(context).max(id));
+    }
+
+    /// Records that give this state in an empty topic. Until all schemas are there, the registry is read-only.
+    pub fn snapshot(&self) -> Vec<RawRecord> {
+        let mode = Key::Mode(GLOBAL.to_owned());
+        let mut records = vec![mode.record(json!({ "mode": "READONLY" }))];
+        records.extend(self.max_ids.keys().map(|context| self.max_id_record(context)));
+        records.extend(
+            self.contexts().skip(1).map(|it| Key::Context(it.to_owned()).record(json!({}))),
+        );
+        records.extend(self.versions.all(()).map(|it| it.record(it.is_deleted)));
+        records.extend(self.settings.iter().map(|(key, value)| key.record(value.clone().into())));
+        records.extend((!self.settings.contains_key(&mode)).then(|| (mode.to_bytes(), None)));
+        records
+    }
+
+    /// The state after these records, by their offsets.
+    pub fn from_records<'a>(records: impl IntoIterator<Item = (i64, &'a RawRecord)>) -> Self {
+        let mut registry = Self::default();
+        records.into_iter().for_each(|(offset, record)| _ = registry.replay(offset, record));
+        registry
+    }
+
+    /// The first id of `other` that names no schema here, or another one.
+    pub fn first_missing_id(&self, other: &Self) -> Option<i32> {
+        let is_here = |version: &Version| {
+            self.by_id
+                .in_context(version.id, version.context())
+                .any(|it| it.schema == version.schema)
+        };
+        other.versions.all(()).find(|it| !is_here(it)).map(|it| it.id)
+    }
+
+    /// The number of versions, with the soft-deleted ones.
+    pub fn version_count(&self) -> usize {
+        self.versions.0.size()
+    }
+
+    pub(crate) fn max_id(&self, context: &str) -> i32 {
+        self.max_ids.get(context).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn max_id_record(&self, context: &str) -> RawRecord {
+        Key::MaxId(context.to_owned()).record(json!({ "id": self.max_id(context) }))
+    }
+
+    pub(crate) fn tombstones(&self, key: &Key) -> impl Iterator<Item = RawRecord> + use<'_> {
+        self.spellings
+            .get(key)
+            .into_iter()
+            .flatten()
+            .cloned()
+            .chain([key.to_bytes()])
+            .map(|key| (key, None))
+    }
+
+    /// The default context comes first.
+    pub(crate) fn contexts(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(DEFAULT_CONTEXT)
+            .chain(self.max_ids.keys().map(String::as_str).filter(|it| *it != DEFAULT_CONTEXT))
+    }
+
+    pub(crate) fn version(&self, subject: &str, number: i32) -> Option<&Version> {
+        self.versions.0.get(&((), subject.into(), number)).map(|it| &**it)
+    }
+
+    pub(crate) fn versions_of(
+        &self,
+        subject: &str,
+    ) -> impl DoubleEndedIterator<Item = &Version> + use<'_> {
+        self.versions.in_subject((), subject)
+    }
+
+    pub(crate) fn live_versions(
+        &self,
+        subject: &str,
+    ) -> impl DoubleEndedIterator<Item = &Version> + use<'_> {
+        self.versions_of(subject).filter(|it| !it.is_deleted)
+    }
+
+    pub(crate) fn versions_with_prefix(
+        &self,
+        prefix: &str,
+    ) -> impl Iterator<Item = &Version> + use<'_> {
+        self.versions.with_prefix((), prefix)
+    }
+
+    /// The versions of a subject, of a context, or of all contexts.
+    pub(crate) fn versions_in(&self, scope: &str) -> Box<dyn Iterator<Item = &Version> + '_> {
+        match subject::split(scope) {
+            _ if scope == GLOBAL => Box::new(self.versions.all(())),
+            (context, "") => Box::new(self.versions.in_context((), context)),
+            _ => Box::new(self.versions_of(scope)),
+        }
+    }
+
+    /// Parses a schema of a context, with all that it refers to.
+    pub(crate) fn parse(&self, schema: &Schema, context: &str, budget: &Budget) -> Result<Parsed> {
+        let mut references = Vec::new();
+        self.add_references(schema, context, &mut Vec::new(), &mut references)?;
+        let bytes = schema.text.len() + references.iter().map(|it| it.1.len()).sum::<usize>();
+        require!(
+            bytes <= SCHEMA_BYTES_MAX,
+            TooLarge,
+            "with its references, it exceeds {SCHEMA_BYTES_MAX} bytes"
+        );
+        budget.spend(bytes / BYTES_PER_STEP)?;
+        Parsed::new(schema, &references, budget)
+    }
+
+    /// A name has one meaning. If two schemas give it different versions, the first wins.
+    fn add_references<'a>(
+        &'a self,
+        schema: &'a Schema,
+        context: &str,
+        names: &mut Vec<&'a str>,
+        texts: &mut Vec<(&'a str, &'a str)>,
+    ) -> Result {
+        for it in &schema.references {
+            let (subject, number) = (qualify(context, &it.subject), it.version);
+            let target = if number == -1 {
+                self.live_versions(&subject).next_back()
+            } else {
+                self.version(&subject, number)
+            };
+            let Some(target) = target else {
+                refuse!(
+                    InvalidSchema,
+                    "it refers to version {number} of {subject}, which does not exist"
+                )
+            };
+            if !names.contains(&it.name.as_str()) {
+                names.push(&it.name);
+                require!(
+                    names.len().max(schema.references.len()) <= REFERENCES_MAX,
+                    TooLarge,
+                    "it refers to more than {REFERENCES_MAX} schemas"
+                );
+                self.add_references(&target.schema, target.context(), names, texts)?;
+                texts.push((&it.name, &target.schema.text));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl std::fmt::Debug for Registry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Registry({} versions)", self.version_count())
+    }
+}
