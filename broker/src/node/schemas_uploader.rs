@@ -29,7 +29,7 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
         let current = term(&broker.image());
         tokio::select! {
             biased;
-            () = broker.cluster.metadata.wait_until(|image| term(image) != current) => {}
+            () = broker.cluster.metadata.watch_until(|image| term(image) != current) => {}
             () = Box::pin(upload_changes(&broker, &remote, current.unwrap_or_default())), if current.is_some() => {}
         }
     }

@@ -125,4 +125,15 @@ impl MetadataCache {
             }
         }
     }
+
+    /// Like [`Self::wait_until`], without a timeout, for a background task.
+    pub async fn watch_until(&self, condition: impl Fn(&ClusterImage) -> bool) {
+        loop {
+            let index = self.index();
+            if condition(&self.image()) {
+                return;
+            }
+            self.wait_beyond(index).await;
+        }
+    }
 }

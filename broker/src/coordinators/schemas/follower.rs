@@ -116,7 +116,7 @@ impl SchemaRegistry {
             self.publish(id.filter(|id| *id == TopicId::ZERO).map(Replayed::empty));
             tokio::select! {
                 biased;
-                () = self.cluster.metadata.wait_until(|image| topic_id(image) != id) => {}
+                () = self.cluster.metadata.watch_until(|image| topic_id(image) != id) => {}
                 () = Box::pin(self.follow(id.unwrap_or_default())), if id.is_some_and(|id| id != TopicId::ZERO) => {}
             }
         }
@@ -172,7 +172,7 @@ impl SchemaRegistry {
         let response = tokio::select! {
             biased;
             response = timeout(POLL_TIMEOUT, self.read_channel.call(leader, &request)) => response.ok().and_then(Result::ok),
-            () = self.cluster.metadata.wait_until(|_| self.leader() != Some(leader)) => None,
+            () = self.cluster.metadata.watch_until(|_| self.leader() != Some(leader)) => None,
         };
         let response = response.ok_or(ErrorCode::NotCoordinator)?;
         if response.error_code.is_none() { Ok(response) } else { Err(response.error_code) }
