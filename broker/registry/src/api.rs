@@ -15,7 +15,6 @@ use crate::{
     Code, Error, RawRecord, Registry,
     error::{Result, refuse, require},
     limits::Budget,
-    record::Key,
     subject::{self, DEFAULT_CONTEXT, qualify},
 };
 
@@ -76,6 +75,11 @@ impl Request {
             self.path.len() == 3 && self.path[0] == "schemas" && !self.flag("fetchMaxId");
         self.method == "GET"
             && (is_by_id || self.path.first().is_none_or(|it| it == "associations"))
+    }
+
+    /// Whether it parses no schema, and lists none.
+    pub fn is_cheap(&self) -> bool {
+        self.is_timeless() && self.parameter("format").is_none()
     }
 
     /// Whether a second attempt has the outcome of the first. A deletion of `latest` would take another version.
@@ -199,14 +203,7 @@ impl Call<'_> {
 
     /// The subject of a path, or the one that it is an alias of.
     fn subject(&self, name: &str, right: Right) -> Result<String> {
-        let named = self.request.qualify(name);
-        let alias = self
-            .registry
-            .settings
-            .get(&Key::Config(named.clone()))
-            .and_then(|it| it.get("alias")?.as_str())
-            .filter(|it| !it.is_empty());
-        let subject = alias.map(|alias| qualify(subject::split(&named).0, alias)).unwrap_or(named);
+        let subject = self.registry.aliased(self.request.qualify(name));
         self.authorize(right, &subject).map(|()| subject)
     }
 

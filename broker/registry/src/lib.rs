@@ -21,6 +21,7 @@ pub mod limits;
 mod protobuf;
 mod record;
 mod schema;
+mod snapshot;
 mod state;
 mod subject;
 #[cfg(test)]

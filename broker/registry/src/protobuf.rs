@@ -21,7 +21,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use crate::{
     error::{Result, refuse},
-    limits::Budget,
+    limits::{BYTES_PER_STEP, Budget},
 };
 use symbols::Symbols;
 
@@ -113,6 +113,20 @@ enum Constant {
     Aggregate(Options),
 }
 
+impl Constant {
+    /// The steps of copying it.
+    fn steps(&self) -> usize {
+        1 + match self {
+            Self::Word(word) => word.len() / BYTES_PER_STEP,
+            Self::Bytes(bytes) => bytes.len() / BYTES_PER_STEP,
+            Self::List(items) => items.iter().map(Self::steps).sum(),
+            Self::Aggregate(entries) => {
+                entries.iter().map(|it| it.0.len() / BYTES_PER_STEP + it.1.steps()).sum()
+            }
+        }
+    }
+}
+
 impl Message {
     fn is_map_entry(&self) -> bool {
         self.fields.len() == 2 && self.options.iter().any(|it| matches!(it, (name, Constant::Word(value)) if name == "map_entry" && value == "true"))
@@ -171,6 +185,20 @@ impl Protobuf {
     /// The full names of the file's messages.
     pub(crate) fn names(&self, budget: &Budget) -> Result<Vec<String>> {
         Ok(Symbols::new([&self.root], budget)?.messages().map(|it| it.0.to_owned()).collect())
+    }
+
+    /// The position of each message among its siblings and their map entries. Records name a message by it.
+    pub(crate) fn message_positions(&self) -> Vec<usize> {
+        let (mut positions, mut pending) = (Vec::new(), vec![&self.root.body]);
+        while let Some(parent) = pending.pop() {
+            for (at, message) in
+                parent.messages.iter().enumerate().filter(|it| !it.1.is_map_entry())
+            {
+                positions.push(at);
+                pending.push(message);
+            }
+        }
+        positions
     }
 
     pub(crate) fn validate(&self, budget: &Budget) -> Result {

@@ -95,6 +95,10 @@ impl Schema {
         })
     }
 
+    pub(crate) fn metadata_bytes(&self) -> usize {
+        self.metadata.to_string().len() + self.rule_set.to_string().len()
+    }
+
     pub(crate) fn guid(&self) -> Digest {
         let mut hash = Md5::new_with_prefix(&self.text);
         for Reference { name, subject, version } in &self.references {
@@ -177,10 +181,12 @@ impl Parsed {
 
     /// Equal for two spellings of one schema, also if an Avro one has its references inline.
     pub(crate) fn fingerprint(&self, budget: &Budget) -> Result<Digest> {
-        Ok(digest(&if let Self::Avro(it) = self {
-            it.print(true, true, budget)?
-        } else {
-            self.print(true, budget)?
+        Ok(digest(&match self {
+            Self::Avro(it) => it.print(true, true, budget)?,
+            Self::Json(it) => it.print(true),
+            Self::Protobuf(it) => {
+                format!("{}{:?}", it.print(true, budget)?, it.message_positions())
+            }
         }))
     }
 

@@ -32,7 +32,7 @@ const KNOWN_FIELDS: [&str; 9] = [
 /// A clone shares its memory, and costs the same for any number of schemas.
 #[derive(Clone, Default)]
 pub struct Registry {
-    versions: Index<()>,
+    pub(crate) versions: Index<()>,
     pub(crate) by_id: Index<i32>,
     pub(crate) by_guid: Index<Digest>,
     pub(crate) by_text: Index<Digest>,
@@ -246,40 +246,16 @@ impl Registry {
         self.max_ids.insert_mut(context.to_owned(), self.max_id(context).max(id));
     }
 
-    /// Records that give this state in an empty topic. Until all schemas are there, the registry is read-only.
-    pub fn snapshot(&self) -> Vec<RawRecord> {
-        let mode = Key::Mode(GLOBAL.to_owned());
-        let mut records = vec![mode.record(json!({ "mode": "READONLY" }))];
-        records.extend(self.max_ids.keys().map(|context| self.max_id_record(context)));
-        records.extend(
-            self.contexts().skip(1).map(|it| Key::Context(it.to_owned()).record(json!({}))),
-        );
-        records.extend(self.versions.all(()).map(|it| it.record(it.is_deleted)));
-        records.extend(self.settings.iter().map(|(key, value)| key.record(value.clone().into())));
-        records.extend((!self.settings.contains_key(&mode)).then(|| (mode.to_bytes(), None)));
-        records
-    }
-
-    /// The state after these records, by their offsets.
-    pub fn from_records<'a>(records: impl IntoIterator<Item = (i64, &'a RawRecord)>) -> Self {
-        let mut registry = Self::default();
-        records.into_iter().for_each(|(offset, record)| _ = registry.replay(offset, record));
-        registry
-    }
-
-    /// The first id of `other` that names no schema here, or another one.
-    pub fn first_missing_id(&self, other: &Self) -> Option<i32> {
-        let is_here = |version: &Version| {
-            self.by_id
-                .in_context(version.id, version.context())
-                .any(|it| it.schema == version.schema)
-        };
-        other.versions.all(()).find(|it| !is_here(it)).map(|it| it.id)
-    }
-
     /// The number of versions, with the soft-deleted ones.
     pub fn version_count(&self) -> usize {
         self.versions.0.size()
+    }
+
+    /// The subject that this one is an alias of, or else itself.
+    pub(crate) fn aliased(&self, subject: String) -> String {
+        let config = self.settings.get(&Key::Config(subject.clone()));
+        let alias = config.and_then(|it| it.get("alias")?.as_str()).filter(|it| !it.is_empty());
+        alias.map(|alias| qualify(subject::split(&subject).0, alias)).unwrap_or(subject)
     }
 
     pub(crate) fn max_id(&self, context: &str) -> i32 {

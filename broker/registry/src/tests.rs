@@ -206,3 +206,36 @@ fn validation_follows_the_strategy_into_any_context() {
         }
     }
 }
+
+#[test]
+fn no_other_spelling_or_alias_replaces_a_version() {
+    let mut topic = Topic::default();
+    topic.register("money", "AVRO", "\"int\"");
+    assert_eq!(topic.register(":.::.:money", "AVRO", "\"long\"")["error_code"], 42208);
+    assert_eq!(topic.call("PUT /config/money", &json!({ "alias": "other" }))["error_code"], 42205);
+    assert_eq!(topic.run("GET /subjects/money/versions/1")["id"], 1);
+}
+
+#[test]
+fn interrupted_restore_is_read_only_and_is_completed_beside_equal_schemas() {
+    let mut old = Topic::default();
+    for (subject, text) in [("a", "\"int\""), ("b", "\"int\""), (":.eu:c", "\"long\"")] {
+        old.register(subject, "AVRO", text);
+    }
+    for written in 1..5 {
+        let mut new = Topic::default();
+        new.register("a", "AVRO", "\"int\"");
+        old.registry
+            .records_missing_from(&new.registry)
+            .into_iter()
+            .take(written)
+            .for_each(|it| new.append(it));
+        assert_eq!(new.register("d", "AVRO", "\"null\"")["error_code"], 42205);
+        old.registry.records_missing_from(&new.registry).into_iter().for_each(|it| new.append(it));
+        assert_eq!(
+            (new.registry.snapshot(), old.registry.conflict_with(&new.registry)),
+            (old.registry.snapshot(), None)
+        );
+        assert_eq!(new.register("d", "AVRO", "\"null\"")["id"], 2);
+    }
+}

@@ -24,12 +24,16 @@ impl Registry {
     ) -> bool {
         self.contexts().any(|context| {
             let is_under = |name: &str| match id {
-                SchemaId::Number(id) => {
-                    self.by_id.in_subject(id, &qualify(context, name)).next().is_some()
-                }
-                SchemaId::Guid(guid) => {
-                    self.by_guid.in_subject(guid, &qualify(context, name)).next().is_some()
-                }
+                SchemaId::Number(id) => self
+                    .by_id
+                    .in_subject(id, &self.aliased(qualify(context, name)))
+                    .next()
+                    .is_some(),
+                SchemaId::Guid(guid) => self
+                    .by_guid
+                    .in_subject(guid, &self.aliased(qualify(context, name)))
+                    .next()
+                    .is_some(),
             };
             let names = || {
                 match id {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    Error, Format, Part, Record, Registry, SchemaId,
+    Error, Format, Part, Record, Registry, SchemaId, dead_letter_origin,
     internal_topics::InternalTopic,
     limits::INPUT_BYTES_MAX,
     registry::{Key, Subject},
@@ -100,6 +100,11 @@ impl Decoder {
                 self.subjects[part as usize].get_or_init(|| subject)
             }
         };
+        let origin = dead_letter_origin(record.headers())
+            .filter(|_| !subject.exists)
+            .map(|topic| registry.resolve(topic, part))
+            .transpose()?;
+        let subject = origin.as_ref().unwrap_or(subject);
         // Numbers and hashes may start with a zero byte too. Without a subject, a key has a schema only if one for keys fits it.
         let is_in_doubt = part == Part::Key && !subject.exists && framed.in_header.is_none();
         let decoded = registry.schema(&Key { id, subject: subject.clone() }).and_then(|found| {

@@ -27,7 +27,7 @@ pub use encoder::Encoder;
 pub use error::Error;
 pub use filter::{Conditions, FieldFilter, Filter, HeaderFilter};
 pub use format::Format;
-pub use record::{Part, Record};
+pub use record::{Part, Record, dead_letter_origin};
 pub use sample::Sample;
 
 /// The entry point of the fuzz target: compiles a schema in each language, decodes `value` with it,

@@ -38,6 +38,16 @@ impl Part {
     }
 }
 
+/// The topic that a dead letter of a share group or of Connect comes from. Its schemas are that topic's.
+pub fn dead_letter_origin<'a>(
+    mut headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> Option<&'a str> {
+    str::from_utf8(
+        headers.find(|it| matches!(it.0, b"__dlq.errors.topic" | b"__connect.errors.topic"))?.1?,
+    )
+    .ok()
+}
+
 impl Record for RecordRef<'_> {
     fn key(&self) -> Option<&[u8]> {
         self.key

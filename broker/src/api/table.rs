@@ -175,7 +175,7 @@ static APIS: &[Api] = &[
     api!(remote_logs::manage, Both).forwardable(),
     api!(resume_dead_letters::handle, Brokers),
     api!(schemas::call, Brokers),
-    api!(schemas::read, Brokers),
+    api!(schemas::read, Brokers).long_polling(),
 ];
 
 impl Api {

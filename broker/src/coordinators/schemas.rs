@@ -59,6 +59,8 @@ pub(crate) struct SchemaRegistry {
     channel: BrokerChannel,
     /// Apart from `channel`, whose connections the changes may all occupy.
     read_channel: BrokerChannel,
+    /// Below the channel's timeout, which would close the connection.
+    poll_wait: Duration,
     authorizer: Arc<Authorizer>,
     follower: Follower,
     decisions: Arc<Semaphore>,
@@ -88,6 +90,7 @@ impl SchemaRegistry {
             read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
             channel: channel(),
             read_channel: channel(),
+            poll_wait: follower::POLL_WAIT_MAX.min(config.request_timeout / 2),
             cluster,
             authorizer,
             follower: Follower::default(),
@@ -193,7 +196,12 @@ impl SchemaRegistry {
         caller: &Caller,
         request: &Request,
     ) -> Result<Decision, Error> {
-        let permit = Arc::clone(&self.decisions).acquire_owned().await;
+        // A consumer's read does not wait behind costly comparisons.
+        let permit = if request.is_cheap() {
+            None
+        } else {
+            Some(Arc::clone(&self.decisions).acquire_owned().await)
+        };
         let (authorizer, Caller { principal, host }, request) =
             (Arc::clone(&self.authorizer), caller.clone(), request.clone());
         let deciding = blocking::spawn(move || {

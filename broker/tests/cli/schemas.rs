@@ -196,6 +196,7 @@ fn schemas_return_from_the_bucket_unless_their_ids_are_taken() {
     drop(old);
 
     let (_new, cli) = start(&settings);
+    cli.run("schema compatibility --set FULL").unwrap();
     assert_says(&cli, &restore, "", true, "schema registry restored from its snapshot");
     cli.run_with_input(REGISTER, ORDER).unwrap();
     assert_says(&cli, &restore, "", true, "was already restored");
@@ -203,5 +204,5 @@ fn schemas_return_from_the_bucket_unless_their_ids_are_taken() {
 
     let (_used, cli) = start(&settings);
     cli.run_with_input(REGISTER, ORDER).unwrap();
-    assert_says(&cli, &restore, "", false, "lacks the old schema 1");
+    assert_says(&cli, &restore, "", false, "the id 1 names another schema");
 }

@@ -136,7 +136,7 @@ impl Produce {
             );
         }
         // The schemas come first, so that a wrong subject creates no topic and fences no producer.
-        let encoders = self.encoding.encoders(&self.connect, &name);
+        let encoders = self.encoding.encoders(&self.connect, &name, self.replay.replay);
         let encoders = unless_stopped(&mut stop, encoders).await?;
         let registry = match self.replay.replay {
             true => unless_stopped(&mut stop, self.encoding.registry.find(&self.connect))

@@ -117,7 +117,8 @@ impl<'a> Call<'a> {
                     .filter(|it| !self.request.flag("latestOnly") || is_latest(it)),
             )
             .collect();
-        let bytes: usize = listed.iter().map(|it| it.schema.text.len()).sum();
+        let bytes: usize =
+            listed.iter().map(|it| it.schema.text.len() + it.schema.metadata_bytes()).sum();
         require!(
             bytes <= LISTED_BYTES_MAX,
             TooLarge,

@@ -18,6 +18,9 @@ use crate::{
 /// Only this many of a subject's latest versions are found in another spelling, since each must be parsed.
 const RESPELLED_VERSIONS_MAX: usize = 200;
 
+/// The size of a version's metadata and rules, which each later version inherits.
+const METADATA_BYTES_MAX: usize = 256 << 10;
+
 /// The schema of a request, with the text that would be stored.
 struct Offered {
     schema: Schema,
@@ -64,6 +67,13 @@ impl<'a> Call<'a> {
         }
         let parsed = self.registry.parse(&schema, context, &self.budget).map_err(invalid)?;
         schema.text = parsed.print(normalizes, &self.budget).map_err(invalid)?;
+        let parsed = match parsed {
+            // The normal form has no map entries, which a record's message indexes may count.
+            Parsed::Protobuf(_) if normalizes => {
+                self.registry.parse(&schema, context, &self.budget).map_err(invalid)?
+            }
+            parsed => parsed,
+        };
         Ok(Offered { schema, parsed })
     }
 
@@ -154,6 +164,11 @@ impl<'a> Call<'a> {
             return self.describe(found, WITHOUT);
         }
         self.require_writable(subject)?;
+        require!(
+            offered.schema.metadata_bytes() <= METADATA_BYTES_MAX,
+            TooLarge,
+            "its metadata and rules exceed {METADATA_BYTES_MAX} bytes"
+        );
         let next = self
             .registry
             .versions_of(subject)
@@ -161,6 +176,8 @@ impl<'a> Call<'a> {
             .map_or(1, |it| it.number.saturating_add(1));
         let version = match (id, is_import) {
             (Some(id), true) => {
+                // All subjects of a context share its ids.
+                self.authorize(Right::AlterConfigs, "")?;
                 self.imported(subject, number.unwrap_or(next), id, offered, &body)?
             }
             (None, false) if number.is_none_or(|it| it == next) => {

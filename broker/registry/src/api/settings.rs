@@ -26,6 +26,8 @@ pub(super) fn check_name(subject: &str) -> Result {
     let (context, name) = subject::split(subject);
     let is_reserved = matches!(name, "__GLOBAL" | "__EMPTY")
         || name.starts_with(":.")
+// The topic's key must read back as this subject, and not as another one.
+|| qualify(subject::DEFAULT_CONTEXT, subject) != subject
         || name.starts_with(":*:")
         || context == subject::split(GLOBAL).0 && !name.is_empty();
     require!(
@@ -94,6 +96,12 @@ impl Call<'_> {
             } else {
                 merged(stored.cloned().unwrap_or_default(), &body)?
             };
+            let is_alias = body["alias"].as_str().is_some_and(|it| !it.is_empty());
+            require!(
+                !is_alias || self.registry.versions_of(scope).next().is_none(),
+                NotPermitted,
+                "an alias would hide the versions of {scope}"
+            );
             self.records.push(key.record(new.clone().into()));
             let level = new.remove(LEVEL).map(|level| ("compatibility".to_owned(), level));
             return Ok(new.into_iter().chain(level).collect());
@@ -113,10 +121,11 @@ impl Call<'_> {
         let Some(mode) = one_of(&body["mode"], &MODES) else {
             refuse!(InvalidMode, "the modes are {}", MODES.join(", "))
         };
-        if mode == "IMPORT" && self.mode(scope) != mode {
+        if mode == "IMPORT" {
             // All subjects of a context share its ids.
             self.authorize(Right::AlterConfigs, "")?;
-            let is_allowed = self.request.flag("force")
+            let is_allowed = self.mode(scope) == mode
+                || self.request.flag("force")
                 || self.registry.versions_in(scope).all(|it| it.is_deleted);
             require!(
                 is_allowed,

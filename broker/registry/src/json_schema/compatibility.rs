@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{JsonSchema, Place, keywords, one_or_many};
 use crate::{
     error::{Result, is_compatible, refuse, require},
-    limits::{Budget, Compared},
+    limits::{BYTES_PER_STEP, Budget, Compared},
 };
 
 /// The conditions of a subschema.
@@ -70,8 +70,20 @@ impl Comparison<'_> {
 
     fn shape<'a>(&self, place: Place<'a>) -> Result<Shape<'a>> {
         let schema = place.schema;
-        if let Some(target) = place.target() {
-            return self.budget.nested(|| self.shape(target?));
+        self.budget.spend(
+            [&schema["$ref"], &place.document["$schema"]]
+                .iter()
+                .filter_map(|it| it.as_str())
+                .map(|it| it.len() / BYTES_PER_STEP)
+                .sum(),
+        )?;
+        let mut referred =
+            place.target().map(|target| self.budget.nested(|| self.shape(target?))).transpose()?;
+        // Before 2019-09, the keywords beside a reference have no effect.
+        if let Some(alone) = referred.take_if(|_| {
+            !place.document["$schema"].as_str().is_some_and(|it| it.contains("/draft/20"))
+        }) {
+            return Ok(alone);
         }
         if *schema == false {
             return Ok(Shape::Nothing);
@@ -109,6 +121,7 @@ impl Comparison<'_> {
                 .chain(choice(children("oneOf"), true))
                 .chain(children("allOf")),
         );
+        parts.extend(referred);
         Ok(if parts.len() > 1 { Shape::All(parts) } else { parts.pop().unwrap_or(Shape::Any) })
     }
 

@@ -6,7 +6,10 @@ use regex::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use super::{Place, compatibility::Comparison, one_or_many};
-use crate::error::{Result, require};
+use crate::{
+    error::{Result, require},
+    limits::BYTES_PER_STEP,
+};
 
 /// Each type's keywords. Those with `min` or `max` are bounds.
 const KEYWORDS: [(&str, &[&str]); 4] = [
@@ -53,8 +56,12 @@ impl Comparison<'_> {
         let name = if name == "integer" { "number" } else { name };
         for key in KEYWORDS.iter().filter(|it| it.0 == name).flat_map(|it| it.1) {
             let (read, written) = (&reader.schema[key], &writer.schema[key]);
+            let is_looser = is_looser(key, read, written);
+            if !is_looser || read.is_string() {
+                self.budget.spend(format!("{read}{written}").len() / BYTES_PER_STEP)?;
+            }
             require!(
-                is_looser(key, read, written),
+                is_looser,
                 Incompatible,
                 "the reader's {key} is {read}, and the writer's is {written}"
             );
@@ -90,7 +97,10 @@ impl Comparison<'_> {
         self.budget.spend(
             names
                 .iter()
-                .map(|it| 1 + it.len() * (read_patterns.len() + written_patterns.len()))
+                .map(|it| {
+                    1 + it.len() / BYTES_PER_STEP
+                        + it.len() * (read_patterns.len() + written_patterns.len())
+                })
                 .sum(),
         )?;
         for name in names {
@@ -134,6 +144,7 @@ impl Comparison<'_> {
         }
         for key in ["dependencies", "dependentRequired", "dependentSchemas"] {
             for (name, read) in members(reader.schema, key) {
+                self.budget.spend(name.len() / BYTES_PER_STEP)?;
                 let written = &writer.schema[key][name];
                 match read.is_array() {
                     true => require!(
@@ -152,7 +163,7 @@ impl Comparison<'_> {
 
     /// The names that only the reader lists.
     fn added<'a>(&self, read: &'a Value, written: &'a Value) -> Result<BTreeSet<&'a str>> {
-        self.budget.spend(1 + one_or_many(read).len() + one_or_many(written).len())?;
+        self.budget.spend(1 + format!("{read}{written}").len() / 8)?;
         let [read, written] = [read, written]
             .map(|it| BTreeSet::from_iter(one_or_many(it).iter().filter_map(Value::as_str)));
         Ok(&read - &written)

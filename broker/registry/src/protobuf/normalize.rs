@@ -32,7 +32,9 @@ fn message(own: &mut Message, scope: &str, symbols: &Symbols<'_>) -> Result {
         statements.sort();
     }
     own.fields.iter_mut().try_for_each(|it| field(it, scope, symbols))?;
-    own.fields.sort_by_key(|it| it.number);
+    // An enum's first value is its default.
+    let fixed = usize::from(own.fields.first().is_some_and(|it| it.type_name.is_empty()));
+    own.fields[fixed..].sort_by_key(|it| it.number);
     symbols.budget.spend(own.oneofs.len() * own.fields.len() / 16)?;
     own.oneofs.sort_by_cached_key(|(name, _)| {
         own.fields.iter().position(|it| it.oneof.as_ref() == Some(name))

@@ -83,7 +83,9 @@ impl Symbols<'_> {
             // `a.b = 1` is `a = { b: 1 }`. A reader merges the occurrences of `a`.
             let values: Cow<'_, [Constant]> = match (rest.strip_prefix('.'), value) {
                 (Some(rest), _) => {
-                    vec![Constant::Aggregate(vec![(rest.to_owned(), value.clone())])].into()
+                    let nested = Constant::Aggregate(vec![(rest.to_owned(), value.clone())]);
+                    self.budget.spend(nested.steps())?;
+                    vec![nested].into()
                 }
                 (None, Constant::List(items)) => items.into(),
                 (None, one) => std::slice::from_ref(one).into(),

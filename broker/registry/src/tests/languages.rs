@@ -142,3 +142,30 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn spellings_that_read_a_record_differently_get_their_own_ids() {
+    let entry = "message AEntry { option map_entry = true; optional int32 key = 1; optional int32 value = 2; }";
+    for texts in [
+        ["enum E { A = 1; B = 2; }", "enum E { B = 2; A = 1; }"],
+        [
+            "message M { map<int32, int32> a = 1; message N {} }",
+            &format!("message M {{ repeated AEntry a = 1; {entry} message N {{}} }}"),
+        ],
+    ] {
+        let mut topic = Topic::default();
+        assert_eq!(
+            texts.map(|it| topic.register("s", "PROTOBUF", it)["id"].take()),
+            [1, 2],
+            "{texts:?}"
+        );
+    }
+}
+
+#[test]
+fn long_keyword_counts_for_each_branch_that_is_compared_with_it() {
+    let mut topic = Topic::default();
+    topic.register("s", "JSON", &json!({ "pattern": "a".repeat(500_000) }).to_string());
+    let branches = json!({ "anyOf": vec![json!({ "pattern": "b" }); 1000] });
+    assert_eq!(topic.register("s", "JSON", &branches.to_string())["error_code"], 42209);
+}

@@ -53,7 +53,8 @@ pub(crate) struct Found {
     pub(super) bytes: usize,
 }
 
-/// Looks for a subject in the default context, and then in the others. It fails only in an outage.
+/// Looks for a subject in the default context, and then in the others. Records outlive a soft deletion, so
+/// that is ignored. It fails only in an outage.
 pub(super) fn subject(http: &Http, name: &str, deadline: Instant) -> Result<Subject, Failure> {
     fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
         match result {
@@ -62,8 +63,13 @@ pub(super) fn subject(http: &Http, name: &str, deadline: Instant) -> Result<Subj
         }
     }
     let find = |name: &str| {
-        let latest = version_path(name, None, name)
-            .and_then(|path| http.get::<IgnoredAny>(&path, &version_name(name, None), deadline));
+        let latest = version_path(name, None, name).and_then(|path| {
+            http.get::<IgnoredAny>(
+                &format!("{path}?deleted=true"),
+                &version_name(name, None),
+                deadline,
+            )
+        });
         Ok(optional(latest)?.map(|_| Subject { name: name.into(), exists: true }))
     };
     if let Some(found) = find(name)? {

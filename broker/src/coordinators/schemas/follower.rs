@@ -21,7 +21,7 @@ use super::{RETRY_BACKOFF, SchemaRegistry};
 use crate::coordinators::runtime::{LogChunk, LogEntry};
 
 /// How long the leader holds a read that finds no record.
-pub(super) const POLL_WAIT_MS: i32 = 5000;
+pub(super) const POLL_WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a request waits for the latest changes.
@@ -148,7 +148,7 @@ impl SchemaRegistry {
                     }
                     if state.position.offset >= end {
                         self.publish(Some(state.clone()));
-                        max_wait_ms = POLL_WAIT_MS;
+                        max_wait_ms = self.poll_wait.as_millis().try_into().unwrap_or(i32::MAX);
                     }
                 }
                 Err(error) => {

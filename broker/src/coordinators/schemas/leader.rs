@@ -22,7 +22,9 @@ use replica_manager::partition::{CommitState, FetchWaiter, Partition};
 use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
 
-use super::{Caller, SchemaRegistry, follower::POLL_WAIT_MS, not_leader, success, unknown_outcome};
+use super::{
+    Caller, SchemaRegistry, follower::POLL_WAIT_MAX, not_leader, success, unknown_outcome,
+};
 use crate::coordinators::runtime::{
     Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
 };
@@ -96,7 +98,7 @@ impl SchemaRegistry {
             && request.max_wait_ms > 0
         {
             let wait =
-                Duration::from_millis(request.max_wait_ms.min(POLL_WAIT_MS).unsigned_abs().into());
+                Duration::from_millis(request.max_wait_ms.unsigned_abs().into()).min(POLL_WAIT_MAX);
             tokio::select! {
                 biased;
                 () = shard.stopped() => {}

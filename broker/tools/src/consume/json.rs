@@ -59,6 +59,14 @@ fn part(out: &mut impl Write, shown: &Shown<'_>, part: Part) -> io::Result<()> {
     };
     write!(out, ",\"{name}\":{}", shown.escaped(&decoded.json))?;
     member(out, name, "_format", &decoded.format)?;
+    // Decoding drops a JSON key's spaces, on which its partition and its compaction depend.
+    if let Some(key) = stored.filter(|it| {
+        part == Part::Key
+            && decoded.format == "json-schema"
+            && !it.ends_with(decoded.json.as_bytes())
+    }) {
+        member(out, name, "_stored_base64", &BASE64_STANDARD.encode(key))?;
+    }
     match decoded.schema_id {
         None => Ok(()),
         Some(SchemaId::Number(id)) => member(out, name, "_schema_id", &id),

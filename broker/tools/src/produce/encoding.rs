@@ -91,11 +91,12 @@ impl EncodingFlags {
         &self,
         connect: &Connect,
         topic: &TopicName,
+        is_replay: bool,
     ) -> Result<Encoders, Error> {
         let mut encoders = Vec::new();
         for (part, schema, message, format) in self.parts() {
             let Some(SchemaName { mut subject, version }) = schema else {
-                let format = format.filter(|format| *format != Format::Raw);
+                let format = format.filter(|format| *format != Format::Raw || is_replay);
                 encoders.extend(format.map(|format| (part, Encoder::for_format(format))));
                 continue;
             };

@@ -132,6 +132,9 @@ impl Replay<'_> {
                     record.headers.retain(|it| it.0 != header);
                     message.map_or_else(|| Ok(given.clone()), |it| given.clone().with_message(&it))
                 }
+                _ if part == Part::Key && line.0.contains_key("key_stored_base64") => {
+                    return line.bytes("key_stored");
+                }
                 (_, Some(id), Some(_)) => {
                     let id = id
                         .parse()
@@ -143,7 +146,14 @@ impl Replay<'_> {
                         .registry
                         .clone()
                         .ok_or("it names a schema; give --schema-registry URL")?;
-                    let topic = line.get("topic")?.unwrap_or_else(|| record.topic.to_string());
+                    let origin = serdes::dead_letter_origin(
+                        record.headers.iter().map(|it| (it.0.as_bytes(), it.1.as_deref())),
+                    );
+                    let printed = line.get("topic")?;
+                    let topic = origin
+                        .map(str::to_owned)
+                        .or(printed)
+                        .unwrap_or_else(|| record.topic.to_string());
                     let is_in_header =
                         record.headers.iter().any(|it| it.0 == header && it.1.is_some());
                     off_runtime(move || {

@@ -12,7 +12,7 @@ use crate::{Error, consume::read_range};
 const ADMIN_CLIENT: &str = "__admin_client";
 
 impl RestoreTarget {
-    /// Appends the records that an earlier run has not. Returns whether there were any.
+    /// Appends the records that the topic lacks. Returns whether there were any.
     pub(super) async fn restore_schemas(
         &self,
         records: &[RawRecord],
@@ -42,16 +42,15 @@ impl RestoreTarget {
             existing.push((it.offset.0, (it.key.unwrap_or_default(), it.value)))
         })
         .await?;
-        if !existing.iter().zip(records).all(|((_, stored), record)| stored == record) {
-            let current =
-                Registry::from_records(existing.iter().map(|(offset, record)| (*offset, record)));
-            return current.first_missing_id(snapshot).map_or(Ok(false), |id| {
-                Err(conflict(&format!("has other records, and lacks the old schema {id}")))
-            });
-        }
-        let Some((first, rest)) = records.get(existing.len()..).and_then(<[_]>::split_first) else {
+        // A second run must not bring back the schemas that were deleted since the first.
+        if existing.iter().map(|it| &it.1).take(records.len()).eq(records) {
             return Ok(false);
-        };
+        }
+        let current =
+            Registry::from_records(existing.iter().map(|(offset, record)| (*offset, record)));
+        snapshot.conflict_with(&current).map_or(Ok(()), |it| Err(conflict(&it)))?;
+        let missing = snapshot.records_missing_from(&current);
+        let Some((first, rest)) = missing.split_first() else { return Ok(false) };
         let producer = self.admin_producer().await?;
         let record = |(key, value): &RawRecord| ProducerRecord {
             partition: Some(at.partition),
@@ -59,9 +58,12 @@ impl RestoreTarget {
             value: value.clone(),
             ..ProducerRecord::new(at.topic.clone(), "")
         };
-        // A snapshot's first record makes the registry read-only, so no registration can follow it.
+        // The first record makes the registry read-only, so no registration can follow it.
         if producer.send(record(first)).await?.offset != Some(end) {
-            return Err(conflict("has got other records just now"));
+            return Err(Error::Cluster(format!(
+                "the schemas are not restored: {SCHEMAS_TOPIC} has changed just now"
+            ))
+            .with_tip("run the command again; the registry is read-only until then"));
         }
         let mut deliveries = Vec::new();
         for it in rest {
@@ -86,7 +88,7 @@ impl RestoreTarget {
     }
 }
 
-fn conflict(problem: &str) -> Error {
-    Error::Cluster(format!("the schemas are not restored, and consumers may read restored records by the wrong ones: {SCHEMAS_TOPIC} {problem}"))
+fn conflict(taken: &str) -> Error {
+    Error::Cluster(format!("the schemas are not restored, and consumers may read restored records by the wrong ones: {} names another schema in this cluster", crate::printable(taken)))
         .with_tip(format!("if no record needs the new schemas, restart the brokers without ottla.registry.listener, delete {SCHEMAS_TOPIC}, and run the command again"))
 }

@@ -38,7 +38,7 @@ impl ClusterImage {
         let topic = self.topics().get(SCHEMAS_TOPIC)?;
         if self.mirrors().is_read_only(topic.id) {
             Some(format!(
-                "{SCHEMAS_TOPIC} is a read-only mirror topic; use the source's registry, or promote the topic"
+                "{SCHEMAS_TOPIC} is a read-only mirror topic; use the source's registry until the whole mirror is promoted"
             ))
         } else if topic.partition_count() != 1 {
             Some(format!(

@@ -151,7 +151,8 @@ impl ClusterImage {
         let mut reserved = self.recovery().reserved_names.clone();
         for (id, name) in survey.kept_topics() {
             let existing = image.topics().get(name.as_str()).map(|topic| topic.id);
-            let is_internal = INTERNAL_TOPICS.contains(&name.as_str());
+            let is_internal = INTERNAL_TOPICS.contains(&name.as_str())
+                || name.as_str() == crate::SCHEMAS_TOPIC && image.has_registry();
             // A topic never loses partitions, so further ones with its id were created later.
             if existing == Some(id) || existing.is_none() && is_internal {
                 let adoption = image.adoption(&survey, id, name).unwrap_or_default();
