@@ -21,9 +21,9 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from containers.checks import WAIT_MAX_SECONDS, Client, binary
 from protobuf_samples import protobuf
 from samples import avro, json_schema
-from with_confluent_kafka import assert_equal, consume_command, serialize
 
 import ottla
+from with_confluent_kafka import assert_equal, consume_command, serialize
 
 
 def connect(urls):

@@ -175,6 +175,7 @@ public final class ShareChecks {
                 var headers = new HashMap<String, String>();
                 letter.headers().forEach(it -> headers.put(it.key(), new String(it.value(), UTF_8)));
                 assertEqual(headers.remove("__dlq.errors.message") != null, true);
+                assertEqual(Long.parseLong(headers.remove("__dlq.errors.timestamp")) > 0, true);
                 assertEqual(letter.key(), "key-" + letter.value());
                 assertEqual(headers, Map.of(
                         "trace", "trace-" + letter.value(),
