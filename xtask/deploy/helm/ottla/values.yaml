@@ -1,11 +1,19 @@
 # The number of pods. Each is a broker, and its ordinal is its node id. Change it with `helm upgrade`,
 # not with `kubectl scale`. New brokers are filled automatically. Before you lower it, empty each
-# broker that goes with `ottla cluster decommission ID`.
+# broker that goes with `ottla cluster decommission ID`, or the upgrade is refused.
 replicas: 3
 
 # The number of pods, from ordinal 0, that are also controllers: 1, 3, 5 or 7. It is fixed at the
 # first start.
 controllers: 3
+
+# Runs the controllers in pods of their own instead, with node ids from 1000. It is fixed at the
+# first start.
+dedicatedControllers:
+  enabled: false
+  size: 5Gi
+  # The default is `resources`.
+  resources: {}
 
 # The id with which empty volumes are formatted. By default it is derived from the namespace and the
 # name of the StatefulSet. It is fixed at the first start.
@@ -42,6 +50,37 @@ security:
   # Further super users, such as User:admin.
   superUsers: []
 
+# A listener for clients outside Kubernetes, with one Service for each broker.
+external:
+  enabled: false
+  # LoadBalancer, NodePort, or ClusterIP behind a gateway of your own.
+  type: LoadBalancer
+  # The name at which clients reach a broker, such as kafka-{id}.example.com. With NodePort, all
+  # brokers may share one name. With security, the certificate must have these names.
+  host: ""
+  port: 9095
+  # With NodePort: the port of broker 0, which those of the others follow.
+  firstNodePort: 30092
+  # For each Service, with {id} replaced, as for external-dns.
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Without security, everyone who reaches the listener has full access.
+  allowPlaintext: false
+
+# Takes each broker's rack from a label of its machine, and spreads the pods over the label's values.
+# The chart then creates a ClusterRole that may read nodes, whose token only an init container gets.
+racks:
+  enabled: false
+  nodeLabel: topology.kubernetes.io/zone
+
+# The schema registry, on port 8081 of the bootstrap Service.
+registry:
+  enabled: false
+
+# Further volumes of every pod, as for a keytab, in the forms of `volumes` and `volumeMounts`.
+extraVolumes: []
+extraVolumeMounts: []
+
 # Further environment variables, in the form of a container's `env`.
 env: []
 #  - name: OTTLA_LOG_FORMAT
@@ -55,6 +94,8 @@ serviceAccountName: ""
 # Kubernetes does not allow a change of these in an existing StatefulSet.
 persistence:
   size: 20Gi
+  # The volumes of each broker. Each has this size, and is one log directory.
+  disks: 1
   # The default is the cluster's default class.
   storageClass: ""
 

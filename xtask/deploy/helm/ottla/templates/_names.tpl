@@ -24,3 +24,37 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
+
+{{/*
+The name and the labels of the dedicated controllers. A StatefulSet's selector cannot change, so they
+must not have the brokers' labels.
+*/}}
+{{- define "ottla.controllerName" -}}
+{{- $name := printf "%s-controller" (include "ottla.fullname" .) -}}
+{{- if gt (len $name) 52 }}{{ fail "with dedicatedControllers, set fullnameOverride to at most 41 characters" }}{{ end -}}
+{{- $name -}}
+{{- end }}
+
+{{- define "ottla.controllerLabels" -}}
+app.kubernetes.io/name: ottla-controller
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* The labels that select both the brokers and the controllers. */}}
+{{- define "ottla.nodeLabels" -}}
+{{- if (.Values.dedicatedControllers).enabled -}}
+ottla/cluster: {{ include "ottla.fullname" . | quote }}
+{{- else -}}
+{{ include "ottla.selectorLabels" . }}
+{{- end -}}
+{{- end }}
+
+{{- define "ottla.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "ottla.labels" . | nindent 2 }}
+{{- end }}
+
+{{- define "ottla.serviceAccountName" -}}
+{{- .Values.serviceAccountName | default (ternary (include "ottla.fullname" .) "" (eq (.Values.racks).enabled true)) -}}
+{{- end }}

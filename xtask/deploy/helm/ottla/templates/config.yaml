@@ -1,31 +1,65 @@
 {{- $name := include "ottla.fullname" . }}
-{{- $controllers := int .Values.controllers }}
+{{- $replicas := int .Values.replicas }}
+{{- $isDedicated := eq (.Values.dedicatedControllers).enabled true }}
+{{- $combined := ternary 0 (int .Values.controllers) $isDedicated }}
 {{- $isSecure := include "ottla.isSecure" . }}
+{{- $isExternal := (.Values.external).enabled }}
 {{- $listeners := ternary "CLIENTS://HOST:9092,INTERNAL://HOST:9094" "PLAINTEXT://HOST:9092" (not (empty $isSecure)) }}
 {{- $shared := include "ottla.sharedConfig" . }}
-# One file for each pod, which selects it by its name: the image has no shell to compute a node id.
+{{- $fallback := "ottla.config.fallback.file=/var/lib/ottla/last-valid.properties" }}
+{{- $former := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-config" $name) }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $former) .Release.Name }}
+# The pods of chart 0.2.0 read this one until they are replaced.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-config
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "ottla.labels" . | nindent 4 }}
+  {{- include "ottla.metadata" . | nindent 2 }}
 data:
-  {{- range $id := until (int .Values.replicas) }}
+  {{- toYaml $former.data | nindent 2 }}
+---
+{{- end }}
+# One file for each pod, which selects it by its name. It remains for the pods of an earlier revision.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "ottla.configName" . }}
+  {{- include "ottla.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: PruneLast=true
+data:
+  {{- range $id := until $replicas }}
+  {{- $isController := lt $id $combined }}
+  {{- $host := printf "%s-%d.%s" $name $id (include "ottla.domain" $) }}
   {{ $name }}-{{ $id }}.properties: |
     node.id={{ $id }}
-    {{- if lt $id $controllers }}
-    process.roles=broker,controller
-    listeners={{ replace "HOST" "" $listeners }},CONTROLLER://:9093
-    ottla.quorum.bootstrap.brokers={{ untilStep $controllers (int $.Values.replicas) 1 | join "," }}
-    {{- else }}
-    process.roles=broker
-    listeners={{ replace "HOST" "" $listeners }}
-    {{- end }}
-    {{- $host := printf "%s-%d.%s" $name $id (include "ottla.domain" $) }}
+    process.roles=broker{{ if $isController }},controller{{ end }}
+    listeners={{ replace "HOST" "" $listeners }}{{ if $isExternal }},EXTERNAL://:9095{{ end }}{{ if $isController }},CONTROLLER://:9093{{ end }}
     {{- /* A node checks its certificate against each advertised host, by default the pod's short name. */}}
-    advertised.listeners={{ replace "HOST" $host $listeners }}{{ if and $isSecure (lt $id $controllers) }},CONTROLLER://{{ $host }}:9093{{ end }}
+    advertised.listeners={{ replace "HOST" $host $listeners }}
+    {{- if $isExternal }},EXTERNAL://{{ include "ottla.externalAddress" (list $ $id) }}{{ end }}
+    {{- if and $isSecure $isController }},CONTROLLER://{{ $host }}:9093{{ end }}
+    {{- if $isController }}
+    ottla.quorum.bootstrap.brokers={{ untilStep $combined $replicas 1 | join "," }}
+    {{- end }}
+    log.dirs=/var/lib/ottla/data{{ range untilStep 1 (int $.Values.persistence.disks) 1 }},/var/lib/ottla-{{ . }}/data{{ end }}
+    {{- /* An update starts with the last pod, which must fail on an invalid file and so stop the update. */}}
+    {{- if lt (add1 $id) $replicas }}
+    {{ $fallback }}
+    {{- end }}
+    {{- $shared | nindent 4 }}
+  {{- end }}
+  {{- range $ordinal := until (ternary (int .Values.controllers) 0 $isDedicated) }}
+  {{- $pod := printf "%s-%d" (include "ottla.controllerName" $) $ordinal }}
+  {{ $pod }}.properties: |
+    node.id={{ add 1000 $ordinal }}
+    process.roles=controller
+    listeners=CONTROLLER://:9093
+    advertised.listeners=CONTROLLER://{{ $pod }}.{{ include "ottla.domain" $ }}:9093
+    ottla.quorum.bootstrap.brokers={{ until $replicas | join "," }}
+    log.dirs=/var/lib/ottla/data
+    {{ $fallback }}
     {{- $shared | nindent 4 }}
   {{- end }}
   {{- if $isSecure }}

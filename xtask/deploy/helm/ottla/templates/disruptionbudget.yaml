@@ -2,11 +2,9 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "ottla.fullname" . }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "ottla.labels" . | nindent 4 }}
+  {{- include "ottla.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
-      {{- include "ottla.selectorLabels" . | nindent 6 }}
+      {{- include "ottla.nodeLabels" . | nindent 6 }}

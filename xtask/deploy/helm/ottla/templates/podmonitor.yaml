@@ -9,7 +9,7 @@ metadata:
 spec:
   selector:
     matchLabels:
-      {{- include "ottla.selectorLabels" . | nindent 6 }}
+      {{- include "ottla.nodeLabels" . | nindent 6 }}
   podMetricsEndpoints:
     - port: admin
       path: /metrics

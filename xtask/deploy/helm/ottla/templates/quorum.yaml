@@ -1,6 +1,6 @@
 {{- $name := printf "%s-quorum" (include "ottla.fullname" .) }}
 {{- $data := dict "OTTLA_CLUSTER_ID" (include "ottla.clusterId" .) "OTTLA_CONTROLLER_QUORUM_VOTERS" (include "ottla.voters" .) }}
-{{- if gt (int .Values.controllers) (int .Values.replicas) }}
+{{- if and (not (.Values.dedicatedControllers).enabled) (gt (int .Values.controllers) (int .Values.replicas)) }}
 {{- fail (printf "controllers (%d) exceeds replicas (%d): every controller is one of the pods" (int .Values.controllers) (int .Values.replicas)) }}
 {{- end }}
 {{- $protocols := "OTTLA_LISTENER_SECURITY_PROTOCOL_MAP" }}
@@ -13,7 +13,7 @@
 {{- end }}
 {{- range $key, $installed := $installedData }}
 {{- if and (hasKey $data $key) (ne $installed (get $data $key)) }}
-{{- fail (printf "the cluster id and the voters are fixed at the first start, but %s would change from %s to %s. Restore controllers, clusterId and clusterDomain; or, to start a new cluster, uninstall this one and delete its volumes and the ConfigMap %s" $key $installed (get $data $key) $name) }}
+{{- fail (printf "the cluster id and the voters are fixed at the first start, but %s would change from %s to %s. Restore controllers, dedicatedControllers, clusterId and clusterDomain; or, to start a new cluster, uninstall this one and delete its volumes and the ConfigMap %s" $key $installed (get $data $key) $name) }}
 {{- end }}
 {{- end }}
 # The settings that the volumes were formatted with, and the protocols between the pods. The API
@@ -23,9 +23,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "ottla.labels" . | nindent 4 }}
+  {{- include "ottla.metadata" . | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
 immutable: true

@@ -4,14 +4,12 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "ottla.fullname" . }}-headless
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "ottla.labels" . | nindent 4 }}
+  {{- include "ottla.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "ottla.selectorLabels" . | nindent 4 }}
+    {{- include "ottla.nodeLabels" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp}
     - {name: controller, port: 9093, targetPort: controller, appProtocol: tcp}
@@ -25,11 +23,12 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "ottla.fullname" . }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "ottla.labels" . | nindent 4 }}
+  {{- include "ottla.metadata" . | nindent 2 }}
 spec:
   selector:
     {{- include "ottla.selectorLabels" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp}
+    {{- if (.Values.registry).enabled }}
+    - {name: registry, port: 8081, targetPort: registry, appProtocol: {{ if include "ottla.isSecure" . }}https{{ else }}http{{ end }}}
+    {{- end }}

@@ -1,41 +1,62 @@
 {{- $name := include "ottla.fullname" . }}
 {{- $isSecure := include "ottla.isSecure" . }}
+{{- $zoneLabel := (.Values.racks).nodeLabel | default "topology.kubernetes.io/zone" }}
+{{- $sets := list (dict
+  "name" $name "isBroker" true "labels" (include "ottla.selectorLabels" .) "replicas" .Values.replicas
+  "disks" (.Values.persistence.disks | default 1 | int) "size" .Values.persistence.size "resources" .Values.resources
+) }}
+{{- if (.Values.dedicatedControllers).enabled }}
+{{- $own := .Values.dedicatedControllers }}
+{{- $sets = append $sets (dict
+  "name" (include "ottla.controllerName" .) "labels" (include "ottla.controllerLabels" .) "replicas" .Values.controllers
+  "disks" 1 "size" ($own.size | default "5Gi") "resources" ($own.resources | default .Values.resources)
+) }}
+{{- end }}
+{{- range $set := $sets }}
+{{- with $ }}
+{{- $selector := dict "matchLabels" (fromYaml $set.labels) }}
+{{- $hasRack := and $set.isBroker (.Values.racks).enabled }}
+{{- $claims := dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $set.name) }}
+{{- if and $claims (ne (len $claims) $set.disks) }}
+{{- fail (printf "persistence.disks must remain %d: Kubernetes cannot change the volumes of a StatefulSet. Add brokers, or expand the claims" (len $claims)) }}
+{{- end }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "ottla.labels" . | nindent 4 }}
+  name: {{ $set.name }}
+  {{- include "ottla.metadata" . | nindent 2 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ $set.replicas }}
   serviceName: {{ $name }}-headless
   # No pod is ready without the quorum, so all must start together. Updates still go one by one.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  selector:
-    matchLabels:
-      {{- include "ottla.selectorLabels" . | nindent 6 }}
+  selector: {{ toJson $selector }}
   template:
     metadata:
       labels:
-        {{- merge (include "ottla.selectorLabels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
-      annotations:
-        {{- /* The checksum omits the keys of single pods, so that adding a broker restarts no other. */}}
-        {{- $checksum := dict "checksum/config" (include "ottla.sharedConfig" . | sha256sum) }}
-        {{- merge $checksum (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
+        {{- merge (fromYaml $set.labels) (include "ottla.nodeLabels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "ottla.podSettings" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ include "ottla.gracePeriod" . }}
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" "serviceAccountName" "affinity" }}
-      {{- with get $.Values $key }}
-      {{- dict $key . | toYaml | nindent 6 }}
+      {{- with include "ottla.serviceAccountName" . }}
+      serviceAccountName: {{ . | quote }}
       {{- end }}
+      {{- if .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
+      {{- else if (.Values.racks).enabled }}
+      # Not required, because an existing volume ties its pod to a zone.
+      topologySpreadConstraints:
+        - {maxSkew: 1, topologyKey: {{ $zoneLabel }}, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ toJson $selector }}}
       {{- end }}
-      {{- if not .Values.affinity }}
-      {{- $selector := dict "matchLabels" (include "ottla.selectorLabels" . | fromYaml) }}
+      {{- if .Values.affinity }}
+      affinity: {{ toJson .Values.affinity }}
+      {{- else }}
       {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
       affinity:
         podAntiAffinity:
@@ -47,14 +68,24 @@ spec:
             {{- list (dict "weight" 100 "podAffinityTerm" $term) | toYaml | nindent 12 }}
           {{- end }}
       {{- end }}
-      {{- with .Values.podSecurityContext }}
-      securityContext:
-        {{- toYaml . | nindent 8 }}
+      {{- if $hasRack }}
+      initContainers:
+        - name: rack
+          {{- include "ottla.containerSettings" . | nindent 10 }}
+          command: [bash, -c, {{ .Files.Get "scripts/read-rack.sh" | toJson }}, read-rack, $(NODE_NAME), {{ $zoneLabel }}]
+          env:
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          resources: {{ toJson ($set.resources | default dict) }}
+          volumeMounts:
+            - {name: api, mountPath: /run/api, readOnly: true}
+            - {name: rack, mountPath: /run/rack}
       {{- end }}
       containers:
         - name: ottla
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "ottla.containerSettings" . | nindent 10 }}
+          {{- if $hasRack }}
+          command: [bash, -c, 'OTTLA_BROKER_RACK=$(</run/rack/rack) exec ottla "$@"', ottla]
+          {{- end }}
           args: [start, --config, "/etc/ottla/$(POD_NAME).properties"]
           envFrom:
             - configMapRef:
@@ -67,6 +98,9 @@ spec:
             {{- if $isSecure }}
             - {name: OTTLA_BOOTSTRAP, value: "$(POD_NAME).{{ include "ottla.domain" . }}:9094"}
             - {name: OTTLA_COMMAND_CONFIG, value: /etc/ottla/client.properties}
+            {{- if (.Values.external).enabled }}
+            - {name: OTTLA_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENTS:SASL_SSL,EXTERNAL:SASL_SSL,INTERNAL:SSL,CONTROLLER:SSL"}
+            {{- end }}
             {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
@@ -76,6 +110,12 @@ spec:
             - {name: controller, containerPort: 9093}
             {{- if $isSecure }}
             - {name: internal, containerPort: 9094}
+            {{- end }}
+            {{- if and $set.isBroker (.Values.external).enabled }}
+            - {name: external, containerPort: 9095}
+            {{- end }}
+            {{- if and $set.isBroker (.Values.registry).enabled }}
+            - {name: registry, containerPort: 8081}
             {{- end }}
             - {name: admin, containerPort: 9644}
           # Only readiness depends on the other pods: a restart does not help a node that waits for
@@ -99,45 +139,44 @@ spec:
             preStop:
               exec:
                 command: [/usr/local/bin/ottla, probe, can-stop, {{ if $isSecure }}--command-config, /etc/ottla/probe.properties, {{ end }}--wait, --timeout, {{ .Values.safeStopTimeoutSeconds }}s]
-          terminationMessagePolicy: FallbackToLogsOnError
-          {{- with .Values.securityContext }}
-          securityContext:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
-          {{- with .Values.resources }}
-          resources:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
+          resources: {{ toJson ($set.resources | default dict) }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/ottla}
-            - {name: config, mountPath: /etc/ottla, readOnly: true}
-            {{- if $isSecure }}
-            - {name: tls, mountPath: /etc/ottla-tls, readOnly: true}
+            {{- range untilStep 1 $set.disks 1 }}
+            - {name: data-{{ . }}, mountPath: /var/lib/ottla-{{ . }}}
             {{- end }}
+            - {name: config, mountPath: /etc/ottla, readOnly: true}
+            {{- if $hasRack }}
+            - {name: rack, mountPath: /run/rack, readOnly: true}
+            {{- end }}
+            {{- include "ottla.sharedMounts" . | indent 12 }}
       volumes:
         - name: config
           configMap:
-            name: {{ $name }}-config
-        {{- if $isSecure }}
-        - name: tls
-          secret:
-            secretName: {{ include "ottla.tlsSecret" . | quote }}
-            # 0440: the files belong to root and to fsGroup.
-            defaultMode: 288
-            items:
-              - {key: {{ .Values.security.keyStoreKey | quote }}, path: node.pem}
-              - {key: {{ .Values.security.trustStoreKey | quote }}, path: ca.crt}
+            name: {{ include "ottla.configName" . }}
+        {{- if $hasRack }}
+        - {name: rack, emptyDir: {}}
+        - name: api
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 600}
+              - configMap: {name: kube-root-ca.crt}
         {{- end }}
+        {{- include "ottla.sharedVolumes" . | indent 8 }}
   volumeClaimTemplates:
+    {{- range until $set.disks }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
-        name: data
+        name: data{{ if . }}-{{ . }}{{ end }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
+        {{- with $.Values.persistence.storageClass }}
         storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.persistence.size }}
+            storage: {{ $set.size }}
+    {{- end }}
+{{- end }}
+{{- end }}
