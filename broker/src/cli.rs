@@ -11,15 +11,18 @@ mod dev;
 mod doctor;
 mod error;
 mod exit;
+mod fallback;
 mod format;
 mod host_name;
 mod import;
+mod kafka;
 mod logging;
 mod man_pages;
 mod recover;
 mod restore;
 mod start;
 mod systemd;
+mod unwritable;
 
 use std::{fmt, future, io, process::ExitCode};
 
@@ -73,6 +76,8 @@ enum Command {
     Completions(completions::Completions),
     /// Write the manual pages to a directory.
     ManPages(man_pages::ManPages),
+    #[command(skip)]
+    Kafka(kafka::Script),
 }
 
 /// The resources that the process passes to a command.
@@ -122,7 +127,7 @@ impl Cli {
         let default = match self.command {
             // Openraft warns several times a second while a voter is down. The controller logs that
             // once.
-            Command::Start(_) => "info,openraft=error",
+            _ if self.runs_node() => "info,openraft=error",
             // Faults are expected, and the run's own log has each failed request.
             Command::Tool(ref tool) if matches!(**tool, tools::Command::Verify(_)) => {
                 "warn,client=error"
@@ -135,7 +140,10 @@ impl Cli {
     /// Whether the command runs a node in this process.
     #[must_use]
     pub fn runs_node(&self) -> bool {
-        matches!(self.command, Command::Start(_))
+        matches!(
+            self.command,
+            Command::Start(_) | Command::Kafka(kafka::Script::KafkaServerStart(_))
+        )
     }
 
     /// Whether the command runs nodes as child processes.
@@ -190,6 +198,7 @@ impl Cli {
             Command::Restore(restore) => Box::pin(restore.run(process)).await,
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
+            Command::Kafka(script) => Box::pin(script.run(process)).await,
             Command::ManPages(pages) => pages.run(process),
             Command::Tool(tool) => return Ok(tool.run(process.into_tool_context()).await),
         };

@@ -54,6 +54,7 @@ const COMMIT: &str = match option_env!("OTTLA_COMMIT") {
 
 fn main() -> ExitCode {
     build_info::set_commit(abbreviated(COMMIT));
+    select_kerberos_file();
     let cli = parse_command_line();
     let logging = Logging::new(&cli);
     match logging.install().and_then(|()| run(cli, &logging)) {
@@ -65,6 +66,21 @@ fn main() -> ExitCode {
     }
 }
 
+fn environment() -> Vec<(String, String)> {
+    env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+/// Honours `-Djava.security.krb5.conf` in `KAFKA_OPTS`.
+#[allow(unsafe_code, reason = "the Kerberos library takes the path only from its variable")]
+fn select_kerberos_file() {
+    if let Some(path) = base::config::jvm_kerberos_file(&environment()) {
+        // SAFETY: the process has no other thread yet.
+        unsafe { env::set_var("KRB5_CONFIG", path) };
+    }
+}
+
 /// Shortens a full hash as git does above, so that all builds of a commit report the same text.
 fn abbreviated(commit: &str) -> &str {
     let is_full_hash = commit.len() >= 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -73,6 +89,13 @@ fn abbreviated(commit: &str) -> &str {
 
 /// Like `Cli::parse`, with the commit in `--version`.
 fn parse_command_line() -> Cli {
+    if let Some(parsed) = Cli::of_kafka_script(env::args_os()) {
+        return parsed.unwrap_or_else(|error| {
+            let _ = error.print();
+            // Kafka's exit code for wrong flags is 1.
+            std::process::exit(error.exit_code().min(1))
+        });
+    }
     let version: &str = format!("{} ({})", build_info::VERSION, build_info::commit()).leak();
     let mut command = Cli::command().version(version);
     let parsed = Cli::from_arg_matches_mut(&mut command.get_matches_mut());
@@ -101,9 +124,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
     let log = logging.clone();
     let process = Process {
         quorum_runtime: quorum.handle().clone(),
-        environment: env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .collect(),
+        environment: environment(),
         hostname: rustix::system::uname().nodename().to_string_lossy().into_owned(),
         program: env::args().next().unwrap_or_else(|| "ottla".to_owned()),
         stop: Box::pin(async move {

@@ -21,6 +21,7 @@ mod files;
 mod grant;
 mod http;
 mod keys;
+mod tickets;
 mod token;
 mod transport;
 
@@ -119,6 +120,13 @@ impl Security {
             .map_err(|error| SecurityError::of(path.display(), error))
     }
 
+    /// The keytab or ticket cache that a Kerberos login would read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kerberos_keys(&self) -> Option<&kerberos::Keys> {
+        Some(&self.sasl.as_ref()?.tickets()?.settings.keys)
+    }
+
     /// Kafka's name of the protocol, such as `SASL_SSL`.
     #[must_use]
     pub fn protocol(&self) -> &'static str {
@@ -145,7 +153,9 @@ pub fn read_properties(path: &Path) -> Result<Vec<(String, String)>, SecurityErr
 
 /// Rewrites client properties for use on another machine. The result has the security keys that
 /// take effect, with each store, certificate and key as PEM text, so [`Security::from_properties`]
-/// reads no file for it. It holds the secrets in the clear. The call blocks while it reads the files.
+/// reads no file for it. A Kerberos keytab remains a path.
+///
+/// It holds the secrets in the clear. The call blocks while it reads the files.
 ///
 /// # Errors
 /// As [`Security::from_properties`], and if the OAuth token is in a file.

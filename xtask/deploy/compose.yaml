@@ -18,6 +18,8 @@ x-environment: &environment
   OTTLA_INTER_BROKER_LISTENER_NAME: INTERNAL
   OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT
   OTTLA_ADMIN_LISTENER: 0.0.0.0:9644
+  # A browser on the host is no loopback client of a container. The ports are published only on loopback.
+  OTTLA_CONSOLE_RECORDS_ACCESS: all
   OTTLA_LOG_DIRS: /var/lib/ottla/data
   OTTLA_DEFAULT_REPLICATION_FACTOR: "3"
   OTTLA_MIN_INSYNC_REPLICAS: "2"

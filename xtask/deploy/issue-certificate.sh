@@ -80,6 +80,15 @@ request -subj "/CN=$name" -keyout "$work/store" -out "$work/request"
 quietly x509 -req -in "$work/request" -CA "$directory/ca.crt" -CAkey "$directory/ca.key" \
     -set_serial "0x$(openssl rand -hex 16)" -days "$DAYS" -extfile "$work/config" \
     -extensions issued >>"$work/store"
+# A renewed FILE keeps its owner and its mode, so that its node can still read it.
+if [ -f "$file" ]; then
+    cp -p -- "$file" "$work/renewed"
+    if [ -w "$work/renewed" ]; then restore=u+w; else restore=u-w; fi
+    chmod u+w "$work/renewed"
+    cat "$work/store" >"$work/renewed"
+    chmod "$restore" "$work/renewed"
+    mv -- "$work/renewed" "$work/store"
+fi
 # A node that reloads FILE must never read half of it.
 mv -- "$work/store" "$file"
 echo "$file: User:CN=$name, valid for $DAYS days"

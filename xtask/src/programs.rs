@@ -55,7 +55,7 @@ pub(crate) fn unpack_debian_packages(
 }
 
 /// A program of a Debian package that needs other packages. Only CI installs it: a test must not
-/// change a developer's system.
+/// change a developer's system. `package` may list several, separated by spaces.
 pub(crate) fn install_debian(
     context: &mut StepContext<'_>,
     package: &str,
@@ -68,7 +68,9 @@ pub(crate) fn install_debian(
         context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
         let mut install = Command::new("apt-get");
         install.env("DEBIAN_FRONTEND", "noninteractive");
-        context.build(install.args(["install", "--yes", "--no-install-recommends", package]))?;
+        context.build(
+            install.args(["install", "--yes", "--no-install-recommends"]).args(package.split(' ')),
+        )?;
     }
     Ok(program.into())
 }

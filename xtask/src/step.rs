@@ -45,7 +45,7 @@ impl Step {
 
     /// Whether the step packages a binary, or runs one where this user's cache is out of reach.
     pub(crate) fn needs_static_rocksdb(&self) -> bool {
-        ["containers: ", "install: ", "release: "].iter().any(|it| self.name.starts_with(it))
+        ["install: ", "release: "].iter().any(|it| self.name.starts_with(it))
     }
 
     /// Whether a word of the command line selects this step.

@@ -4,7 +4,8 @@
 //! `docs/reference/configuration.md`. The environment overrides the file, and the command line overrides
 //! both. The result is a fully parsed and validated [`BrokerConfig`]. The caller supplies the
 //! file's text and the environment in [`Sources`], so loading calls the operating system only for
-//! config providers, for the JAAS file and for host names in `max.connections.per.ip.overrides`.
+//! config providers, for the JAAS file, for a container's mounts and for host names in
+//! `max.connections.per.ip.overrides`.
 
 mod authorizer;
 mod cluster_id;
@@ -21,6 +22,7 @@ mod endpoints;
 mod environment;
 mod error;
 mod groups;
+mod image;
 mod image_secrets;
 mod initial_users;
 mod jvm_options;
@@ -48,6 +50,7 @@ mod tls;
 pub mod topic_config;
 mod transactions;
 mod wire;
+mod zookeeper;
 
 #[cfg(any(test, feature = "test-support"))]
 pub mod generated_page;
@@ -60,21 +63,27 @@ use coordinator::GroupConfig;
 use metadata::config::Overrides;
 use protocol::BrokerId;
 
-pub use self::{sasl::SaslSettings, tls::TlsSettings};
 pub(crate) use self::{
     sasl::{JwksSource, OAuthSettings, SaslListener},
     tls::TlsListener,
+};
+pub use self::{
+    sasl::{SaslSettings, client_jaas},
+    tls::TlsSettings,
 };
 pub use authorizer::AuthorizerSettings;
 pub use cluster_id::ClusterId;
 pub use console::{ConsoleSettings, RecordsAccess};
 pub use delegation_tokens::DelegationTokenSettings;
 pub use describe::{describe_broker, describe_cluster_default};
+pub use environment::is_container;
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
 pub use groups::group_layers;
+pub use image::is_image_file;
 pub(crate) use initial_users::InitialPassword;
 pub use initial_users::InitialUser;
+pub use jvm_options::jvm_kerberos_file;
 pub use keys::all as broker_keys;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
@@ -346,7 +355,19 @@ impl BrokerConfig {
         let mut settings = Settings::merge(sources)?;
         let config = Self::from_settings(&mut settings, sources, logins);
         let config = config.map_err(|error| settings.redact(error))?;
+        console::warn_of_open_names(&config, &mut settings);
         Ok(Loaded { config, warnings: settings.warnings })
+    }
+
+    /// Whether any listener of the broker requires a login. One without may be reachable only from this machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requires_login(&self) -> bool {
+        let names = self.listeners.iter().map(|it| &it.name);
+        names.filter(|name| !self.roles.broker || !self.is_controller_listener(name)).any(|name| {
+            self.sasl.listeners.contains_key(name)
+                || self.tls.listeners.get(name).is_some_and(TlsListener::requires_certificates)
+        })
     }
 
     fn from_settings(

@@ -88,10 +88,13 @@ impl Logins {
         Ok(self.viewer_as(principal.unwrap_or_else(Principal::anonymous), request))
     }
 
-    /// Like [`Self::viewer`], but with an authorizer the request must have a user.
+    /// Like [`Self::viewer`], but with an authorizer the request must have a user. So must one from
+    /// another machine, if clients need a login and the operator has not opened the console.
     #[cfg(feature = "cli")]
     pub(super) async fn user(&self, request: &Request) -> Result<Viewer, LoginError> {
-        if !self.broker.authorizer.is_enabled() {
+        let config = &self.broker.config;
+        let is_trusted = config.console.is_open() || request.peer.ip().to_canonical().is_loopback();
+        if !self.broker.authorizer.is_enabled() && (is_trusted || !config.requires_login()) {
             return Ok(self.viewer_as(Principal::anonymous(), request));
         }
         Ok(self.viewer_as(self.require(request).await?, request))

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use base::{config::BrokerConfig, security::Principal};
+use base::security::Principal;
 use bytes::Bytes;
 use client::net::Listener;
 use hyper::{
@@ -54,7 +54,7 @@ impl AsRef<[u8]> for Reserved {
 
 /// Serves the registry until the broker drains its clients.
 pub(crate) fn serve_registry(listener: Box<dyn Listener>, broker: &Arc<Broker>) -> JoinHandle<()> {
-    let (tls, requires_login) = (broker.tls.admin().cloned(), requires_login(&broker.config));
+    let (tls, requires_login) = (broker.tls.admin().cloned(), broker.config.requires_login());
     let scheme = if tls.is_some() { "https" } else { "http" };
     info!(requires_login, "the schema registry is on {scheme}://{}", listener.local_addr());
     tls.iter().for_each(|it| it.begin_serving());
@@ -65,19 +65,6 @@ pub(crate) fn serve_registry(listener: Box<dyn Listener>, broker: &Arc<Broker>) 
         memory: Arc::new(Semaphore::new(UNITS_MAX as usize)),
     };
     tokio::spawn(accept(listener, tls, Arc::new(port), broker.shutdown.draining.clone()))
-}
-
-/// Whether any listener of the broker requires a login. One without may be reachable only from this machine.
-fn requires_login(config: &BrokerConfig) -> bool {
-    let mut names = config
-        .listeners
-        .iter()
-        .map(|it| &it.name)
-        .filter(|name| !config.controller_listener_names.contains(name));
-    names.any(|name| {
-        config.sasl.listeners.contains_key(name)
-            || config.tls.listeners.get(name).is_some_and(|it| it.requires_certificates())
-    })
 }
 
 impl Service for RegistryPort {

@@ -146,6 +146,10 @@ impl Handler for RequestHandler {
         if login.is_some_and(Login::expects_bare_token) {
             return Ok(sasl_authenticate::start_bare(broker, state, frame));
         }
+        // The tag of a GSS-API token. No API key starts with this byte.
+        if login.is_some() && frame.bytes.first() == Some(&0x60) {
+            return Err("the client has sent a Kerberos token without SaslHandshake, which Kafka 4 refuses too; upgrade it".to_owned());
+        }
         let context = |header: &_| RequestContext::new(Arc::clone(&self.connection), state, header);
         let call = Call::new(broker, frame, context).map_err(malformed_header)?;
         if let Some(login) = login {

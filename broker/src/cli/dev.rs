@@ -107,6 +107,7 @@ impl Dev {
         let (mut layout, credentials) = layout::of(&self, dir)?;
         // An application's own KAFKA_ variables must not configure the brokers of its tests.
         let environment = if self.ephemeral { Vec::new() } else { process.environment.clone() };
+        layout.is_published = base::config::is_container(&process.environment);
         layout.cluster_id = cluster_id(&layout, &process)?;
         let cluster = Cluster::new(layout).map_err(failed)?;
         let config = layout::config(cluster.node(1))?;

@@ -2,7 +2,7 @@
 //! tool.
 
 use base::{
-    config::{ClusterId, InitialUser, Loaded, Logins},
+    config::{BrokerConfig, ClusterId, InitialUser, Loaded, Logins},
     runtime::Env,
 };
 use clap::Args;
@@ -11,7 +11,7 @@ use tracing::warn;
 
 use crate::{DirectoryFormatted, FormatMode, InitialControllers, format_node};
 
-use super::{Error, Process, configuration::Configuration};
+use super::{Error, Process, configuration::Configuration, unwritable};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -29,7 +29,7 @@ pub(super) struct Format {
     #[arg(long, short = 't', value_name = "ID")]
     cluster_id: String,
     #[command(flatten)]
-    configuration: Configuration,
+    pub(super) configuration: Configuration,
     /// Skip directories that are already formatted, and format the others.
     #[arg(long, short = 'g')]
     ignore_formatted: bool,
@@ -61,29 +61,7 @@ fn secret(text: &str) -> Result<Secret<String>, std::convert::Infallible> {
 
 impl Format {
     pub(super) fn run(self, mut process: Process) -> Result<(), Error> {
-        let Loaded { mut config, warnings } =
-            self.configuration.load_with(&process, Logins::Optional)?;
-        for warning in warnings {
-            warn!("{warning}");
-        }
-        ClusterId::check(&self.cluster_id).map_err(Error::Usage)?;
-        let initial = self.initial_controllers()?;
-        for (position, text) in self.add_scram.iter().enumerate() {
-            let invalid = |why| Error::Usage(format!("--add-scram, user {}: {why}", position + 1));
-            config.initial_users.push(InitialUser::parse(text.expose()).map_err(invalid)?);
-        }
-        let mode = if self.ignore_formatted { FormatMode::MissingOnly } else { FormatMode::All };
-        let env = Env::production(process.quorum_runtime);
-        let dirs = format_node(&config, &env, &self.cluster_id, &initial, mode)?;
-        let has_new_store = config.roles.controller
-            && initial.may_be_initial_voter()
-            && dirs.contains(&DirectoryFormatted::Formatted(config.metadata_log_dir.clone()));
-        if !self.add_scram.is_empty() && !has_new_store {
-            warn!(
-                "--add-scram has no effect here: only the initial controllers of a new cluster \
-                 store these users; `ottla user set` adds one to a running cluster"
-            );
-        }
+        let (config, dirs) = self.format(&process)?;
         for dir in dirs {
             match dir {
                 DirectoryFormatted::Formatted(path) => writeln!(
@@ -99,6 +77,37 @@ impl Format {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn format(
+        &self,
+        process: &Process,
+    ) -> Result<(BrokerConfig, Vec<DirectoryFormatted>), Error> {
+        let Loaded { mut config, warnings } =
+            self.configuration.load_with(process, Logins::Optional)?;
+        for warning in warnings {
+            warn!("{warning}");
+        }
+        ClusterId::check(&self.cluster_id).map_err(Error::Usage)?;
+        let initial = self.initial_controllers()?;
+        for (position, text) in self.add_scram.iter().enumerate() {
+            let invalid = |why| Error::Usage(format!("--add-scram, user {}: {why}", position + 1));
+            config.initial_users.push(InitialUser::parse(text.expose()).map_err(invalid)?);
+        }
+        let mode = if self.ignore_formatted { FormatMode::MissingOnly } else { FormatMode::All };
+        let env = Env::production(process.quorum_runtime.clone());
+        let dirs = format_node(&config, &env, &self.cluster_id, &initial, mode)
+            .map_err(|error| unwritable::explain(error, &config, &process.environment))?;
+        let has_new_store = config.roles.controller
+            && initial.may_be_initial_voter()
+            && dirs.contains(&DirectoryFormatted::Formatted(config.metadata_log_dir.clone()));
+        if !self.add_scram.is_empty() && !has_new_store {
+            warn!(
+                "--add-scram has no effect here: only the initial controllers of a new cluster \
+                 store these users; `ottla user set` adds one to a running cluster"
+            );
+        }
+        Ok((config, dirs))
     }
 
     fn initial_controllers(&self) -> Result<InitialControllers, Error> {

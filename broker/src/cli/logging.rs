@@ -63,10 +63,8 @@ impl Logging {
         Self {
             stderr: Stderr::open(cli.log_format),
             filter: cli.log_filter().to_owned(),
-            is_service: matches!(
-                cli.command,
-                Command::Start(_) | Command::Dev(_) | Command::Format(_)
-            ),
+            is_service: cli.runs_node()
+                || matches!(cli.command, Command::Dev(_) | Command::Format(_)),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use base::{
-    config::{Address, BrokerConfig, Loaded, SecurityProtocol},
+    config::{Address, BrokerConfig, Loaded, SecurityProtocol, is_container},
     runtime::{Env, build_info},
 };
 use clap::Args;
@@ -12,7 +12,8 @@ use tracing::{info, warn};
 use crate::{Node, node::advertised_check};
 
 use super::{
-    Error, Process, attached, configuration::Configuration, logging::LogFormat, systemd::Systemd,
+    Error, Process, attached, configuration::Configuration, fallback, logging::LogFormat,
+    systemd::Systemd, unwritable,
 };
 
 const EXAMPLES: &str = "\
@@ -32,7 +33,7 @@ pub(super) struct Start {
     /// For a parent process: print one line once the node is serving, and stop when standard input
     /// closes.
     #[arg(long, hide = true)]
-    attached: bool,
+    pub(super) attached: bool,
 }
 
 impl Start {
@@ -47,7 +48,8 @@ impl Start {
     }
 
     async fn run_node(self, mut process: Process, systemd: Systemd) -> Result<(), Error> {
-        let Loaded { config, warnings } = self.configuration.load(&process)?;
+        let (Loaded { config, warnings }, fallback) =
+            fallback::load(&self.configuration, &process)?;
         for warning in warnings {
             warn!("{warning}");
         }
@@ -73,9 +75,19 @@ impl Start {
                 info!("stopped before the node was up");
                 return Ok(());
             }
-            started = Box::pin(Node::start(config.clone(), env)) => started?,
+            started = Box::pin(Node::start(config.clone(), env)) => started.map_err(|error| unwritable::explain(error, &config, &process.environment))?,
         };
+        if let Some(fallback) = fallback {
+            fallback.save();
+        }
         systemd.ready(config.node_id, node.cluster_id());
+        if is_container(&process.environment) && !self.attached {
+            // Testcontainers' modules and many scripts wait for one of these phrases of Kafka's log.
+            info!(
+                "[KafkaServer id={}] started (Transitioning from RECOVERY to RUNNING; Kafka Server started)",
+                config.node_id
+            );
+        }
         // A failed write must not end the node: the terminal may have closed during startup.
         if shows_welcome
             && let Some(welcome) =

@@ -44,6 +44,14 @@ impl Login {
         }
         let security =
             Security::from_properties(keys.clone()).map_err(|error| error.to_string())?;
+        // The creator of a mirror must not log in with the broker's own keytab or tickets.
+        let is_allowed = |keys: &kerberos::Keys| matches!(keys, kerberos::Keys::Keytab(path) if self.broker.sasl.mirror_keytabs.contains(path));
+        if !security.kerberos_keys().is_none_or(is_allowed) {
+            return Err(format!(
+                "a Kerberos login needs a keytab that is in ottla.mirror.kerberos.keytabs on broker {}",
+                self.broker.node_id
+            ));
+        }
         Ok(Arc::clone(&current.insert((keys, self.env.clone().with_security(security).net)).1))
     }
 

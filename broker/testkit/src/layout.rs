@@ -67,6 +67,8 @@ pub struct Layout {
     pub has_internal_listener: bool,
     /// Whether the Kafka listeners bind other ports than they advertise, where a proxy must listen.
     pub is_proxied: bool,
+    /// Whether the fixed ports for clients are served on every interface, so that a container can publish them.
+    pub is_published: bool,
     /// The settings of every node, which override the layout's own.
     pub settings: Properties,
 }
@@ -94,6 +96,7 @@ impl Layout {
             has_registry: false,
             has_internal_listener: false,
             is_proxied: false,
+            is_published: false,
             settings,
         }
     }
@@ -142,7 +145,15 @@ impl Layout {
             let port = match self.first_port.filter(|_| is_used) {
                 Some(first) => {
                     let port = first.checked_add(listener.port_offset() + id - 1);
-                    Port::fixed(host, port.context("the ports must lie between 1 and 65535")?)
+                    let port =
+                        Port::fixed(host, port.context("the ports must lie between 1 and 65535")?);
+                    let is_for_nodes =
+                        matches!(listener, Listener::Controller | Listener::Internal);
+                    if self.is_published && !is_for_nodes {
+                        port.on_every_interface()
+                    } else {
+                        port
+                    }
                 }
                 None => Port::reserve()?,
             };
@@ -169,9 +180,9 @@ impl Layout {
             let listeners = self.listeners(node.role).into_iter();
             join(listeners.map(|(name, listener)| format!("{name}://{}", address(listener))))
         };
-        let bound = |it| node.proxied_address(it).unwrap_or_else(|| node.address(it));
+        let bound = |it| node.proxied_address(it).unwrap_or_else(|| node.bind_address(it));
         properties.set("listeners", listeners(&bound));
-        if self.is_proxied {
+        if self.is_proxied || self.is_published {
             properties.set("advertised.listeners", listeners(&|it| node.address(it)));
         }
         properties.set("controller.listener.names", "CONTROLLER");
@@ -186,10 +197,10 @@ impl Layout {
             ),
         }
         if self.has_admin_ports {
-            properties.set("ottla.admin.listener", node.address(Listener::Admin));
+            properties.set("ottla.admin.listener", node.bind_address(Listener::Admin));
         }
         if self.has_registry {
-            properties.set("ottla.registry.listener", node.address(Listener::Registry));
+            properties.set("ottla.registry.listener", node.bind_address(Listener::Registry));
         }
         properties.set("log.dirs", node.data_dir().display());
 

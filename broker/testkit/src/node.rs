@@ -128,6 +128,11 @@ impl Node {
         self.address(Listener::Client)
     }
 
+    /// The address that the process or its proxy binds to serve [`Self::address`].
+    pub(crate) fn bind_address(&self, listener: Listener) -> SocketAddr {
+        self.ports[&listener].bind_address()
+    }
+
     /// The address that the process binds, if a proxy is to serve [`Self::address`].
     pub fn proxied_address(&self, listener: Listener) -> Option<SocketAddr> {
         self.proxied_ports.get(&listener).map(Port::address)

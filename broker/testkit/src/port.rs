@@ -32,6 +32,7 @@ impl Listener {
 #[derive(Debug)]
 pub struct Port {
     address: SocketAddr,
+    is_on_every_interface: bool,
     _reservation: Option<Socket>,
 }
 
@@ -48,14 +49,26 @@ impl Port {
             socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
             let address = socket.local_addr()?.as_socket().expect("the socket is an IP socket");
             let _reservation = cfg!(target_os = "linux").then_some(socket);
-            std::io::Result::Ok(Self { address, _reservation })
+            std::io::Result::Ok(Self { address, is_on_every_interface: false, _reservation })
         };
         reserve().context("reserving a port")
     }
 
     /// A port that the user has chosen, or one in a private network namespace.
     pub(crate) fn fixed(host: IpAddr, port: u16) -> Self {
-        Self { address: (host, port).into(), _reservation: None }
+        Self { address: (host, port).into(), is_on_every_interface: false, _reservation: None }
+    }
+
+    pub(crate) fn on_every_interface(self) -> Self {
+        Self { is_on_every_interface: true, ..self }
+    }
+
+    pub(crate) fn bind_address(&self) -> SocketAddr {
+        if self.is_on_every_interface {
+            (Ipv4Addr::UNSPECIFIED, self.address.port()).into()
+        } else {
+            self.address
+        }
     }
 
     pub fn address(&self) -> SocketAddr {

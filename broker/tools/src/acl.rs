@@ -1,7 +1,7 @@
 //! `ottla acl`: lists, adds and removes ACLs, and explains why an access is allowed or denied.
 
 mod add;
-mod flags;
+pub(crate) mod flags;
 mod list;
 mod remove;
 mod why;

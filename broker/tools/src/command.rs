@@ -89,7 +89,7 @@ impl Command {
 }
 
 /// Runs a command that does not handle the stop signal itself, and cancels it on that signal.
-async fn cancel_on_stop<F>(
+pub(crate) async fn cancel_on_stop<F>(
     mut context: Context,
     run: impl FnOnce(Context) -> F,
 ) -> Result<(), Error>

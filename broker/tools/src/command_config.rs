@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Args;
-use client::{Env, Security, security::read_properties};
+use client::{Env, Security, SecurityError, security::read_properties};
 use protocol::Secret;
 
 use crate::Error;
@@ -59,6 +59,10 @@ pub(crate) struct ClientSettings {
 }
 
 impl CommandConfig {
+    pub(crate) fn loaded(path: Option<PathBuf>, settings: ClientSettings) -> Self {
+        Self { path, loaded: Arc::new(Ok(settings).into()) }
+    }
+
     pub(crate) fn path(&self) -> Option<&Path> {
         self.path.as_deref().filter(|path| !path.as_os_str().is_empty())
     }
@@ -79,12 +83,15 @@ impl ClientSettings {
         };
         let properties = read_properties(path).map_err(|error| format!("{source} {error}"))?;
         let properties = BTreeMap::from_iter(properties);
-        let get = |key: &str| properties.get(key).filter(|value| !value.is_empty()).cloned();
-        let security = Security::from_properties(&properties)
-            .map_err(|error| format!("{source} {}: {error}", path.display()))?;
         for key in KEYS_OF_FLAGS.into_iter().filter(|key| properties.contains_key(*key)) {
             tracing::warn!("{key} in {source} is ignored; the command's flags decide");
         }
+        Self::new(properties).map_err(|error| format!("{source} {}: {error}", path.display()))
+    }
+
+    pub(crate) fn new(properties: BTreeMap<String, String>) -> Result<Self, SecurityError> {
+        let get = |key: &str| properties.get(key).filter(|value| !value.is_empty()).cloned();
+        let security = Security::from_properties(&properties)?;
         Ok(Self {
             env: Env::system().with_security(security),
             bootstrap: get("bootstrap.servers").as_deref().map(without_schemes),

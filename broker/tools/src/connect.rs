@@ -66,6 +66,18 @@ pub(crate) struct Connect {
 }
 
 impl Connect {
+    /// For a command with flags of its own, to which no profile applies.
+    pub(crate) fn with_config(config: CommandConfig, timeout: Timeout) -> Self {
+        Self {
+            sources: Sources::default(),
+            bootstrap: None,
+            config,
+            profile: None,
+            timeout,
+            selected: Arc::new(Ok(None).into()),
+        }
+    }
+
     /// Connects to the cluster.
     pub(crate) async fn cluster(&self, allow_auto_topic_creation: bool) -> Result<Cluster, Error> {
         self.cluster_unless_controller(allow_auto_topic_creation).await.map_err(|error| match error
@@ -251,6 +263,11 @@ impl Connect {
             }
             client::Error::Connect { source, .. } if source.to_string().starts_with("no OAuth") => {
                 "check sasl.oauthbearer.token.endpoint.url in --command-config".to_owned()
+            }
+            client::Error::Connect { source, .. }
+                if source.to_string().starts_with("no Kerberos") =>
+            {
+                "check the realm's kdc in /etc/krb5.conf, or in the file of KRB5_CONFIG".to_owned()
             }
             client::Error::Connect { .. } => {
                 "is a node running there? `ottla start` starts one on 127.0.0.1:9092; \

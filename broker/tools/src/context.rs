@@ -20,6 +20,8 @@ pub struct Context {
     pub warnings: Box<dyn io::Write + Send>,
     /// The broker configuration keys of this build, for tips such as "did you mean".
     pub broker_keys: Vec<&'static ConfigDef>,
+    /// For Kafka's commands: the login in the JAAS file of `KAFKA_OPTS`, or the reason why that is unreadable.
+    pub client_jaas: Result<Option<String>, String>,
 }
 
 impl Context {
@@ -30,7 +32,14 @@ impl Context {
         output: Box<dyn io::Write + Send>,
         warnings: Box<dyn io::Write + Send>,
     ) -> Self {
-        Self { stop, output, output_is_terminal: false, warnings, broker_keys: Vec::new() }
+        Self {
+            stop,
+            output,
+            output_is_terminal: false,
+            warnings,
+            broker_keys: Vec::new(),
+            client_jaas: Ok(None),
+        }
     }
 
     /// Prints a warning. A failed write does not fail the command.

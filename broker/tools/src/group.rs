@@ -5,8 +5,8 @@ mod delete_offsets;
 mod describe;
 mod list;
 mod lookup;
-mod reset_offsets;
-mod scope;
+pub(crate) mod reset_offsets;
+pub(crate) mod scope;
 mod summary;
 
 use clap::{Args, Subcommand};

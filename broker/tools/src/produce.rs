@@ -2,7 +2,7 @@
 
 mod destination;
 mod encoding;
-mod input;
+pub(crate) mod input;
 mod pace;
 mod record_builder;
 mod replay;

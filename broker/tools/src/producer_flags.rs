@@ -69,7 +69,7 @@ impl ProducerFlags {
     }
 }
 
-fn check_level(codec: Compression, level: Option<i32>) -> Result<(), Error> {
+pub(crate) fn check_level(codec: Compression, level: Option<i32>) -> Result<(), Error> {
     let levels = match codec {
         Compression::Gzip => Some(1..=9),
         Compression::Zstd => Some(-131_072..=22),
@@ -93,6 +93,17 @@ fn check_level(codec: Compression, level: Option<i32>) -> Result<(), Error> {
 /// Applies a property, by its name in the Java client or in librdkafka.
 fn set(options: &mut ProducerOptions, property: &str) -> Result<(), String> {
     let (name, value) = property.split_once('=').ok_or("expected NAME=VALUE")?;
+    set_if_known(options, name, value)?
+        .then_some(())
+        .ok_or_else(|| format!("unknown property {name}; supported: {NAMES}"))
+}
+
+/// Returns whether the name is that of a supported property.
+pub(crate) fn set_if_known(
+    options: &mut ProducerOptions,
+    name: &str,
+    value: &str,
+) -> Result<bool, String> {
     match name {
         "acks" | "request.required.acks" => options.acks = acks(value)?,
         "enable.idempotence" => options.idempotence = parse_value(name, value)?,
@@ -111,23 +122,23 @@ fn set(options: &mut ProducerOptions, property: &str) -> Result<(), String> {
             options.delivery_timeout = millis(name, value)?;
         }
         "request.timeout.ms" => options.ack_timeout = millis(name, value)?,
-        _ => return Err(format!("unknown property {name}; supported: {NAMES}")),
+        _ => return Ok(false),
     }
-    Ok(())
+    Ok(true)
 }
 
 const NAMES: &str = "acks, enable.idempotence, compression.type, compression.level, linger.ms, \
                      batch.size, max.request.size, buffer.memory, max.block.ms, \
                      delivery.timeout.ms, request.timeout.ms";
 
-fn parse_value<T: FromStr>(name: &str, value: &str) -> Result<T, String>
+pub(crate) fn parse_value<T: FromStr>(name: &str, value: &str) -> Result<T, String>
 where
     T::Err: std::fmt::Display,
 {
     value.parse().map_err(|error| format!("{name}: {error}"))
 }
 
-fn millis(name: &str, value: &str) -> Result<Duration, String> {
+pub(crate) fn millis(name: &str, value: &str) -> Result<Duration, String> {
     parse_value(name, value).map(Duration::from_millis)
 }
 

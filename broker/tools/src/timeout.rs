@@ -39,6 +39,10 @@ pub(crate) struct Timeout {
 }
 
 impl Timeout {
+    pub(crate) fn of_seconds(seconds: u32) -> Self {
+        Self { seconds: Some(seconds) }
+    }
+
     /// The limit, if the command line sets one.
     pub(crate) fn explicit(self) -> Option<Duration> {
         let seconds = self.seconds.filter(|seconds| *seconds > 0)?;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use protocol::Secret;
 
 use crate::{
-    Mechanism, Nonce, jaas,
+    Mechanism, Nonce, gssapi, jaas,
     oauthbearer::{self, Extensions},
     plain,
     scram::{
@@ -30,6 +30,7 @@ enum Credentials {
     Plain { name: String, password: Secret<String> },
     Scram(User),
     OAuthBearer { message: Secret<String> },
+    Kerberos(gssapi::Token),
 }
 
 /// The reason why credentials are unusable. It quotes no secret.
@@ -93,6 +94,12 @@ impl Login {
         }
     }
 
+    /// GSSAPI. A token is valid for one exchange with one server.
+    #[must_use]
+    pub fn kerberos(token: gssapi::Token) -> Self {
+        Self(Credentials::Kerberos(token))
+    }
+
     /// PLAIN or SCRAM with a JAAS entry's `username`, `password` and `tokenauth`. As in Kafka, both
     /// of their login modules serve for both.
     ///
@@ -103,7 +110,7 @@ impl Login {
             return Err(LoginError::NeedsToken);
         }
         let modules = [Mechanism::Plain, Mechanism::ScramSha256].map(Mechanism::login_module);
-        if !modules.contains(&entry.module.as_str()) {
+        if mechanism == Mechanism::Gssapi || !modules.contains(&entry.module.as_str()) {
             return Err(LoginError::WrongModule(mechanism));
         }
         let required = |key: &'static str| {
@@ -126,15 +133,16 @@ impl Login {
             Credentials::Plain { .. } => Mechanism::Plain,
             Credentials::Scram(user) => user.algorithm.mechanism(),
             Credentials::OAuthBearer { .. } => Mechanism::OAuthBearer,
+            Credentials::Kerberos(_) => Mechanism::Gssapi,
         }
     }
 
-    /// The user's name or the delegation token's id. `None` for a bearer token.
+    /// The user's name or the delegation token's id. `None` for a bearer token or a ticket.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         match &self.0 {
             Credentials::Plain { name, .. } | Credentials::Scram(User { name, .. }) => Some(name),
-            Credentials::OAuthBearer { .. } => None,
+            Credentials::OAuthBearer { .. } | Credentials::Kerberos(_) => None,
         }
     }
 }
@@ -149,6 +157,8 @@ enum State {
     SentScramFirst(SentFirst),
     SentScramFinal(SentFinal),
     SentToken,
+    SentTicket(gssapi::Token),
+    SentLayer,
     /// The server has refused the token with this error.
     SentAcknowledgement(ClientError),
     Ended,
@@ -204,6 +214,9 @@ impl Client {
                 (State::SentScramFirst(state), message)
             }
             Credentials::OAuthBearer { message } => (State::SentToken, message.expose().clone()),
+            Credentials::Kerberos(token) => {
+                return (Self(State::SentTicket(token.clone())), token.bytes.clone());
+            }
         };
         (Self(state), Secret::new(message.into()))
     }
@@ -215,7 +228,7 @@ impl Client {
     /// If the server refuses the login, or fails to prove its own identity.
     pub fn step(&mut self, response: &[u8]) -> Result<ClientStep, ClientError> {
         let (state, message) = match std::mem::replace(&mut self.0, State::Ended) {
-            State::SentPassword | State::SentToken if response.is_empty() => {
+            State::SentPassword | State::SentToken | State::SentLayer if response.is_empty() => {
                 return Ok(ClientStep::Done);
             }
             State::SentScramFirst(state) => {
@@ -230,7 +243,14 @@ impl Client {
                 (State::SentAcknowledgement(error), oauthbearer::SEPARATOR.to_owned())
             }
             State::SentAcknowledgement(error) => return Err(error),
-            State::SentPassword | State::Ended => return Err(ClientError::Malformed),
+            State::SentTicket(token) => {
+                let choice = token.choose_layer(response)?;
+                self.0 = State::SentLayer;
+                return Ok(ClientStep::Send(choice));
+            }
+            State::SentPassword | State::SentLayer | State::Ended => {
+                return Err(ClientError::Malformed);
+            }
         };
         self.0 = state;
         Ok(ClientStep::Send(Secret::new(message.into())))

@@ -29,6 +29,15 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// The entry as a value of `sasl.jaas.config`, with its secrets.
+    #[must_use]
+    pub fn to_config(&self) -> String {
+        let options = self
+            .options_with_prefix("")
+            .map(|(key, value)| format!(" {}={}", quote(key), quote(value)));
+        format!("{} required{};", self.module, options.collect::<String>())
+    }
+
     /// The value of an option. The caller must keep it out of logs and errors.
     #[must_use]
     pub fn option(&self, key: &str) -> Option<&str> {

@@ -3,6 +3,7 @@
 //! The crate performs no I/O. Its callers carry the tokens, and supply nonces and the time.
 
 mod client;
+pub mod gssapi;
 pub mod jaas;
 pub mod jwt;
 mod mechanism;

@@ -16,12 +16,14 @@ pub enum Mechanism {
     ScramSha512,
     /// An OAuth 2 bearer token (RFC 7628).
     OAuthBearer,
+    /// A Kerberos ticket (RFC 4752).
+    Gssapi,
 }
 
 impl Mechanism {
     /// All mechanisms.
-    pub const ALL: [Self; 4] =
-        [Self::Plain, Self::ScramSha256, Self::ScramSha512, Self::OAuthBearer];
+    pub const ALL: [Self; 5] =
+        [Self::Plain, Self::ScramSha256, Self::ScramSha512, Self::OAuthBearer, Self::Gssapi];
 
     /// The name in a SaslHandshake request and in `sasl.mechanism`.
     #[must_use]
@@ -31,6 +33,7 @@ impl Mechanism {
             Self::ScramSha256 => "SCRAM-SHA-256",
             Self::ScramSha512 => "SCRAM-SHA-512",
             Self::OAuthBearer => "OAUTHBEARER",
+            Self::Gssapi => "GSSAPI",
         }
     }
 
@@ -45,6 +48,7 @@ impl Mechanism {
     pub const fn login_module(self) -> &'static str {
         match self {
             Self::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
+            Self::Gssapi => "com.sun.security.auth.module.Krb5LoginModule",
             Self::ScramSha256 | Self::ScramSha512 => {
                 "org.apache.kafka.common.security.scram.ScramLoginModule"
             }
@@ -60,7 +64,7 @@ impl Mechanism {
         match self {
             Self::ScramSha256 => Some(Algorithm::Sha256),
             Self::ScramSha512 => Some(Algorithm::Sha512),
-            Self::Plain | Self::OAuthBearer => None,
+            Self::Plain | Self::OAuthBearer | Self::Gssapi => None,
         }
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use protocol::{Secret, Timestamp};
 
 use crate::{
-    Mechanism, Nonce, oauthbearer, plain,
+    Mechanism, Nonce, gssapi, oauthbearer, plain,
     scram::{
         Algorithm, Credential,
         message::{ClientFirst, nonce_text},
@@ -14,6 +14,7 @@ use crate::{
 
 /// The most characters of a claimed name that a [`Failure`] keeps for the log.
 const CLAIMED_NAME_CHARS_MAX: usize = 256;
+const DETAIL_CHARS_MAX: usize = 512;
 
 /// The credentials that a server accepts, as of now.
 pub trait Accounts {
@@ -32,6 +33,14 @@ pub trait Accounts {
     /// # Errors
     /// If the token is not valid.
     fn bearer_token(&self, token: &str) -> Result<Identity, Failure>;
+
+    /// Validates a Kerberos ticket, and returns the server's first token. It may read files.
+    ///
+    /// # Errors
+    /// If the ticket is not valid.
+    fn kerberos_ticket(&self, _token: &[u8]) -> Result<(Identity, gssapi::Token), Failure> {
+        Err(Failure::new(None, Reason::UnsupportedMechanism))
+    }
 
     /// The key from which the salts of unknown users are derived. It must be unknown to a client
     /// that has not logged in, and the same on every server: a real salt is.
@@ -72,6 +81,8 @@ pub struct Failure {
     pub name: Option<String>,
     /// The cause, for the server's log. The client gets [`Failure::client_message`].
     pub reason: Reason,
+    /// The message of the Kerberos library, for the log.
+    pub detail: Option<String>,
 }
 
 /// The cause of a failed login. It quotes nothing that the client has sent.
@@ -100,6 +111,13 @@ pub enum Reason {
     InvalidToken(&'static str),
     #[error("invalid bearer token: the JWKS has no key for its key id and algorithm")]
     UnknownSigningKey,
+    #[error("invalid Kerberos ticket")]
+    InvalidTicket,
+    /// As in Kafka, the connection closes without an error, so that the client tries again.
+    #[error("the Kerberos ticket cannot be accepted now")]
+    RetriableTicket,
+    #[error("no rule of sasl.kerberos.principal.to.local.rules gives a user name")]
+    NoPrincipalRule,
     #[error("the listener has not enabled this mechanism")]
     UnsupportedMechanism,
     #[error("SaslHandshake and SaslAuthenticate are out of order")]
@@ -114,7 +132,17 @@ impl Failure {
     /// A failure of a client that has claimed `name`.
     #[must_use]
     pub fn new(name: Option<&str>, reason: Reason) -> Self {
-        Self { name: name.map(|name| name.chars().take(CLAIMED_NAME_CHARS_MAX).collect()), reason }
+        Self {
+            name: name.map(|name| name.chars().take(CLAIMED_NAME_CHARS_MAX).collect()),
+            reason,
+            detail: None,
+        }
+    }
+
+    /// Adds a library's message.
+    #[must_use]
+    pub fn with_detail(self, detail: String) -> Self {
+        Self { detail: Some(detail.chars().take(DETAIL_CHARS_MAX).collect()), ..self }
     }
 
     /// The error message for the client, in Kafka's words. It is the same for an unknown user and a
@@ -128,7 +156,14 @@ impl Failure {
             (Reason::UnknownUser | Reason::WrongPassword, Mechanism::Plain) => {
                 "Authentication failed: Invalid username or password".to_owned()
             }
-            (Reason::UnknownUser | Reason::WrongPassword | Reason::UnknownDelegationToken, _) => {
+            (
+                Reason::UnknownUser
+                | Reason::WrongPassword
+                | Reason::UnknownDelegationToken
+                | Reason::InvalidTicket
+                | Reason::NoPrincipalRule,
+                _,
+            ) => {
                 format!(
                     "Authentication failed during authentication due to invalid credentials with \
                      SASL mechanism {mechanism}"
@@ -150,6 +185,7 @@ pub struct Server {
 enum State {
     Started(Nonce),
     SentScramFirst(Box<SentFirst>),
+    AcceptedTicket(Box<gssapi::Accepted>),
     Ended,
 }
 
@@ -179,16 +215,17 @@ impl Server {
     }
 
     /// Whether [`Self::step`] may take milliseconds for this token, because it calls
-    /// [`Accounts::bearer_token`] or [`Accounts::delegation_token`]. Any other step takes a few hashes.
+    /// [`Accounts::bearer_token`], [`Accounts::delegation_token`] or [`Accounts::kerberos_ticket`].
+    /// Any other step takes a few hashes.
     #[must_use]
     pub fn is_expensive(&self, token: &[u8]) -> bool {
         match &self.state {
             State::Started(_) if self.mechanism.scram().is_some() => {
                 ClientFirst::parse(token).is_some_and(|first| first.is_token)
             }
-            State::Started(_) => self.mechanism == Mechanism::OAuthBearer,
+            State::Started(_) => self.mechanism != Mechanism::Plain,
             State::SentScramFirst(sent) => sent.is_token,
-            State::Ended => false,
+            State::AcceptedTicket(_) | State::Ended => false,
         }
     }
 
@@ -212,6 +249,18 @@ impl Server {
             }
             (State::Started(_), None) if self.mechanism == Mechanism::Plain => {
                 (accounts.plain_users().authenticate(token)?, String::new())
+            }
+            (State::Started(_), None) if self.mechanism == Mechanism::Gssapi => {
+                let (identity, own) = accounts.kerberos_ticket(token)?;
+                self.state = State::AcceptedTicket(Box::new(gssapi::Accepted::new(identity, own)));
+                return self.try_step(token, accounts);
+            }
+            (State::AcceptedTicket(mut accepted), _) => {
+                let step = accepted.step(token)?;
+                if matches!(step, ServerStep::Challenge(_)) {
+                    self.state = State::AcceptedTicket(accepted);
+                }
+                return Ok(step);
             }
             (State::Started(_), None) => {
                 (oauthbearer::authenticate(token, accounts)?, String::new())

@@ -114,11 +114,12 @@ impl Session {
             code,
             reason,
         };
-        let credentials = sasl.current(&**net).await.map_err(|error| match error {
+        let host = address.rsplit_once(':').map_or(&**address, |(host, _)| host);
+        let credentials = sasl.current(&**net, host).await.map_err(|error| match error {
             CredentialError::Invalid(reason) => refused(None, reason),
             CredentialError::Unavailable(reason) => Error::Connect {
                 address: address.clone(),
-                source: Arc::new(io::Error::other(format!("no OAuth token: {reason}"))),
+                source: Arc::new(io::Error::other(reason)),
             },
         })?;
 
@@ -142,6 +143,7 @@ impl Session {
             let response = self.call(state, exchange, &request, self.version).await?;
             let code = response.error_code;
             if !code.is_none() {
+                sasl.was_refused();
                 let reason = response.error_message.as_deref();
                 return Err(refused(Some(code), reason.map_or_else(|| code.to_string(), quoted)));
             }

@@ -1,12 +1,17 @@
 //! A client's SASL mechanism, with its credentials or the source of its tokens.
 
-use std::{error::Error, path::PathBuf, sync::Arc};
+use std::{
+    error::Error,
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+};
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
+use kerberos::{Keys, Settings};
 use protocol::Secret;
 use sasl::{Login, oauthbearer::Extensions, scram::Algorithm};
 
-use super::{ClientCredentials, grant::Grant, token::TokenSource};
+use super::{ClientCredentials, grant::Grant, tickets::Tickets, token::TokenSource};
 use crate::net::{CredentialError, Net};
 
 /// The hash algorithm of a SCRAM login.
@@ -30,6 +35,7 @@ pub struct Sasl(Credentials);
 enum Credentials {
     Password(Login),
     Bearer { source: TokenSource, extensions: Extensions },
+    Kerberos(Arc<Tickets>),
 }
 
 impl Sasl {
@@ -100,6 +106,27 @@ impl Sasl {
         Self::bearer(TokenSource::Grant(Arc::new(Grant::new(credentials))))
     }
 
+    /// GSSAPI with the keys in a keytab, for the brokers `service/HOST`. It needs MIT's Kerberos library.
+    #[must_use]
+    pub fn kerberos_keytab(
+        service: impl Into<String>,
+        principal: impl Into<String>,
+        keytab: impl Into<String>,
+    ) -> Self {
+        Settings {
+            service: service.into(),
+            principal: Some(principal.into()),
+            keys: Keys::Keytab(keytab.into()),
+        }
+        .into()
+    }
+
+    /// GSSAPI with the ticket that `kinit` has stored in the default cache.
+    #[must_use]
+    pub fn kerberos_ticket_cache(service: impl Into<String>) -> Self {
+        Settings { service: service.into(), principal: None, keys: Keys::TicketCache(None) }.into()
+    }
+
     /// Adds an extension to an OAUTHBEARER login (KIP-342). Other mechanisms have none.
     #[must_use]
     pub fn with_extension(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
@@ -115,6 +142,7 @@ impl Sasl {
         match &self.0 {
             Credentials::Password(login) => login.mechanism().name(),
             Credentials::Bearer { .. } => sasl::Mechanism::OAuthBearer.name(),
+            Credentials::Kerberos(_) => sasl::Mechanism::Gssapi.name(),
         }
     }
 
@@ -122,12 +150,33 @@ impl Sasl {
         Self(Credentials::Bearer { source, extensions: Extensions::new() })
     }
 
-    /// The credentials for one login. `net` reaches the identity provider.
-    pub(crate) async fn current(&self, net: &dyn Net) -> Result<Login, CredentialError> {
+    pub(super) fn tickets(&self) -> Option<&Tickets> {
+        if let Credentials::Kerberos(tickets) = &self.0 { Some(tickets) } else { None }
+    }
+
+    /// A server has refused the credentials of [`Self::current`].
+    pub(crate) fn was_refused(&self) {
+        if let Some(tickets) = self.tickets() {
+            tickets.are_stale.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// The credentials for one login to `host`. `net` reaches the identity provider.
+    pub(crate) async fn current(
+        &self,
+        net: &dyn Net,
+        host: &str,
+    ) -> Result<Login, CredentialError> {
         match &self.0 {
             Credentials::Password(login) => Ok(login.clone()),
+            Credentials::Kerberos(tickets) => tickets.login(host).await,
             Credentials::Bearer { source, extensions } => {
-                let token = source.token(net).await?;
+                let token = source.token(net).await.map_err(|error| match error {
+                    CredentialError::Unavailable(reason) => {
+                        CredentialError::Unavailable(format!("no OAuth token: {reason}"))
+                    }
+                    invalid => invalid,
+                })?;
                 Login::oauth_bearer(token.expose().trim(), extensions)
                     .map_err(|error| CredentialError::Invalid(error.to_string()))
             }
@@ -140,5 +189,12 @@ impl Sasl {
 impl From<Login> for Sasl {
     fn from(login: Login) -> Self {
         Self(Credentials::Password(login))
+    }
+}
+
+#[doc(hidden)]
+impl From<Settings> for Sasl {
+    fn from(settings: Settings) -> Self {
+        Self(Credentials::Kerberos(Arc::new(Tickets::new(settings))))
     }
 }

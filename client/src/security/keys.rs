@@ -6,6 +6,7 @@ mod inline;
 
 use std::{collections::BTreeMap, path::Path};
 
+use kerberos::{Keys, Settings};
 use sasl::{Login, Mechanism, jaas};
 
 pub(super) use self::inline::inline;
@@ -13,6 +14,9 @@ use super::{ClientCredentials, Sasl, Security, SecurityError, Tls, TlsBuilder, f
 
 const PROTOCOL: &str = "security.protocol";
 const JAAS: &str = "sasl.jaas.config";
+const KERBEROS_SERVICE: &str = "sasl.kerberos.service.name";
+const KERBEROS_KEYTAB: &str = "sasl.kerberos.keytab";
+const KERBEROS_PRINCIPAL: &str = "sasl.kerberos.principal";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// A key with one of these prefixes is about security.
@@ -20,7 +24,7 @@ const PREFIXES: [&str; 7] =
     ["security.", "ssl.", "ssl_", "sasl.", "enable.ssl.", "enable.sasl.", "https."];
 
 /// The keys that are read here, beside Java's `ssl.*` keys.
-const READ: [&str; 24] = [
+const READ: [&str; 27] = [
     PROTOCOL,
     "ssl.ca.location",
     "ssl.ca.pem",
@@ -33,6 +37,9 @@ const READ: [&str; 24] = [
     JAAS,
     "sasl.username",
     "sasl.password",
+    KERBEROS_SERVICE,
+    KERBEROS_KEYTAB,
+    KERBEROS_PRINCIPAL,
     TOKEN_URL,
     "sasl.oauthbearer.client.credentials.client.id",
     "sasl.oauthbearer.client.credentials.client.secret",
@@ -48,7 +55,7 @@ const READ: [&str; 24] = [
     "sasl.oauthbearer.sub.claim.name",
 ];
 
-/// The prefixes of keys that only tune another client, or a mechanism that is refused.
+/// The prefixes of keys that only tune another client.
 const WITHOUT_EFFECT: [&str; 6] = [
     "sasl.kerberos.",
     "sasl.login.refresh.",
@@ -220,20 +227,26 @@ impl Properties {
     }
 
     fn sasl(&self) -> Result<Sasl, SecurityError> {
+        const EXPECTED: &str =
+            "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI";
         let named = self.one_of(&["sasl.mechanism", "sasl.mechanisms"])?;
         let (key, name) = named.unwrap_or(("sasl.mechanism", "GSSAPI"));
-        let mechanism = Mechanism::from_name(&name.to_ascii_uppercase()).ok_or_else(|| {
-            let kerberos = match name.eq_ignore_ascii_case("GSSAPI") {
-                true => "Kerberos (GSSAPI, the default) is not supported; ",
-                false => "",
-            };
-            let expected = "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
-            SecurityError::of(key, format!("{kerberos}{expected}"))
-        })?;
+        let mechanism = Mechanism::from_name(&name.to_ascii_uppercase())
+            .ok_or_else(|| SecurityError::of(key, EXPECTED))?;
         let entry = self.get(JAAS).map(jaas::parse).transpose();
         let entry = entry.map_err(|error| SecurityError::of(JAAS, error))?;
         if mechanism == Mechanism::OAuthBearer {
             return self.oauth(entry.as_ref());
+        }
+        if mechanism == Mechanism::Gssapi {
+            // A login that was meant to have a password should not fail with a message about tickets.
+            let has_module = entry.as_ref().map(|entry| entry.module == mechanism.login_module());
+            let has_key =
+                || self.about_security().any(|(key, _)| key.starts_with("sasl.kerberos."));
+            if named.is_none() && !has_module.unwrap_or_else(has_key) {
+                return Err(SecurityError::of(key, format!("it is not set; {EXPECTED}")));
+            }
+            return self.kerberos(entry.as_ref()).map(Sasl::from);
         }
         self.one_of(&[JAAS, "sasl.username"])?;
         if let Some(entry) = entry {
@@ -252,6 +265,23 @@ impl Properties {
         Ok(match mechanism.scram() {
             Some(algorithm) => Login::scram(algorithm, user, password).into(),
             None => Sasl::plain(user, password),
+        })
+    }
+
+    fn kerberos(&self, entry: Option<&jaas::Entry>) -> Result<Settings, SecurityError> {
+        const SERVICE_DEFAULT: &str = "kafka";
+        self.one_of(&[JAAS, KERBEROS_KEYTAB])?;
+        let service = self.get(KERBEROS_SERVICE);
+        if let Some(entry) = entry {
+            return Settings::from_jaas(entry, service, SERVICE_DEFAULT)
+                .map_err(|reason| SecurityError::of(JAAS, reason));
+        }
+        Ok(Settings {
+            service: service.unwrap_or(SERVICE_DEFAULT).to_owned(),
+            principal: self.get(KERBEROS_PRINCIPAL).map(str::to_owned),
+            keys: self
+                .get(KERBEROS_KEYTAB)
+                .map_or(Keys::TicketCache(None), |it| Keys::Keytab(it.to_owned())),
         })
     }
 

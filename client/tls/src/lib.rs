@@ -12,6 +12,7 @@ mod handshake_error;
 mod host_names;
 #[cfg(feature = "ureq")]
 mod https;
+pub mod java_regex;
 mod pacing;
 mod path_validation;
 mod principal_mapping;

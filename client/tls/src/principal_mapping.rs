@@ -3,9 +3,7 @@
 //! A list of `RULE:pattern/replacement/`, each with an optional `L` or `U`, and `DEFAULT`. The first
 //! rule whose pattern matches the whole subject applies.
 
-mod java_regex;
-
-use java_regex::{Pattern, Replacement};
+use crate::java_regex::{Pattern, Replacement};
 
 /// Parsed mapping rules. The default leaves every subject as it is.
 #[derive(Clone, Debug)]
@@ -64,7 +62,7 @@ impl PrincipalMapping {
                 return Some(subject.to_owned());
             };
             if pattern.matches(subject) {
-                let name = pattern.replace_all(subject, replacement)?;
+                let name = pattern.replace(subject, replacement, usize::MAX)?;
                 return Some(match case {
                     Some(Case::Lower) => name.to_lowercase(),
                     Some(Case::Upper) => name.to_uppercase(),

@@ -1,10 +1,14 @@
 """Runs named checks, waits for conditions, and calls the client commands of `ottla`."""
 
+import contextlib
+import http.client
 import json
 import os
+import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import traceback
 from collections.abc import Callable, Iterable
@@ -26,9 +30,10 @@ def run_checks(checks: Iterable[Check]) -> None:
         if sys.argv[1:] and not any(word in name for word in sys.argv[1:]):
             continue
         started_at = time.monotonic()
-        with tempfile.TemporaryDirectory() as directory, ExitStack() as cleanup:
+        with tempfile.TemporaryDirectory() as directory:
             try:
-                check(Path(directory), cleanup)
+                with ExitStack() as cleanup:
+                    check(Path(directory), cleanup)
                 print(f"ok {name} ({time.monotonic() - started_at:.1f} s)", flush=True)
             except Exception:
                 print_log_tails(Path(directory))
@@ -71,13 +76,16 @@ def binary() -> str:
 class Client:
     """The client commands, with a record of the acknowledged values of the topic `orders`."""
 
-    def __init__(self, bootstrap: str, command_config: Path | None = None) -> None:
+    def __init__(
+        self, bootstrap: str, command_config: Path | None = None, program: list[str] | None = None
+    ) -> None:
+        self.program = program or [binary()]
         self.bootstrap = bootstrap
         self.options = ["--command-config", str(command_config)] if command_config else []
         self.acknowledged: list[str] = []
 
     def command(self, *arguments: str) -> list[str]:
-        return [binary(), *arguments, "--bootstrap", self.bootstrap, *self.options]
+        return [*self.program, *arguments, "--bootstrap", self.bootstrap, *self.options]
 
     def run(self, *arguments: str, stdin: str = "") -> str:
         return output_of(*self.command(*arguments), stdin=stdin)
@@ -101,3 +109,45 @@ class Client:
         found = self.run("consume", "orders", "--from-beginning", "--exit").split()
         assert self.acknowledged
         assert sorted(found, key=int) == self.acknowledged, (len(found), len(self.acknowledged))
+
+
+def http_status(host, port, path, scheme="HTTP"):
+    connection = http.client.HTTPConnection(host, port, timeout=5)
+    if scheme == "HTTPS":
+        # The kubelet has no certificate, and verifies none.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        connection = http.client.HTTPSConnection(host, port, timeout=5, context=context)
+    with contextlib.closing(connection):
+        try:
+            connection.request("GET", path)
+            return connection.getresponse().status
+        except OSError:
+            return None
+
+
+@contextlib.contextmanager
+def steady_writes(client):
+    """One producer writes with acks=all throughout, and none of its records may fail."""
+    command = client.command("produce", "orders", "-K", ":")
+    producer = subprocess.Popen(command, stdin=subprocess.PIPE, text=True)
+    done = threading.Event()
+
+    def write():
+        while not done.wait(0.02):
+            value = str(len(client.acknowledged))
+            print(f"{value}:{value}", file=producer.stdin, flush=True)
+            client.acknowledged.append(value)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        yield
+    except BaseException:
+        producer.kill()
+        raise
+    finally:
+        done.set()
+        writer.join()
+    producer.communicate(timeout=180)
+    assert producer.returncode == 0, "a write failed"

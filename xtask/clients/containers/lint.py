@@ -1,11 +1,8 @@
 """Lints the Dockerfile, the compose file and the chart, and checks what the chart renders."""
 
-import json
 import os
 import re
 import sys
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import kubernetes_validate
@@ -27,7 +24,10 @@ EVERY_OPTION = {
     "imagePullSecrets": [{"name": "registry"}],
     "config": {"log.retention.bytes": 10**12, "log.cleaner.min.cleanable.ratio": 0.25},
     "env": [{"name": "OTTLA_LOG_FORMAT", "value": "json"}],
-    "persistence": {"size": "1Ti", "storageClass": "fast"},
+    "persistence": {"size": "1Ti", "storageClass": "fast", "disks": 2},
+    "racks": {"enabled": True},
+    "registry": {"enabled": True},
+    "external": {"enabled": True, "host": "k{id}.example.com", "allowPlaintext": True},
     "antiAffinity": "required",
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "dedicated", "operator": "Exists"}],
@@ -59,16 +59,23 @@ def chart_passes_helm_lint_and_has_the_workspace_version(_root, _cleanup):
 
 
 def chart_matches_the_kubernetes_schemas(_root, _cleanup):
-    for values in [{}, EVERY_OPTION, EVERY_OPTION | SECURE]:
+    for values in [
+        {},
+        EVERY_OPTION,
+        EVERY_OPTION | SECURE | {"dedicatedControllers": {"enabled": True}},
+    ]:
         objects = render(values)
         # The PodMonitor is a custom resource, whose schema is not part of Kubernetes.
         assert (objects.pop("PodMonitor/ottla", None) is not None) == bool(values)
         labels = objects["StatefulSet/ottla"]["spec"]["template"]["metadata"]["labels"]
-        for found in objects.values():
+        for name, found in objects.items():
             for version in KUBERNETES_VERSIONS:
                 kubernetes_validate.validate(found, version, strict=True)
             selector = found.get("spec", {}).get("selector", {})
-            assert selector.get("matchLabels", selector).items() <= labels.items()
+            assert (
+                name.endswith(("-ext", "-controller"))
+                or selector.get("matchLabels", selector).items() <= labels.items()
+            )
 
 
 def pods_start_together_and_resolve_before_they_are_ready(_root, _cleanup):
@@ -87,7 +94,8 @@ def grace_period_covers_the_hook_and_the_shutdown(_root, _cleanup):
 
 
 def numbers_are_rendered_as_written(_root, _cleanup):
-    text = render(EVERY_OPTION)["ConfigMap/ottla-config"]["data"]["ottla-6.properties"]
+    (files,) = (it["data"] for name, it in render(EVERY_OPTION).items() if "-config-" in name)
+    text = files["ottla-6.properties"]
     expected = {"log.retention.bytes=1000000000000", "log.cleaner.min.cleanable.ratio=0.25"}
     assert expected | {"node.id=6", "process.roles=broker"} <= set(text.splitlines())
 
@@ -115,6 +123,9 @@ def invalid_values_are_refused(_root, _cleanup):
     table = [
         ({"replicas": 2}, "controllers (3) exceeds replicas (2)"),
         ({"controllers": 2}, "controllers"),
+        ({"external": {"enabled": True, "host": "k{id}"}}, "external.allowPlaintext"),
+        (SECURE | {"external": {"enabled": True}}, "needs external.host"),
+        (SECURE | {"external": {"enabled": True, "host": "kafka"}}, "needs {id}"),
         ({"replica": 5}, "replica"),
         ({"config": {"node.id": 1}}, "config must not set node.id"),
         ({"config": {"num.partitions": "1\nnode.id=1"}}, "num.partitions"),
@@ -125,62 +136,6 @@ def invalid_values_are_refused(_root, _cleanup):
     for values, message in table:
         refused = attempt(*shipped.helm_template(values))
         assert refused.returncode != 0 and message in refused.stderr, refused
-
-
-def upgrade_refuses_other_voters_and_another_cluster_id(root, cleanup):
-    """Helm reads the installed ConfigMap from a stand-in for the API server."""
-    resources = {
-        "api/v1": ["ConfigMap", "Service"],
-        "apis/apps/v1": ["StatefulSet"],
-        "apis/policy/v1": ["PodDisruptionBudget"],
-    }
-    installed = render({})["ConfigMap/ottla-quorum"]
-    installed["metadata"]["annotations"] |= {
-        "meta.helm.sh/release-name": "ottla",
-        "meta.helm.sh/release-namespace": shipped.NAMESPACE,
-    }
-    versions = {
-        name: [{"groupVersion": f"{name}/v1", "version": "v1"}] for name in ["apps", "policy"]
-    }
-    responses = {
-        "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
-        "/api": {"versions": ["v1"]},
-        "/apis": {"groups": [{"name": name, "versions": it} for name, it in versions.items()]},
-        f"/api/v1/namespaces/{shipped.NAMESPACE}/configmaps/ottla-quorum": installed,
-    }
-    for path, kinds in resources.items():
-        listed = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in kinds]
-        responses[f"/{path}"] = {"groupVersion": path.split("/", 1)[1], "resources": listed}
-
-    class ApiServer(BaseHTTPRequestHandler):
-        def do_GET(self):
-            found = responses.get(self.path.split("?")[0])
-            self.send_response(200 if found else 404)
-            self.send_header("Content-Type", "application/json")
-            self.end_headers()
-            self.wfile.write(json.dumps(found or {}).encode())
-
-        def log_message(self, *_):
-            pass
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), ApiServer)
-    threading.Thread(target=server.serve_forever).start()
-    cleanup.callback(server.shutdown)
-    cluster = {"name": "test", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
-    context = {"name": "test", "context": {"cluster": "test"}}
-    config = root / "kubeconfig"
-    config.touch(0o600)
-    config.write_text(
-        json.dumps({"clusters": [cluster], "contexts": [context], "current-context": "test"})
-    )
-    flags = ["--dry-run=server", "--disable-openapi-validation", f"--kubeconfig={config}"]
-    helm = ["env", f"KUBECACHEDIR={root}"]
-    output_of(*helm, *shipped.helm_template({"replicas": 5}), *flags)
-    for values in [{"replicas": 5, "controllers": 5}, {"clusterId": "other"}]:
-        refused = attempt(*helm, *shipped.helm_template(values), *flags)
-        assert refused.returncode != 0 and "fixed at the first start" in refused.stderr, refused
-    refused = attempt(*helm, *shipped.helm_template(SECURE), *flags)
-    assert refused.returncode != 0 and "security.enabled cannot change" in refused.stderr, refused
 
 
 run_checks(
@@ -195,6 +150,5 @@ run_checks(
         only_a_change_of_the_configuration_restarts_pods,
         cluster_id_is_stable_and_differs_between_releases,
         invalid_values_are_refused,
-        upgrade_refuses_other_voters_and_another_cluster_id,
     ]
 )

@@ -37,6 +37,15 @@ pub(super) fn install(
     copy(&release.binary, &binary)?;
 
     let deploy = project.root.join("xtask/deploy");
+    // In a directory of their own, so that they don't replace those of an installed Kafka.
+    for name in read(&deploy.join("image/commands.txt"))?.lines() {
+        for suffix in ["", ".sh"] {
+            let link = prefix.join(format!("lib/ottla/bin/{name}{suffix}"));
+            create_parent(&link)?;
+            std::os::unix::fs::symlink("../../../bin/ottla", &link)
+                .with_context(|| format!("creating {}", link.display()))?;
+        }
+    }
     for (source, target) in [
         ("systemd/ottla.service", "lib/systemd/system/ottla.service"),
         ("server.properties", "share/ottla/server.properties"),

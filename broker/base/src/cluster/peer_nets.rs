@@ -120,6 +120,16 @@ async fn net_of(
     let mut security = match listener.login.clone() {
         None => Security::plaintext(),
         Some(NodeLogin::Password(login)) => Security::plaintext().with_sasl(login.into()),
+        Some(NodeLogin::Kerberos(settings)) => {
+            let initiator = kerberos::Initiator::new(settings.clone());
+            let checked = blocking::spawn(move || initiator.check())
+                .await
+                .expect("checking a keytab doesn't panic");
+            checked.map_err(|error| {
+                format!("this node's Kerberos login to the listener {name}: {}", error.message)
+            })?;
+            Security::plaintext().with_sasl(settings.into())
+        }
         Some(NodeLogin::OAuth(properties)) => {
             let pairs = properties.into_iter().map(|(key, value)| (key, value.expose().clone()));
             let loaded = blocking::spawn(move || Security::from_properties(pairs)).await;

@@ -34,8 +34,9 @@ impl ClusterId {
         });
         let Some((variable, id)) = given.next() else {
             // Nodes configured for the apache/kafka image have no other way to agree on an id.
-            let is_from = |key, variable: &str| {
-                settings.origin(key) == Some(&Origin::Environment(variable.to_owned()))
+            let is_from = |key, variable: &str| match settings.origin(key) {
+                Some(Origin::Environment(own)) => own == variable,
+                origin => matches!(origin, Some(Origin::File(..))),
             };
             let is_for_image = settings.is_single_node
                 && is_from("process.roles", "KAFKA_PROCESS_ROLES")

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Address, ConfigError, endpoints::Endpoints, sources::Settings};
+use super::{
+    Address, BrokerConfig, ConfigError, endpoints::Endpoints, quorum::is_loopback,
+    sources::Settings,
+};
 
 const ACTIONS_ACCESS: &str = "ottla.console.actions.access";
 
@@ -83,6 +86,13 @@ impl ConsoleSettings {
         })
     }
 
+    /// Whether the operator has opened the console to every client that reaches the admin port.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        [self.records_access, self.actions_access].contains(&RecordsAccess::All)
+    }
+
     /// Warns if anyone may act, on a node without an authorizer.
     pub(super) fn warn_of_open_actions(&self, settings: &mut Settings) {
         if self.is_enabled && self.actions_access == RecordsAccess::All {
@@ -91,6 +101,18 @@ impl ConsoleSettings {
                            or use loopback";
             settings.warn(ACTIONS_ACCESS, warning);
         }
+    }
+}
+
+/// Warns if clients need a login, but the admin port shows names to the network without one.
+pub(super) fn warn_of_open_names(config: &BrokerConfig, settings: &mut Settings) {
+    let is_exposed = config.admin_listener.as_ref().is_some_and(|it| !is_loopback(&it.host));
+    if is_exposed && config.authorizer.is_none() && config.requires_login() {
+        let shown = match config.console.is_enabled && config.console.is_open() {
+            true => "the console shows the whole cluster",
+            false => "the metrics show the names of topics and groups",
+        };
+        settings.warn("ottla.admin.listener", &format!("clients need a login, but {shown} without one; set authorizer.class.name, or restrict the port"));
     }
 }
 

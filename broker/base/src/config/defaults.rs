@@ -9,17 +9,17 @@ use super::{
     sources::Settings,
 };
 
-const CLIENT_PORT: u16 = 9092;
+pub(super) const CLIENT_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
 const ADMIN_PORT: u16 = 9644;
 const LOOPBACK: &str = "127.0.0.1";
 
-const VOTERS: &str = "controller.quorum.voters";
-const SERVERS: &str = "controller.quorum.bootstrap.servers";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// The keys that default to several replicas of an internal topic.
-const REPLICA_COUNTS: [&str; 5] = [
+pub(super) const REPLICA_COUNTS: [&str; 5] = [
     "offsets.topic.replication.factor",
     "transaction.state.log.replication.factor",
     "transaction.state.log.min.isr",
@@ -106,8 +106,9 @@ fn complete_listeners(
         .any(|key| is_from_environment(key) || is_container && settings.is_set(key));
     let host = if has_quorum { "" } else { LOOPBACK };
     if !settings.is_set("listeners") {
-        if is_container && !has_quorum && has_role("broker") {
+        if is_container && !has_quorum && has_role("broker") && !settings.has_bitnami_variables {
             // As in the apache/kafka image: a client on the host cannot resolve the container's name.
+            // Bitnami's advertises that name.
             let published = format!("PLAINTEXT://localhost:{CLIENT_PORT}");
             settings.set_default("advertised.listeners", &published)?;
         }
@@ -176,7 +177,7 @@ fn own_voter_address(settings: &Settings) -> Option<String> {
 }
 
 /// The well-formed listeners that a key is set to. Validation reports the others later.
-fn endpoints(settings: &Settings, key: &str) -> Vec<(String, Address)> {
+pub(super) fn endpoints(settings: &Settings, key: &str) -> Vec<(String, Address)> {
     let texts = if settings.is_set(key) { settings.list(key) } else { Vec::new() };
     texts.iter().filter_map(|text| parse_endpoint(text).ok()).collect()
 }

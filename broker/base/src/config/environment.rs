@@ -13,8 +13,14 @@ pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 pub(super) const IN_CONTAINER: &str = "OTTLA_IN_CONTAINER";
 
 /// Whether the node runs in Ottla's container image.
-pub(super) fn is_container(variables: &[(String, String)]) -> bool {
+pub fn is_container(variables: &[(String, String)]) -> bool {
     variables.iter().any(|(name, value)| name == IN_CONTAINER && value == "true")
+}
+
+/// Whether a variable shows that the container was defined for Bitnami's image.
+pub(super) fn is_for_bitnami(variable: &str, value: &str) -> bool {
+    variable == "ALLOW_PLAINTEXT_LISTENER"
+        || variable.starts_with(BITNAMI_PREFIX) && !is_service_link(variable, value)
 }
 
 /// Whether Kubernetes or a Docker link has set the variable, to describe a service whose name starts

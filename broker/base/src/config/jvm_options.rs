@@ -1,5 +1,6 @@
-//! The options that Kafka's scripts and images pass to the JVM. The JAAS file and the default trust
-//! store are honoured. An option that would restrict access stops the start, and the rest warn.
+//! The options that Kafka's scripts and images pass to the JVM. The JAAS file, `krb5.conf` and the
+//! default trust store are honoured.
+//! An option that would restrict access stops the start, and the rest warn.
 
 use protocol::Secret;
 
@@ -28,6 +29,8 @@ const RESERVED: [&str; 7] =
 
 /// The system property that names the JAAS file.
 pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
+
+const KERBEROS_FILE: &str = "java.security.krb5.conf";
 
 /// The properties of the JVM's default trust store, with the keys that they stand in for.
 const TRUST_STORE: [(&str, &str); 3] = [
@@ -146,13 +149,19 @@ pub fn has_jvm_trust_store(environment: &[(String, String)]) -> bool {
     !JvmOptions(environment).default_trust().is_empty()
 }
 
+/// The `krb5.conf` that the JVM options of an environment name.
+pub fn jvm_kerberos_file(environment: &[(String, String)]) -> Option<&str> {
+    JvmOptions(environment).property(KERBEROS_FILE).map(|(path, _)| path)
+}
+
 /// The name of an option that would configure the JVM or Kafka, unless it is honoured.
 fn unused_name(option: &str) -> Option<String> {
     if option.starts_with("-javaagent:") {
         return Some("-javaagent".to_owned());
     }
     let (name, _) = as_property(option)?;
-    let is_honoured = name == JAAS_FILE || TRUST_STORE.iter().any(|(own, _)| *own == name);
+    let is_honoured = [JAAS_FILE, KERBEROS_FILE].contains(&name)
+        || TRUST_STORE.iter().any(|(own, _)| *own == name);
     let is_reserved = RESERVED.iter().any(|prefix| name.starts_with(prefix));
     (is_reserved && !is_honoured).then(|| format!("-D{name}"))
 }

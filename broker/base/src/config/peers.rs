@@ -8,7 +8,8 @@ use protocol::Secret;
 use sasl::{Login, Mechanism, jaas};
 
 use super::{
-    ConfigError, Roles, SaslSettings, SecurityProtocol, endpoints::Endpoints, sources::Settings,
+    ConfigError, Roles, SaslSettings, SecurityProtocol, endpoints::Endpoints, sasl::kerberos_login,
+    sources::Settings,
 };
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
@@ -47,6 +48,7 @@ pub(crate) struct PeerListener {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NodeLogin {
     Password(Login),
+    Kerberos(kerberos::Settings),
     /// The client properties of the login. They name files, which are read when the node starts.
     OAuth(BTreeMap<String, Secret<String>>),
 }
@@ -104,20 +106,24 @@ impl Reader<'_> {
         let setting = self.settings.describe(key);
         let name = self.settings.text(key).unwrap_or_default();
         let mechanism = Mechanism::from_name(&name).ok_or_else(|| {
-            let kerberos = if name == "GSSAPI" { ", and Kerberos is not supported" } else { "" };
             format!(
-                "{setting}: nodes log in to the listener {listener} with this mechanism{kerberos}; \
-                 set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
+                "{setting}: nodes log in to the listener {listener} with this mechanism; \
+                 set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI"
             )
         })?;
         let own = self.sasl.listeners.get(listener);
         if own.is_some_and(|own| !own.mechanisms.contains_key(&mechanism)) {
             return Err(format!(
                 "{setting}: the listener {listener} does not accept {mechanism}; add it to \
-                 sasl.enabled.mechanisms"
+                 sasl.enabled.mechanisms, or choose one of those"
             ));
         }
-        let entry = self.sasl.node_jaas(listener, mechanism)?;
+        let entry = self.sasl.node_jaas(listener, mechanism).map_err(|reason| {
+            match self.settings.is_set(key) {
+                true => reason,
+                false => format!("{setting}: choose another mechanism, or set {reason}"),
+            }
+        })?;
         if mechanism == Mechanism::OAuthBearer {
             let mut entry = entry.clone();
             if !entry.options.keys().any(|key| key.starts_with("ssl.truststore.")) {
@@ -130,7 +136,15 @@ impl Reader<'_> {
                 &entry,
             )));
         }
-        Login::from_jaas(mechanism, entry).map(NodeLogin::Password).map_err(|error| {
+        let login = match mechanism {
+            Mechanism::Gssapi => {
+                kerberos_login(&self.settings.overrides(), listener, entry).map(NodeLogin::Kerberos)
+            }
+            _ => Login::from_jaas(mechanism, entry)
+                .map(NodeLogin::Password)
+                .map_err(|error| error.to_string()),
+        };
+        login.map_err(|error| {
             format!(
                 "{setting}: this node's JAAS entry for the listener {listener} is unusable: {error}"
             )
@@ -148,7 +162,7 @@ impl Reader<'_> {
             {
                 Err(format!(
                     "{}: controllers cannot use SCRAM among themselves, because its credentials are \
-                     in the metadata log that they have yet to agree on; use PLAIN, OAUTHBEARER or \
+                     in the metadata log that they have yet to agree on; use PLAIN, OAUTHBEARER, GSSAPI or \
                      mutual TLS on {}",
                     self.settings.describe(CONTROLLER_MECHANISM),
                     listener.name
@@ -165,14 +179,10 @@ fn oauth_properties(
     entry: &jaas::Entry,
 ) -> BTreeMap<String, Secret<String>> {
     // A listener's entry also has the options of its server side, which a client ignores.
-    let option = |(key, value): (&String, &Secret<String>)| {
-        format!(" {}={}", jaas::quote(key), jaas::quote(value.expose()))
-    };
-    let options: String = entry.options.iter().map(option).collect();
     let mut properties = vec![
         ("security.protocol", SecurityProtocol::SaslPlaintext.name().to_owned()),
         ("sasl.mechanism", Mechanism::OAuthBearer.name().to_owned()),
-        ("sasl.jaas.config", format!("{} required{options};", entry.module)),
+        ("sasl.jaas.config", entry.to_config()),
     ];
     let prefix = format!("listener.name.{}.", listener.to_lowercase());
     for key in OAUTH_KEYS {

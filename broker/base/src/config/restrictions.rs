@@ -6,13 +6,14 @@ use sasl::Mechanism;
 use super::{ConfigError, endpoints::Endpoints, keys, sources::Settings};
 
 /// The keys that restrict access once they differ from their default.
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 17] = [
     "authorizer.class.name",
     "connections.max.reauth.ms",
     "inter.broker.listener.name",
     "listener.security.protocol.map",
     "principal.builder.class",
     "sasl.enabled.mechanisms",
+    "sasl.kerberos.principal.to.local.rules",
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
     "sasl.server.callback.handler.class",
@@ -56,8 +57,7 @@ fn check_prefix(key: &str, text: &str, endpoints: &Endpoints) -> Result<(), Conf
     };
     let is_mechanism = |name: &str| {
         let name = name.to_ascii_uppercase();
-        // Kerberos can't be enabled, so its settings let nobody in.
-        !own.starts_with("ssl.") && (Mechanism::from_name(&name).is_some() || name == "GSSAPI")
+        !own.starts_with("ssl.") && Mechanism::from_name(&name).is_some()
     };
     let names: Vec<_> = endpoints.listener_names().map(str::to_ascii_lowercase).collect();
     let is_known = names.iter().map(String::as_str).chain(["admin"]).any(|name| {

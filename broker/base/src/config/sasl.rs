@@ -4,6 +4,7 @@
 //! overrides `KEY`.
 
 mod jaas;
+mod kerberos;
 mod lookup;
 mod oauth;
 
@@ -21,7 +22,9 @@ use super::{
     listener::parse_protocols,
     sources::Settings,
 };
+pub use jaas::client_jaas;
 use jaas::{JaasFile, Modules};
+pub(super) use kerberos::node_settings as kerberos_login;
 use lookup::Lookup;
 pub(crate) use oauth::{JwksSource, OAuthSettings};
 
@@ -44,12 +47,17 @@ const CLASSES: [(&str, &[&str]); 5] = [
         "sasl.client.callback.handler.class",
         &[
             "authenticator.SaslClientCallbackHandler",
+            "kerberos.KerberosClientCallbackHandler",
             "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
         ],
     ),
     (
         "sasl.login.class",
-        &["authenticator.DefaultLogin", "oauthbearer.internals.OAuthBearerRefreshingLogin"],
+        &[
+            "authenticator.DefaultLogin",
+            "kerberos.KerberosLogin",
+            "oauthbearer.internals.OAuthBearerRefreshingLogin",
+        ],
     ),
     (
         "sasl.login.callback.handler.class",
@@ -77,6 +85,9 @@ pub struct SaslSettings {
     node_jaas: BTreeMap<(String, Mechanism), Result<Entry, String>>,
     /// The trust store that replaces the system's roots towards an identity provider.
     pub(super) default_trust: DefaultTrust,
+    /// `ottla.mirror.kerberos.keytabs`.
+    #[doc(hidden)]
+    pub mirror_keytabs: Vec<String>,
     /// The time from a connection's start within which it must log in.
     #[doc(hidden)]
     pub login_timeout: Duration,
@@ -93,6 +104,8 @@ pub struct SaslListener {
     pub plain_users: plain::Users,
     /// Present if OAUTHBEARER is enabled.
     pub oauth: Option<OAuthSettings>,
+    /// Present if GSSAPI is enabled.
+    pub kerberos: Option<::kerberos::Acceptor>,
     /// The size limit of a request before the login.
     pub receive_bytes_max: usize,
 }
@@ -141,6 +154,7 @@ impl SaslSettings {
             listeners,
             node_jaas,
             default_trust: jvm.default_trust(),
+            mirror_keytabs: settings.list("ottla.mirror.kerberos.keytabs"),
             login_timeout: settings.millis("ottla.sasl.login.timeout.ms")?,
             failure_delay: settings.millis("connection.failed.authentication.delay.ms")?,
         })
@@ -152,6 +166,7 @@ impl SaslSettings {
             listeners: BTreeMap::new(),
             node_jaas: BTreeMap::new(),
             default_trust: Vec::new(),
+            mirror_keytabs: Vec::new(),
             login_timeout: Duration::ZERO,
             failure_delay: Duration::ZERO,
         }
@@ -183,6 +198,7 @@ impl SaslListener {
             mechanisms: BTreeMap::new(),
             plain_users: plain::Users::default(),
             oauth: None,
+            kerberos: None,
             receive_bytes_max: receive_bytes_max
                 .ok_or_else(|| format!("{}: the value must be positive", lookup.key(size)))?,
         };
@@ -192,6 +208,8 @@ impl SaslListener {
             let modules = Modules::find(lookup, mechanism, file)?;
             if mechanism == Mechanism::Plain {
                 listener.plain_users = modules.plain_users(warnings)?;
+            } else if mechanism == Mechanism::Gssapi {
+                listener.kerberos = Some(kerberos::acceptor(lookup, &modules)?);
             } else if mechanism == Mechanism::OAuthBearer {
                 listener.oauth =
                     Some(OAuthSettings::new(lookup, &modules, file.jvm.default_trust(), warnings)?);
@@ -205,7 +223,7 @@ impl SaslListener {
 
 fn mechanisms(lookup: Lookup<'_>) -> Result<Vec<Mechanism>, String> {
     let (key, listener) = (lookup.key(MECHANISMS), lookup.listener);
-    let advice = "list one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
+    let advice = "list one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI";
     let names = lookup.list(MECHANISMS);
     if names.is_empty() {
         return Err(format!(
@@ -213,12 +231,8 @@ fn mechanisms(lookup: Lookup<'_>) -> Result<Vec<Mechanism>, String> {
         ));
     }
     let parse = |name: &String| {
-        Mechanism::from_name(name).ok_or_else(|| match name.as_str() {
-            "GSSAPI" => format!(
-                "{key}: listener {listener} would use GSSAPI, the key's default, but Kerberos is \
-                 not supported; {advice}"
-            ),
-            _ => format!("{key}: unknown mechanism {name} for listener {listener}; {advice}"),
+        Mechanism::from_name(name).ok_or_else(|| {
+            format!("{key}: unknown mechanism {name} for listener {listener}; {advice}")
         })
     };
     names.iter().map(parse).collect()
@@ -237,7 +251,7 @@ fn check_classes(lookup: Lookup<'_>) -> Result<(), String> {
             true => format!("{key}: unsecured JWTs are never accepted; remove the key"),
             false => format!(
                 "{key}: the Java class {class} can't be loaded; remove the key to use the built-in \
-                 PLAIN, SCRAM or OAUTHBEARER login"
+                 PLAIN, SCRAM, OAUTHBEARER or Kerberos login"
             ),
         });
     }

@@ -17,11 +17,14 @@ use metadata::{
 use storage::properties;
 
 use super::{
-    ConfigError, Origin, defaults, environment, image_secrets,
+    ConfigError, Origin, defaults, environment,
+    image::Image,
+    image_secrets,
     keys::{self, KeyKind},
     providers::Providers,
     remote_storage::{OPTION_PREFIX, StoreOptions},
     restrictions::is_restriction,
+    zookeeper,
 };
 
 /// The inputs from which a configuration is loaded.
@@ -126,8 +129,9 @@ pub(crate) struct Settings {
     pub(super) mirror_providers: Providers,
     /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
-    /// Whether the node has no configuration file.
+    /// Whether the node has no `--config`. It may have the mounted file of a container.
     pub(crate) is_single_node: bool,
+    pub(super) has_bitnami_variables: bool,
     strict: bool,
 }
 
@@ -136,9 +140,16 @@ impl Settings {
         let mut settings = Self {
             is_single_node: sources.file.is_none(),
             strict: sources.strict,
+            has_bitnami_variables: sources
+                .environment
+                .iter()
+                .any(|(name, value)| environment::is_for_bitnami(name, value)),
             ..Self::default()
         };
-        let mut assignments = match &sources.file {
+        let is_container = environment::is_container(&sources.environment);
+        let image = (is_container && sources.file.is_none()).then_some(Image::REAL);
+        let mounted = image.map(Image::mounted_file).transpose()?.flatten();
+        let mut assignments = match sources.file.as_ref().or(mounted.as_ref()) {
             Some((path, text)) => settings.read_file(path, text)?,
             None => Vec::new(),
         };
@@ -160,11 +171,16 @@ impl Settings {
         for assignment in assignments.iter().filter(|set| !providers.is_configured_by(&set.key)) {
             settings.set(assignment, &providers, &seen)?;
         }
-        let is_container = environment::is_container(&sources.environment);
+        if let Some(image) = image {
+            image.apply_log_dir(&mut settings)?;
+        }
         if is_container {
             defaults::apply_admin_listener(&mut settings)?;
         }
         if settings.is_single_node {
+            if let Some(connect) = assignments.iter().find(|set| set.key == zookeeper::CONNECT) {
+                zookeeper::check(&settings, &connect.text)?;
+            }
             defaults::apply(&mut settings, is_container)?;
         }
         Ok(settings)

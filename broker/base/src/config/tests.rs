@@ -247,9 +247,9 @@ fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
              uses TLS",
         ),
         (
-            "listener.name.plaintext.sasl.kerberos.service.name=kafka",
-            "listener.name.plaintext.sasl.kerberos.service.name has no effect: Kerberos is not \
-             supported (--set)",
+            "listener.name.plaintext.sasl.kerberos.kinit.cmd=kinit",
+            "listener.name.plaintext.sasl.kerberos.kinit.cmd has no effect: the Kerberos library \
+             renews the tickets of a keytab itself (--set)",
         ),
         (
             "listener.name.plaintext.num.network.threads=2",

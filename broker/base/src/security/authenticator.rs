@@ -12,7 +12,7 @@ use super::jwks::JwksCache;
 use crate::{
     config::{BrokerConfig, ConfigError, SaslListener},
     metrics::Counter,
-    runtime::Supervisor,
+    runtime::{Supervisor, blocking},
 };
 
 /// The listeners that use SASL, by name.
@@ -43,7 +43,7 @@ pub struct LoginMetrics {
 }
 
 impl Authenticator {
-    /// Fetches the JWKS of each listener that has OAUTHBEARER.
+    /// Fetches the JWKS of each listener that has OAUTHBEARER, and checks the keytabs.
     ///
     /// # Errors
     /// If a listener could never get a key to verify a token with.
@@ -59,6 +59,14 @@ impl Authenticator {
                 Some(oauth) => Some(JwksCache::load(oauth).await.map_err(ConfigError::Rule)?),
                 None => None,
             };
+            if let Some(acceptor) = settings.kerberos.clone() {
+                let subject = format!("listener {name}, keytab {}", acceptor.keytab);
+                let checked = blocking::spawn(move || acceptor.check())
+                    .await
+                    .expect("checking a keytab doesn't panic");
+                checked
+                    .map_err(|error| ConfigError::Rule(format!("{subject}: {}", error.message)))?;
+            }
             let logins = settings.mechanisms.keys().map(|it| (*it, Counter::default())).collect();
             let listener = ListenerAuthenticator {
                 settings,
@@ -89,7 +97,7 @@ impl Authenticator {
 }
 
 impl ListenerAuthenticator {
-    /// Waits for the turn to verify a bearer token, or to derive the credential of a delegation token.
+    /// Waits for the turn to verify a bearer token or a ticket, or to derive a delegation token's credential.
     /// A connection waits here at most once at a time, and a new one no longer than its login timeout.
     pub async fn check_permit(&self, is_reauthentication: bool) -> OwnedSemaphorePermit {
         let checks = match is_reauthentication {

@@ -42,7 +42,8 @@ pub(super) enum Refusal {
     RecordsOff,
     #[error(
         "records are shown only at localhost or a loopback address, without a proxy; use an SSH \
-         tunnel or a port forward, or set ottla.console.records.access=all"
+         tunnel or a port forward, or set ottla.console.records.access=all (in a container, \
+         OTTLA_CONSOLE_RECORDS_ACCESS=all)"
     )]
     RecordsNotLoopback,
     #[error(

@@ -18,7 +18,7 @@ use base::{
 use bytes::Bytes;
 use protocol::{ApiKey, Secret, sync::Mutex};
 use sasl::{
-    Mechanism, Nonce,
+    Mechanism, Nonce, Reason,
     session::{Now, Response, Session, Violation},
 };
 use tokio::time::{Instant, sleep};
@@ -126,7 +126,9 @@ impl Login {
                 self.session.lock().finish_step(server, step, lifetime_max.copied().flatten(), now)
             }
         };
-        Some(self.conclude(broker, self.mechanism_name(), response).await)
+        let response = self.conclude(broker, self.mechanism_name(), response).await;
+        Some(response)
+            .filter(|it| it.failure.as_ref().is_none_or(|it| it.reason != Reason::RetriableTicket))
     }
 
     /// The connection closes before its first login, for a reason outside the exchange.
@@ -154,7 +156,13 @@ impl Login {
             debug!(%peer, principal = principal.as_str(), mechanism, "authenticated");
         }
         if let Some(failure) = &response.failure {
-            self.record_failure(broker, mechanism, failure.name.as_deref(), &failure.reason);
+            let detail = failure.detail.as_ref().map(|it| format!(": {it}")).unwrap_or_default();
+            self.record_failure(
+                broker,
+                mechanism,
+                failure.name.as_deref(),
+                &format!("{}{detail}", failure.reason),
+            );
             sleep(broker.config.sasl.failure_delay).await;
         }
         response

@@ -180,6 +180,13 @@ fn judge_advertised(
     let listed = addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", ");
     if addresses.iter().any(IpAddr::is_unspecified) {
         about.failure(format_args!("resolves to the wildcard address ({listed})"), remedy)
+    } else if !is_for_nodes
+        && !binds_loopback
+        && is_loopback(&listener.host)
+        && config.advertised_listeners.len() > 1
+    {
+        // The usual second listener of a container, whose port is published.
+        about.ok("only clients on this machine or its host can reach it")
     } else if spans_machines && is_loopback(&listener.host) {
         about.problem(severity, "is a loopback address, but the cluster has other machines", remedy)
     } else if spans_machines && resolves_to_loopback {

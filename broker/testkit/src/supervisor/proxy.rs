@@ -71,7 +71,8 @@ impl Proxy {
         node: &Node,
     ) -> Result<Vec<Self>> {
         let open = |(listener, backend): (Listener, SocketAddr)| {
-            let (address, target, network) = (node.address(listener), node.id, Arc::clone(network));
+            let (address, target, network) =
+                (node.bind_address(listener), node.id, Arc::clone(network));
             let socket = net::TcpListener::bind(address);
             let socket = socket.with_context(|| format!("can't listen on {address}"))?;
             let (running, ended) = blocking::channel();

@@ -7,7 +7,7 @@ use crate::Error;
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Resources (each flag may be repeated)")]
-pub(super) struct Resources {
+pub(crate) struct Resources {
     /// A topic, or '*' for all.
     #[arg(long, short, value_name = "NAME")]
     topic: Vec<String>,
@@ -29,10 +29,10 @@ pub(super) struct Resources {
 }
 
 /// A resource's type and name.
-pub(super) type Resource = (ResourceType, String);
+pub(crate) type Resource = (ResourceType, String);
 
 impl Resources {
-    pub(super) fn all(&self) -> Vec<Resource> {
+    pub(crate) fn all(&self) -> Vec<Resource> {
         let cluster = Vec::from_iter(self.cluster.then(|| CLUSTER_NAME.to_owned()));
         let owner = |name: &String| if name == "*" { name.clone() } else { with_type(name) };
         let users: Vec<String> = self.user_principal.iter().map(owner).collect();
@@ -51,7 +51,7 @@ impl Resources {
     }
 
     /// Like [`Self::all`], for a command that needs at least one.
-    pub(super) fn required(&self) -> Result<Vec<Resource>, Error> {
+    pub(crate) fn required(&self) -> Result<Vec<Resource>, Error> {
         let all = self.all();
         if all.is_empty() {
             return Err(Error::Usage(
@@ -64,7 +64,7 @@ impl Resources {
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Operations")]
-pub(super) struct Operations {
+pub(crate) struct Operations {
     /// Operations, separated by commas: read, write, create, delete, alter, describe,
     /// describe-configs, alter-configs, cluster-action, idempotent-write, create-tokens,
     /// describe-tokens, two-phase-commit or all.
@@ -89,7 +89,7 @@ pub(super) struct Operations {
 }
 
 impl Operations {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.operation.is_empty() && !self.producer && !self.consumer
     }
 
@@ -97,7 +97,7 @@ impl Operations {
     ///
     /// # Errors
     /// An operation does not exist on a resource, so that an ACL for it would have no effect.
-    pub(super) fn on(&self, resources: &[Resource]) -> Result<Vec<(Resource, Operation)>, Error> {
+    pub(crate) fn on(&self, resources: &[Resource]) -> Result<Vec<(Resource, Operation)>, Error> {
         let mut pairs = Vec::new();
         for resource in resources {
             let operations = self.of_type(resource.0)?;
@@ -148,7 +148,7 @@ fn operation(name: &str) -> Result<Operation, String> {
 }
 
 /// Parses a principal flag.
-pub(super) fn principal(text: &str) -> Result<String, String> {
+pub(crate) fn principal(text: &str) -> Result<String, String> {
     match text.split_once(':') {
         _ if text.is_empty() => Err("expected a principal, such as User:alice".to_owned()),
         // A broker would accept such an ACL, and it would apply to nobody.
@@ -166,7 +166,7 @@ fn with_type(text: &str) -> String {
 
 /// How a flag's resource name selects ACLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Pattern {
+pub(crate) enum Pattern {
     /// ACLs for exactly this name.
     Literal,
     /// ACLs for exactly this prefix.
@@ -189,6 +189,6 @@ impl From<Pattern> for PatternFilter {
 }
 
 /// Each value, or a single `None` that selects any.
-pub(super) fn or_any<T: Clone>(values: &[T]) -> Vec<Option<T>> {
+pub(crate) fn or_any<T: Clone>(values: &[T]) -> Vec<Option<T>> {
     if values.is_empty() { vec![None] } else { values.iter().cloned().map(Some).collect() }
 }

@@ -5,11 +5,11 @@
 
 mod execute;
 mod log_dirs;
-mod prompt;
 mod report;
 mod survey;
 mod throttle;
 
+use crate::prompt;
 use clap::Args;
 use client::{
     Admin, Cluster,

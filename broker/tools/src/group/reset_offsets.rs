@@ -71,8 +71,8 @@ pub(super) struct ResetOffsets {
 
 /// The offset to reset to. It is clamped to the partition's start and end offsets.
 #[derive(Clone, Copy, Debug, Args)]
-#[group(required = true, multiple = false)]
-struct Target {
+#[group(id = "target", required = true, multiple = false)]
+pub(crate) struct Target {
     /// Reset to the earliest offset.
     #[arg(long)]
     to_earliest: bool,
@@ -201,7 +201,7 @@ impl ResetOffsets {
 
 impl Target {
     /// The new offset of each partition. `--shift-by` skips partitions without a committed offset.
-    async fn offsets(
+    pub(crate) async fn offsets(
         self,
         lookup: &OffsetLookup,
         partitions: &[TopicPartition],

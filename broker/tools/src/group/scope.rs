@@ -6,10 +6,10 @@ use protocol::{PartitionIndex, TopicName};
 
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Scope {
-    pub(super) topic: TopicName,
+pub(crate) struct Scope {
+    pub(crate) topic: TopicName,
     /// Empty for all partitions.
-    pub(super) partitions: Vec<PartitionIndex>,
+    pub(crate) partitions: Vec<PartitionIndex>,
 }
 
 impl FromStr for Scope {

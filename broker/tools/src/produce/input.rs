@@ -29,7 +29,7 @@ const BLOCKS_AHEAD: usize = 4;
 
 /// The input of `ottla produce`.
 #[derive(Debug)]
-pub(super) struct Input {
+pub(crate) struct Input {
     sources: Vec<Source>,
     framing: Framing,
     /// The maximum size of a record, in bytes.
@@ -44,7 +44,7 @@ enum Source {
 
 /// How the input is split into records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Framing {
+pub(crate) enum Framing {
     /// One record per line, ending in `\n` or `\r\n`.
     Line,
     /// Each record ends at this delimiter, or at the end of the input.
@@ -55,7 +55,7 @@ pub(super) enum Framing {
 
 impl Framing {
     /// Names a record of a source in an error. `number` counts from 1.
-    pub(super) fn place(&self, source: &str, number: usize) -> String {
+    pub(crate) fn place(&self, source: &str, number: usize) -> String {
         match self {
             Self::Line => format!("line {number} of {source}"),
             Self::Delimited(_) => format!("record {number} of {source}"),
@@ -66,17 +66,17 @@ impl Framing {
 
 /// The records completed by one read, and the number of bytes read.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Block {
-    pub(super) records: Vec<Bytes>,
-    pub(super) bytes: u64,
+pub(crate) struct Block {
+    pub(crate) records: Vec<Bytes>,
+    pub(crate) bytes: u64,
     /// The source's name, and the number of its records before this block.
-    pub(super) source: String,
-    pub(super) records_before: usize,
+    pub(crate) source: String,
+    pub(crate) records_before: usize,
 }
 
 impl Input {
     /// Reads `files`, or standard input if there are none. The file `-` also means standard input.
-    pub(super) fn new(files: &[PathBuf], framing: Framing, record_bytes_max: usize) -> Self {
+    pub(crate) fn new(files: &[PathBuf], framing: Framing, record_bytes_max: usize) -> Self {
         let source = |path: &PathBuf| match path.as_os_str() == "-" {
             true => Source::Stdin,
             false => Source::File(path.clone()),
@@ -90,7 +90,7 @@ impl Input {
 
     /// The total size, or `None` if it is unknown. A missing file fails here, before anything is
     /// sent.
-    pub(super) fn size_in_bytes(&self) -> Result<Option<u64>, Error> {
+    pub(crate) fn size_in_bytes(&self) -> Result<Option<u64>, Error> {
         let mut size = Some(0);
         for source in &self.sources {
             let Source::File(path) = source else {
@@ -109,7 +109,7 @@ impl Input {
     }
 
     /// Reads the input to its end, or to the first error.
-    pub(super) fn read(self) -> Receiver<Result<Block, Error>> {
+    pub(crate) fn read(self) -> Receiver<Result<Block, Error>> {
         let (blocks, received) = mpsc::channel(BLOCKS_AHEAD);
         blocking::spawn(move || {
             for source in &self.sources {

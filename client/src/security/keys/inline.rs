@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sasl::jaas;
 
-use super::{JAAS, PROTOCOL, Properties, TOKEN_URL, WITHOUT_EFFECT, parse, provider_tls};
+use super::{JAAS, PROTOCOL, Properties, READ, TOKEN_URL, WITHOUT_EFFECT, parse, provider_tls};
 use crate::security::SecurityError;
 
 /// The prefixes of the keys that name, hold or unlock a store.
@@ -24,12 +24,14 @@ pub(in crate::security) fn inline(
     }
     let mut inlined = properties.0.clone();
     inlined.retain(|key, _| {
+        let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
         let is_used = key == PROTOCOL
             || (uses_sasl && key.starts_with("sasl."))
             || (uses_tls && key.starts_with("ssl."));
         is_used
             && properties.get(key).is_some()
-            && !STORE_KEYS.iter().chain(&WITHOUT_EFFECT).any(|prefix| key.starts_with(prefix))
+            && !has_prefix(&STORE_KEYS)
+            && (READ.contains(&&**key) || !has_prefix(&WITHOUT_EFFECT))
     });
     if uses_tls {
         inlined.extend(properties.tls()?.inline_stores()?);

@@ -90,7 +90,7 @@ fn key_that_cannot_be_honoured_is_named_without_its_value() {
         (format!("{ssl}|ssl.ca.location=/nonexistent"), "ssl.ca.location: cannot read"),
         (format!("{ssl}|ssl.key.pem=hunter2"), "ssl.certificate.location: the key needs"),
         (format!("{ssl}|ssl.ca.pem=a|ssl.truststore.location=b"), "ssl.truststore.location: conf"),
-        (sasl.to_owned(), "sasl.mechanism: Kerberos"),
+        (sasl.to_owned(), "sasl.mechanism: it is not set"),
         (format!("{sasl}|sasl.mechanisms=AWS_MSK_IAM"), "sasl.mechanisms: expected PLAIN"),
         (format!("{plain}|sasl.mechanisms=SCRAM-SHA-256"), "sasl.mechanism: conflicts"),
         (plain.clone(), "sasl.jaas.config: PLAIN needs it"),

@@ -147,6 +147,12 @@ metadata::config_keys! {
     /// The `config.providers` that may supply a mirror's credentials, which then stay out of the
     /// metadata. Each needs `allowed.paths` or `allowlist.pattern`.
     "ottla.mirror.config.providers": List = "";
+    /// The keytabs with which a mirror may log in to its source. A user who may create a mirror can
+    /// read any cluster as their principals.
+    "ottla.mirror.kerberos.keytabs": List = "";
+    /// A path at which `ottla start --config FILE` keeps a copy of the file after each successful start. If the
+    /// file is invalid later, the node logs the error and starts with the copy. The key is read only from that file.
+    "ottla.config.fallback.file": String = null;
     /// The time within which a new connection to a SASL listener must log in, in milliseconds.
     "ottla.sasl.login.timeout.ms": Int = "10000", at_least(1);
     /// The number of metadata log entries between two snapshots.

@@ -1,6 +1,6 @@
 //! The keys of TLS, SASL and delegation tokens.
 
-const NO_KERBEROS: &str = "Kerberos is not supported";
+const AUTOMATIC_RENEWAL: &str = "the Kerberos library renews the tickets of a keytab itself";
 const FIXED_TOKEN_TIMING: &str = "a node replaces its token after three quarters of its lifetime";
 const NO_ASSERTIONS: &str = "a node gets its token by client credentials or from a file";
 
@@ -86,8 +86,8 @@ metadata::config_keys! {
     /// With `SSL`, the admin port serves HTTPS. Its `ssl.` keys take the prefix
     /// `listener.name.admin.`.
     "ottla.admin.security.protocol": String = "PLAINTEXT", one_of(&["PLAINTEXT", "SSL"]);
-    /// The mechanisms of the SASL listeners: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. The
-    /// default, Kerberos, stops a node with such a listener from starting.
+    /// The mechanisms of the SASL listeners: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or
+    /// GSSAPI (Kerberos).
     "sasl.enabled.mechanisms": List = "GSSAPI";
     /// The SASL mechanism between brokers.
     "sasl.mechanism.inter.broker.protocol": String = "GSSAPI";
@@ -108,18 +108,18 @@ metadata::config_keys! {
     /// A Java class that handles SASL login callbacks.
     /// Any but Kafka's own stops a node that uses SASL from starting.
     "sasl.login.callback.handler.class": Class = null;
-    /// The name of the service in Kerberos.
-    "sasl.kerberos.service.name": String = null, ignored(NO_KERBEROS);
+    /// The first component of the other nodes' Kerberos principals. The default is that of this node's.
+    "sasl.kerberos.service.name": String = null;
     /// The path of `kinit`.
-    "sasl.kerberos.kinit.cmd": String = "/usr/bin/kinit", ignored(NO_KERBEROS);
+    "sasl.kerberos.kinit.cmd": String = "/usr/bin/kinit", ignored(AUTOMATIC_RENEWAL);
     /// The fraction of a Kerberos ticket's lifetime after which it is renewed.
-    "sasl.kerberos.ticket.renew.window.factor": Double = "0.8", ignored(NO_KERBEROS);
+    "sasl.kerberos.ticket.renew.window.factor": Double = "0.8", ignored(AUTOMATIC_RENEWAL);
     /// The jitter of the Kerberos ticket renewal time.
-    "sasl.kerberos.ticket.renew.jitter": Double = "0.05", ignored(NO_KERBEROS);
+    "sasl.kerberos.ticket.renew.jitter": Double = "0.05", ignored(AUTOMATIC_RENEWAL);
     /// The minimum time between two Kerberos renewals, in milliseconds.
-    "sasl.kerberos.min.time.before.relogin": Long = "60000", ignored(NO_KERBEROS);
+    "sasl.kerberos.min.time.before.relogin": Long = "60000", ignored(AUTOMATIC_RENEWAL);
     /// The rules that map a Kerberos principal to a short name.
-    "sasl.kerberos.principal.to.local.rules": List = "DEFAULT", ignored(NO_KERBEROS);
+    "sasl.kerberos.principal.to.local.rules": List = "DEFAULT";
     /// The fraction of a token's lifetime after which it is refreshed.
     "sasl.login.refresh.window.factor": Double = "0.8", ignored(FIXED_TOKEN_TIMING);
     /// The jitter of the token refresh time.

@@ -24,12 +24,14 @@ type Sections = BTreeMap<String, Vec<Entry>>;
 /// The JAAS file. It is read when a listener first needs it.
 pub(super) struct JaasFile<'a> {
     pub(super) jvm: JvmOptions<'a>,
+    /// The name of the sections that are used, after any listener's prefix.
+    name: &'static str,
     sections: OnceCell<Result<Sections, String>>,
 }
 
 impl<'a> JaasFile<'a> {
     pub(super) fn new(jvm: JvmOptions<'a>) -> Self {
-        Self { jvm, sections: OnceCell::new() }
+        Self { jvm, name: "KafkaServer", sections: OnceCell::new() }
     }
 
     /// The origin and the entries of a listener's section.
@@ -43,16 +45,25 @@ impl<'a> JaasFile<'a> {
         let sections = self.sections.get_or_init(|| {
             let text = system::read_text(Path::new(path))
                 .map_err(|error| format!("can't read {origin}: {error}"))?;
-            let is_used = |section: &str| section.ends_with("KafkaServer");
+            let is_used = |section: &str| section.ends_with(self.name);
             jaas::parse_file(&text, is_used, |name| self.jvm.expand(name).map(str::to_owned))
                 .map_err(|error| format!("{origin}, {error}"))
         });
         let sections = sections.as_ref().map_err(Clone::clone)?;
-        let names = [format!("{}.KafkaServer", listener.to_lowercase()), "KafkaServer".to_owned()];
+        let names = [format!("{}.{}", listener.to_lowercase(), self.name), self.name.to_owned()];
         Ok(names.iter().find_map(|name| {
             Some((format!("section {name} of {origin}"), sections.get(name)?.clone()))
         }))
     }
+}
+
+/// The section `KafkaClient` of the JAAS file that the JVM options name, as a value of `sasl.jaas.config`.
+///
+/// # Errors
+/// If the file is unreadable or malformed.
+pub fn client_jaas(environment: &[(String, String)]) -> Result<Option<String>, String> {
+    let file = JaasFile { name: "KafkaClient", ..JaasFile::new(JvmOptions(environment)) };
+    Ok(file.section("")?.and_then(|(_, entries)| entries.first().map(Entry::to_config)))
 }
 
 /// The login modules of one listener and mechanism. Each is one of Kafka's that is built in.
@@ -79,9 +90,6 @@ impl Modules {
         let is_built_in =
             |module: &str| Mechanism::ALL.iter().any(|it| it.login_module() == module);
         match entries.iter().map(|entry| &entry.module).find(|module| !is_built_in(module)) {
-            Some(module) if module.ends_with("Krb5LoginModule") => {
-                Err(format!("{origin}: Kerberos is not supported; remove {module}"))
-            }
             Some(module) => Err(format!(
                 "{origin}: the login module {module} can't be loaded; {mechanism} takes {}",
                 mechanism.login_module()
@@ -112,6 +120,14 @@ impl Modules {
     pub(super) fn node_entry(&self, mechanism: Mechanism) -> Result<Entry, String> {
         if mechanism == Mechanism::OAuthBearer {
             return self.of(mechanism).next().cloned().ok_or_else(|| self.missing(mechanism, ".."));
+        }
+        if mechanism == Mechanism::Gssapi {
+            let options = r#"useKeyTab=true keyTab="FILE" principal="kafka/HOST@REALM""#;
+            return self
+                .of(mechanism)
+                .next()
+                .cloned()
+                .ok_or_else(|| self.missing(mechanism, options));
         }
         // In Kafka, the name and password of any module of a section serve every mechanism.
         let mut entries = self.of(mechanism).chain(&self.entries);

@@ -82,7 +82,7 @@ fn a_setting_that_cannot_be_honoured_is_named() {
     let (plain, scram) = ("sasl.enabled.mechanisms=PLAIN", "sasl.enabled.mechanisms=SCRAM-SHA-256");
     let key = "listener.name.ext.plain.sasl.jaas.config";
     assert_refused(&[], None, "sasl.enabled.mechanisms: listener EXT would use GSSAPI");
-    assert_refused(&["sasl.enabled.mechanisms=PLAIN,GSSAPI"], None, "Kerberos is not supported");
+    assert_refused(&["sasl.enabled.mechanisms=PLAIN,GSSAPI"], None, "needs the JAAS entry");
     assert_refused(&["sasl.enabled.mechanisms=AWS_MSK_IAM"], None, "unknown mechanism AWS_MSK_IAM");
     assert_refused(&["sasl.enabled.mechanisms="], None, "has no mechanism");
     assert_refused(&[plain], None, &format!("{key}: PLAIN needs the JAAS entry"));
@@ -93,7 +93,7 @@ fn a_setting_that_cannot_be_honoured_is_named() {
         assert_refused(&[plain, &format!("{key}={value}")], None, &expected);
     }
     let kerberos = "KafkaServer { com.sun.security.auth.module.Krb5LoginModule required; };";
-    assert_refused(&[scram], Some(kerberos), "in KAFKA_OPTS): Kerberos is not supported");
+    assert_refused(&[], Some(kerberos), "in KAFKA_OPTS): Kerberos needs useKeyTab=true");
     assert_refused(&[scram], Some("KafkaServer { hunter2 }"), "in KAFKA_OPTS), line 1, column 23");
     for (class, _) in CLASSES {
         let key = format!("listener.name.ext.scram-sha-256.{class}");

@@ -38,7 +38,7 @@ fn login_that_cannot_work_stops_the_start() {
                  org.apache.kafka.common.security.scram.ScramLoginModule required username=a password=b;";
     let broker_only = ["process.roles=broker", "node.id=4", "listeners=IN://:9092"];
     let table: [(&[&str], &str); 6] = [
-        (&["sasl.mechanism.inter.broker.protocol=GSSAPI"], "Kerberos is not supported"),
+        (&["sasl.mechanism.inter.broker.protocol=GSSAPI"], "does not accept GSSAPI"),
         (&["sasl.mechanism.controller.protocol=SCRAM-SHA-256"], "does not accept SCRAM-SHA-256"),
         (
             &[

@@ -6,7 +6,7 @@ use base::{network::ListenerKind, runtime::blocking, security::ListenerAuthentic
 use bytes::Bytes;
 use protocol::Secret;
 use sasl::{
-    Accounts, Failure, Identity, Mechanism, Reason, Server, ServerStep, plain,
+    Accounts, Failure, Identity, Mechanism, Reason, Server, ServerStep, gssapi, plain,
     scram::{Algorithm, Credential},
 };
 use tracing::debug;
@@ -111,6 +111,11 @@ impl Accounts for NodeAccounts<'_> {
             ),
             _ => Err(Failure::new(None, Reason::UnsupportedMechanism)),
         }
+    }
+
+    fn kerberos_ticket(&self, token: &[u8]) -> Result<(Identity, gssapi::Token), Failure> {
+        let acceptor = self.listener.settings.kerberos.as_ref();
+        acceptor.ok_or_else(|| Failure::new(None, Reason::UnsupportedMechanism))?.accept(token)
     }
 
     /// Every node has the cluster's id, and none sends it to a client that has not logged in.

@@ -20,8 +20,9 @@ const POSIX_CLASSES: [&str; 13] = [
 /// The characters beyond ASCII that end a line, which `.` does not match.
 const LINE_ENDS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
 
+/// A compiled pattern of Java's dialect.
 #[derive(Clone, Debug)]
-pub(super) struct Pattern {
+pub struct Pattern {
     anywhere: Regex,
     whole: Regex,
     /// Whether the pattern has `(?i)`. Java folds only ASCII letters, as the `regex` crate does on
@@ -30,7 +31,8 @@ pub(super) struct Pattern {
 }
 
 impl Pattern {
-    pub(super) fn compile(java: &str) -> Result<Self, String> {
+    /// The error completes a sentence about the rule.
+    pub fn compile(java: &str) -> Result<Self, String> {
         let folds_case = java.contains("(?i");
         let translated = translate(java, folds_case)
             .map_err(|construct| format!("uses {construct}, which is not supported"))?;
@@ -57,12 +59,18 @@ impl Pattern {
         if self.folds_case { text.chars().map(byte).collect() } else { text.into() }
     }
 
-    pub(super) fn matches(&self, text: &str) -> bool {
+    /// Whether all of the text matches.
+    pub fn matches(&self, text: &str) -> bool {
         self.whole.is_match(&self.haystack(text))
     }
 
-    /// Replaces every match. As in Java, an empty match may directly follow another match.
-    pub(super) fn replace_all(&self, text: &str, replacement: &Replacement) -> Option<String> {
+    /// Replaces the first `limit` matches. As in Java, an empty match may directly follow another match.
+    pub fn replace(
+        &self,
+        text: &str,
+        replacement: &Replacement,
+        mut limit: usize,
+    ) -> Option<String> {
         let haystack = self.haystack(text);
         // The position in `text` of each position in the haystack.
         let positions: Vec<usize> =
@@ -71,7 +79,8 @@ impl Pattern {
             text.get(*positions.get(range.start)?..*positions.get(range.end)?)
         };
         let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
-        while from <= haystack.len()
+        while limit > 0
+            && from <= haystack.len()
             && let Some(groups) = self.anywhere.captures_at(&haystack, from)
         {
             let found = groups.get(0)?.range();
@@ -84,7 +93,7 @@ impl Pattern {
                     }
                 }
             }
-            copied = found.end;
+            (copied, limit) = (found.end, limit - 1);
             from = copied + usize::from(found.is_empty());
             while positions.get(from).is_some_and(|&at| !text.is_char_boundary(at)) {
                 from += 1;
@@ -184,8 +193,9 @@ fn take_char(rest: &mut &str) -> Option<char> {
     Some(c)
 }
 
+/// A text with references to a pattern's groups.
 #[derive(Clone, Debug)]
-pub(super) struct Replacement(Vec<Part>);
+pub struct Replacement(Vec<Part>);
 
 #[derive(Clone, Copy, Debug)]
 enum Part {
@@ -194,7 +204,8 @@ enum Part {
 }
 
 impl Replacement {
-    pub(super) fn parse(mut rest: &str, pattern: &Pattern) -> Result<Self, String> {
+    /// The error completes a sentence about the rule.
+    pub fn parse(mut rest: &str, pattern: &Pattern) -> Result<Self, String> {
         let mut parts = Vec::new();
         while let Some(c) = take_char(&mut rest) {
             let part = match c {

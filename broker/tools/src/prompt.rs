@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use crate::{Context, Error};
 
 /// Asks a yes-or-no question. `None` if standard input is not a terminal.
-pub(super) async fn confirm(context: &mut Context, question: &str) -> Result<Option<bool>, Error> {
+pub(crate) async fn confirm(context: &mut Context, question: &str) -> Result<Option<bool>, Error> {
     if !io::stdin().is_terminal() {
         return Ok(None);
     }

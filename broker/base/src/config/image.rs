@@ -1,0 +1,194 @@
+//! The places in which the images apache/kafka, cp-kafka and Bitnami's look for a mounted configuration
+//! file and keep their data. A node in Ottla's image uses them too, so that a swapped image neither
+//! drops a login nor writes beside its volume.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use storage::properties;
+
+use super::{
+    ConfigError, Origin,
+    environment::{IN_CONTAINER, is_container},
+    sources::Settings,
+    system,
+};
+
+/// The image has some of these files, without any key, for scripts that name or extend them.
+const FILES: [&str; 7] = [
+    "/mnt/shared/config/server.properties",
+    "/etc/kafka/docker/server.properties",
+    "/opt/kafka/config/server.properties",
+    "/opt/kafka/config/kraft/server.properties",
+    "/etc/kafka/kafka.properties",
+    "/bitnami/kafka/config/server.properties",
+    "/opt/bitnami/kafka/config/server.properties",
+];
+
+/// The default log directories, each with the highest mount point that is meant for it.
+const LOG_DIRS: [(&str, &str); 4] = [
+    ("/var/lib/kafka/data", "/var/lib/kafka"),
+    ("/bitnami/kafka/data", "/bitnami"),
+    ("/tmp/kafka-logs", "/tmp/kafka-logs"),
+    ("/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
+];
+
+/// Ottla's own default, below the image's working directory.
+const OWN_LOG_DIR: &str = "/var/lib/ottla/data";
+
+/// Whether a node reads this file even without `--config`.
+#[must_use]
+pub fn is_image_file(path: &Path, environment: &[(String, String)]) -> bool {
+    is_container(environment) && FILES.iter().any(|file| path == Path::new(file))
+}
+
+/// The file system of a container.
+#[derive(Clone, Copy)]
+pub(super) struct Image<'a> {
+    read: &'a dyn Fn(&Path) -> io::Result<String>,
+}
+
+impl Image<'_> {
+    pub(super) const REAL: Self = Self { read: &system::read_text };
+
+    /// The path and the text of the one file that has keys.
+    pub(super) fn mounted_file(self) -> Result<Option<(PathBuf, String)>, ConfigError> {
+        let mut found: Option<(PathBuf, String)> = None;
+        for path in FILES.map(PathBuf::from) {
+            match ((self.read)(&path), &found) {
+                (Err(source), _) if source.kind() == io::ErrorKind::NotFound => {}
+                (Err(source), _) => return Err(ConfigError::Read { path, source }),
+                (Ok(text), _) if properties::parse(&text).is_ok_and(|keys| keys.is_empty()) => {}
+                (Ok(text), Some((other, own))) if text != *own => {
+                    return Err(ConfigError::Rule(format!(
+                        "both {} and {} have settings; mount only one of them",
+                        other.display(),
+                        path.display()
+                    )));
+                }
+                (Ok(text), _) => found = Some((path, text)),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Makes a mounted volume the default log directory. A directory that has data always wins.
+    pub(super) fn apply_log_dir(self, settings: &mut Settings) -> Result<(), ConfigError> {
+        let mounted = self.mounted_log_dirs();
+        let key = if settings.is_set("log.dirs") { "log.dirs" } else { "log.dir" };
+        if !settings.is_set(key) && !mounted.is_empty() {
+            let with_data: Vec<_> = [OWN_LOG_DIR]
+                .iter()
+                .chain(&mounted)
+                .copied()
+                .filter(|dir| self.is_formatted(dir))
+                .collect();
+            let candidates = if with_data.is_empty() { &mounted } else { &with_data };
+            let ([dir] | [dir @ OWN_LOG_DIR, ..]) = candidates[..] else {
+                return Err(ConfigError::Rule(format!(
+                    "volumes are mounted for both {}; name the one for the data in KAFKA_LOG_DIRS",
+                    mounted.join(" and ")
+                )));
+            };
+            settings.set_default_from(key, dir, Origin::Environment(IN_CONTAINER.to_owned()))?;
+        }
+        let used = settings.overrides().remove(key).unwrap_or_default();
+        // Versions before 0.3.0 ignored the mounted file.
+        let is_from_file = matches!(settings.origin(key), Some(Origin::File(..)));
+        if is_from_file
+            && self.is_formatted(OWN_LOG_DIR)
+            && !used.split(',').any(|dir| self.is_formatted(dir.trim()))
+        {
+            return Err(ConfigError::Rule(format!(
+                "{}: this is empty, but {OWN_LOG_DIR} has data; choose one in KAFKA_LOG_DIRS",
+                settings.describe(key)
+            )));
+        }
+        if let Some(unused) = mounted.first().filter(|_| {
+            !LOG_DIRS.iter().any(|(dir, top)| mounted.contains(dir) && used.contains(top))
+        }) {
+            settings.warn(key, &format!(
+                "the data is not on the volume at {unused}, and may be removed with the container; to keep it, \
+                 move it there and set KAFKA_LOG_DIRS={unused}"));
+        }
+        Ok(())
+    }
+
+    /// A directory that cannot be read may have data too.
+    pub(super) fn is_formatted(self, dir: &str) -> bool {
+        !(self.read)(&Path::new(dir).join("meta.properties"))
+            .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
+    }
+
+    fn mounted_log_dirs(self) -> Vec<&'static str> {
+        let table = (self.read)(Path::new("/proc/self/mountinfo")).unwrap_or_default();
+        let points: Vec<&Path> =
+            table.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new).collect();
+        let is_mounted = |(dir, top): &(&str, &str)| {
+            points.iter().any(|point| Path::new(dir).starts_with(point) && point.starts_with(top))
+        };
+        LOG_DIRS.into_iter().filter(is_mounted).map(|(dir, _)| dir).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reader(files: &[(String, String)]) -> impl Fn(&Path) -> io::Result<String> {
+        |path| {
+            files
+                .iter()
+                .find(|(own, _)| path == Path::new(own))
+                .map(|it| it.1.clone())
+                .ok_or_else(|| io::ErrorKind::NotFound.into())
+        }
+    }
+
+    /// The chosen directory, and the number of warnings.
+    fn log_dir(mounts: &str, formatted: &str) -> Option<(String, usize)> {
+        let table = mounts.split(' ').map(|point| format!("1 2 0:3 / {point} rw\n")).collect();
+        let files = [
+            ("/proc/self/mountinfo".to_owned(), table),
+            (format!("{formatted}/meta.properties"), String::new()),
+        ];
+        let mut settings = Settings::default();
+        Image { read: &reader(&files) }.apply_log_dir(&mut settings).ok()?;
+        Some((settings.overrides().remove("log.dir").unwrap_or_default(), settings.warnings.len()))
+    }
+
+    #[test]
+    fn data_goes_to_the_mounted_volume_unless_it_is_elsewhere() {
+        for (mounts, formatted, expected) in [
+            ("/ /tmp /var/lib /var/lib/ottla /bitnami/kafka/config", "", Some(("", 0))),
+            ("/var/lib/ottla /var/lib/kafka", "", Some(("/var/lib/kafka/data", 0))),
+            ("/bitnami/kafka", "", Some(("/bitnami/kafka/data", 0))),
+            ("/bitnami", OWN_LOG_DIR, Some((OWN_LOG_DIR, 1))),
+            ("/bitnami /tmp/kafka-logs", "/tmp/kafka-logs", Some(("/tmp/kafka-logs", 0))),
+            ("/bitnami /tmp/kafka-logs", "", None),
+        ] {
+            assert_eq!(
+                log_dir(mounts, formatted),
+                expected.map(|(dir, warnings)| (dir.to_owned(), warnings)),
+                "{mounts}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_one_file_may_have_settings() {
+        let mounted = |texts: [&str; 2]| {
+            let files: Vec<_> = FILES
+                .iter()
+                .zip(texts)
+                .map(|(path, text)| ((*path).to_owned(), text.to_owned()))
+                .collect();
+            Image { read: &reader(&files) }.mounted_file().map(|file| file.map(|it| it.1)).ok()
+        };
+        assert_eq!(mounted(["# none", ""]), Some(None));
+        assert_eq!(mounted(["node.id=2", "# none"]), Some(Some("node.id=2".to_owned())));
+        assert_eq!(mounted(["node.id=2", "node.id=3"]), None);
+    }
+}

@@ -1,0 +1,175 @@
+//! The binary under the name of one of Kafka's scripts, with or without `.sh`. The two commands that
+//! need a node's code are here, and the others in `tools`.
+
+use std::{
+    ffi::OsString,
+    path::{Path, PathBuf},
+};
+
+use base::{
+    config::{client_jaas, is_image_file},
+    runtime::build_info,
+};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use client::env::{Entropy as _, SystemEntropy};
+use metadata::MetadataVersion;
+
+use super::{
+    Cli, Command, Error, Process, configuration::Configuration, format::Format, start::Start,
+};
+use crate::DirectoryFormatted;
+
+#[derive(Debug, Parser)]
+#[command(multicall = true, infer_long_args = true, disable_help_subcommand = true)]
+pub(super) enum Script {
+    #[command(flatten)]
+    Tool(Box<tools::KafkaCommand>),
+    /// Format a node's directories.
+    #[command(subcommand)]
+    KafkaStorage(Storage),
+    /// Start a node.
+    KafkaServerStart(ServerStart),
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Storage {
+    /// Print a random id.
+    RandomUuid,
+    /// Format a node's directories for a cluster.
+    Format(Box<Format>),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ServerStart {
+    /// The node's server.properties.
+    file: PathBuf,
+    /// Set a key. May be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE")]
+    sets: Vec<String>,
+}
+
+impl Cli {
+    /// Parses a command line whose program has the name of one of Kafka's scripts.
+    #[doc(hidden)]
+    pub fn of_kafka_script(
+        mut words: impl Iterator<Item = OsString>,
+    ) -> Option<Result<Self, clap::Error>> {
+        let program = words.next()?;
+        let name =
+            Path::new(&program).file_stem()?.to_str().filter(|it| it.starts_with("kafka-"))?;
+        let scripts = Script::command().mut_subcommands(|it| it.version(build_info::VERSION));
+        let script = scripts.find_subcommand(name)?;
+        let words: Vec<_> = [name.into()]
+            .into_iter()
+            .chain(words.map(|word| with_two_dashes(script, word)))
+            .collect();
+        let parse = || {
+            let script = Script::from_arg_matches(&scripts.try_get_matches_from(words)?)?;
+            // This reads the variables that configure the log.
+            let cli = Self::try_parse_from(["ottla", "random-uuid"])?;
+            Ok(Self { command: Command::Kafka(script), ..cli })
+        };
+        Some(parse())
+    }
+}
+
+/// Kafka's tools also take `-topic`. An unknown word gets the second dash too, so that the error names all of it.
+fn with_two_dashes(script: &clap::Command, word: OsString) -> OsString {
+    let name =
+        word.to_str().and_then(|it| it.strip_prefix('-')?.split('=').next()).unwrap_or_default();
+    let is_long = name.len() > 1
+        && name.starts_with(|c: char| c.is_ascii_lowercase())
+        && !script.has_subcommands();
+    if is_long { [OsString::from("-"), word].into_iter().collect() } else { word }
+}
+
+impl Script {
+    /// Any failure has Kafka's exit code 1. The tips of the client commands are left out, because they
+    /// name the flags of `ottla`.
+    pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
+        let failed = |error: Error| Error::Ended(error.to_string());
+        match self {
+            Self::Tool(tool) => {
+                let jaas = client_jaas(&process.environment);
+                let mut context = process.into_tool_context();
+                context.client_jaas = jaas;
+                tool.run(context).await.map_err(|error| match error.into() {
+                    Error::Interrupted => Error::Interrupted,
+                    error => failed(error),
+                })
+            }
+            Self::KafkaStorage(Storage::RandomUuid) => {
+                Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?)
+            }
+            Self::KafkaStorage(Storage::Format(flags)) => format(*flags, process)
+                .map_err(|error| if error.tip().is_some() { error } else { failed(error) }),
+            Self::KafkaServerStart(ServerStart { file, sets }) => {
+                let config = Some(file).filter(|it| !is_image_file(it, &process.environment));
+                Box::pin(
+                    Start {
+                        configuration: Configuration { config, sets, strict: false },
+                        attached: false,
+                    }
+                    .run(process),
+                )
+                .await
+            }
+        }
+    }
+}
+
+fn format(mut flags: Format, mut process: Process) -> Result<(), Error> {
+    // The node will start with the container's defaults, so the directories must be the same.
+    flags.configuration.config.take_if(|it| is_image_file(it, &process.environment));
+    let (config, dirs) = flags.format(&process)?;
+    if dirs.iter().all(|it| matches!(it, DirectoryFormatted::AlreadyFormatted(_))) {
+        writeln!(process.output, "All of the log directories are already formatted.")?;
+    }
+    for dir in dirs {
+        if let DirectoryFormatted::Formatted(path) = dir {
+            let kind = if path == config.metadata_log_dir { "metadata" } else { "data" };
+            writeln!(
+                process.output,
+                "Formatting {kind} directory {} with metadata.version {}.",
+                path.display(),
+                MetadataVersion::LATEST
+            )?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Option<Result<Cli, String>> {
+        Cli::of_kafka_script(line.split(' ').map(Into::into))
+            .map(|it| it.map_err(|error| error.to_string()))
+    }
+
+    #[test]
+    fn every_packaged_link_is_a_script() {
+        Script::command().debug_assert();
+        for name in include_str!("../../../xtask/deploy/image/commands.txt").lines() {
+            assert!(parse(&format!("/bin/{name}.sh --help")).unwrap().unwrap_err().contains(name));
+        }
+        assert!(parse("/bin/ottla start").is_none());
+    }
+
+    #[test]
+    fn unsupported_or_misplaced_flag_is_refused_by_name() {
+        for (line, flag) in [
+            ("kafka-topics --list --zookeeper zoo:2181", "--zookeeper"),
+            ("kafka-topics -b a:1 --describe -topic-id x", "--topic-id"),
+            (
+                "kafka-topics -b a:1 --delete --topic .* --unavailable-partitions",
+                "--unavailable-partitions",
+            ),
+            ("kafka-consumer-groups -b a:1 --delete --group g --topic t", "--topic"),
+            ("kafka-acls -b a:1 --remove --topic t --principal User:a", "--principal"),
+        ] {
+            assert!(parse(line).unwrap().unwrap_err().contains(flag), "{line}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Lines, tables and errors as Kafka's tools print them.
+
+use std::{fmt::Display, io::ErrorKind};
+
+use protocol::ErrorCode;
+
+use crate::{Context, Error, printable};
+
+impl Context {
+    /// Prints a line. As in Java, a closed pipe does not end the command, which may have more to change.
+    pub(super) fn line(&mut self, line: impl Display) -> Result<(), Error> {
+        match writeln!(self.output, "{line}") {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Prints rows under headings, each of which has the minimum width of its column.
+    pub(super) fn table(
+        &mut self,
+        columns: &[(&str, usize)],
+        rows: impl IntoIterator<Item = Vec<String>>,
+    ) -> Result<(), Error> {
+        let headings = columns.iter().map(|(name, _)| (*name).to_owned()).collect();
+        let escape = |row: Vec<String>| Vec::from_iter(row.iter().map(|cell| printable(cell)));
+        let rows: Vec<_> = [headings].into_iter().chain(rows).map(escape).collect();
+        let width = |at: usize| {
+            rows.iter().map(|row| row[at].chars().count()).fold(columns[at].1, usize::max)
+        };
+        let widths: Vec<_> = (0..columns.len()).map(width).collect();
+        rows.iter().try_for_each(|row| {
+            let cells = row
+                .iter()
+                .zip(&widths)
+                .map(|(cell, width)| cell.clone() + &" ".repeat(width - cell.chars().count()));
+            self.line(join(cells, " ").trim_end())
+        })
+    }
+}
+
+pub(super) fn join(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(separator)
+}
+
+/// The broker's own message, if the error has one.
+pub(super) fn message(error: &client::Error) -> String {
+    printable(&match error {
+        client::Error::Answer { message: Some(message), .. } => message.to_string(),
+        client::Error::Answer { code: ErrorCode::NonEmptyGroup, .. } => {
+            "The group is not empty.".to_owned()
+        }
+        client::Error::Answer { code: ErrorCode::GroupIdNotFound, .. } => {
+            "The group id does not exist.".to_owned()
+        }
+        _ => error.to_string(),
+    })
+}
+
+/// `DescribeConfigs` as Java's `DESCRIBE_CONFIGS`.
+pub(super) fn constant(name: &str) -> String {
+    let mut text = String::new();
+    for c in name.chars() {
+        text.extend((c.is_ascii_uppercase() && !text.is_empty()).then_some('_'));
+        text.push(c.to_ascii_uppercase());
+    }
+    text
+}

@@ -1,0 +1,227 @@
+"""Runs the image alone, in the shipped compose files, and in one for each of Kafka's images."""
+
+import os
+import re
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import engine
+import shipped
+from checks import Client, attempt, http_status, output_of, run_checks, steady_writes
+from engine import Container, podman
+
+HERE = Path(__file__).resolve().parent
+PUBLISHED = "--publish=127.0.0.1:9092:9092"
+NODES = ["ottla-1", "ottla-2", "ottla-3"]
+COMPOSE_BOOTSTRAP = "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094"
+
+
+class Compose:
+    def __init__(self, root, cleanup, *files):
+        cleanup.callback(engine.remove_all, root)
+        program = ["env", f"SECRETS_DIR={root}/secrets", os.environ["COMPOSE"]]
+        self.command = [*program, "--project-name=test", *(f"--file={file}" for file in files)]
+
+    def up(self, *services):
+        with engine.health_checks():
+            output_of(
+                *self.command,
+                "up",
+                "--detach",
+                "--no-build",
+                "--pull=never",
+                "--no-recreate",
+                *services,
+            )
+        engine.pin_bridges()
+
+    def __getitem__(self, service):
+        return Container(f"test-{service}-1")
+
+    def recreate(self, service, lost_volume=None):
+        self[service].shell("ottla probe can-stop --wait")
+        self[service].stop()
+        podman("rm", "--volumes", self[service].name)
+        if lost_volume:
+            podman("volume", "rm", f"test_{lost_volume}")
+        self.up(service)
+        self[service].wait_until_healthy()
+
+
+def manuals_command_runs_a_node_with_a_console(root, cleanup):
+    cleanup.callback(engine.remove_all, root)
+    page = (shipped.REPOSITORY / "docs/start/containers.md").read_text().replace("\\\n", "")
+    flags = shlex.split(re.search(r"^docker run -d --name ottla (.*) ottla$", page, re.M)[1])
+    container = Container.run(
+        "ottla", *flags, "--env=KAFKA_PORT=tcp://10.96.1.2:9092"
+    ).wait_until_healthy()
+    client = Client("127.0.0.1:9092")
+    client.produce()
+    assert http_status("127.0.0.1", 9644, "/api/topics/orders/records") == 200
+    container.stop()
+    assert "WARN" not in container.log()
+    # The data stays where it is when a volume of Kafka's images appears.
+    container = Container.run("ottla", *flags, "--volume=other:/bitnami").wait_until_healthy()
+    client.expect_acknowledged()
+    assert "the data is not on the volume at /bitnami" in container.log()
+    assert podman("run", "--rm", engine.IMAGE, "--version").startswith("ottla ")
+
+
+def dev_cluster_is_healthy_and_reachable(root, cleanup):
+    cleanup.callback(engine.remove_all, root)
+    for flags in [[], ["--faults"]]:
+        ports = ["--publish=127.0.0.1:9092-9094:9092-9094", "--publish=127.0.0.1:13092:13092"]
+        container = Container.run("dev", *ports, command=["dev", *flags]).wait_until_healthy()
+        client = Client("127.0.0.1:9092")
+        client.wait_until_healthy()
+        client.produce()
+        client.expect_acknowledged()
+        assert http_status("127.0.0.1", 13092, "/subjects") == 200
+        container.stop()
+
+
+def unusable_definitions_stop_with_their_remedy(root, cleanup):
+    cleanup.callback(engine.remove_all, root)
+    root.chmod(0o755)
+    (root / "init.sh").touch()
+    for flags, remedy in [
+        (f"--volume={root}:/var/lib/kafka/data", "chown -R 1000:1000"),
+        (f"--volume={root}:/docker-entrypoint-initdb.d", "init container"),
+        ("--volume=a:/bitnami --volume=b:/var/lib/kafka", "KAFKA_LOG_DIRS"),
+        ("-e KAFKA_BROKER_ID=2 -e KAFKA_ZOOKEEPER_CONNECT=zoo:2181", "QUORUM_VOTERS"),
+    ]:
+        container = Container.run("refused", *flags.split())
+        assert container.exit_code() != 0 and remedy in container.log()
+
+
+def small_volume_takes_records_and_survives_being_full(root, cleanup):
+    volume = root / "volume"
+    volume.mkdir()
+    output_of("mount", "-t", "tmpfs", "-o", "size=128m,uid=1000,gid=1000", "tmpfs", volume)
+    cleanup.callback(output_of, "umount", volume)
+    cleanup.callback(engine.remove_all, root)
+    container = Container.run(
+        "small", PUBLISHED, f"--volume={volume}:/var/lib/ottla"
+    ).wait_until_healthy()
+    client = Client("127.0.0.1:9092")
+    client.produce()
+    fill = client.command("produce", "filler", "--timeout=3")
+    assert attempt(*fill, stdin=("x" * 99_999 + "\n") * 1300).returncode == 1
+    free = shutil.disk_usage(volume).free
+    assert 24 << 20 < free < 33 << 20, free
+
+    # Only the last quarter of the reserve is left, for the flushes and compactions of the
+    # controller's store that 12 MB of compressible metadata cause.
+    (volume / "other").write_bytes(bytes(free - (8 << 20)))
+    for _ in range(400):
+        padding = os.urandom(500).hex() * 30
+        client.run("config", "set", "broker", "1", f"padding={padding}")
+    assert list(volume.glob("data/controller/*.sst"))
+    (volume / "other").unlink()
+    client.run("topic", "delete", "filler")
+    client.produce()
+    client.expect_acknowledged()
+    container.stop()
+
+
+def files_for_kafkas_images_keep_their_records_through_down(root, cleanup):
+    for name in ["apache", "confluent", "bitnami"]:
+        project = Compose(root, cleanup, HERE / f"conventions/{name}.yaml")
+        for runs in [1, 2]:
+            project.up()
+            assert project["init"].exit_code() == 0
+            consumed = project["kafka"].shell("ottla consume orders --from-beginning --exit")
+            assert consumed == f"{name}\n" * runs, consumed
+            output_of(*project.command, "down", "--timeout=60")
+        podman("volume", "prune", "--force")
+
+
+def console_of_a_node_with_logins_needs_one(root, cleanup):
+    project = Compose(root, cleanup, HERE / "conventions/apache.yaml")
+    project.up("kafka")
+    node = project["kafka"].wait_until_healthy()
+    assert http_status(node.address(), 9644, "/api/topics") == 403
+    assert "names of topics and groups" in node.log()
+    node.shell("curl --fail --silent http://localhost:9644/api/topics")
+
+
+def compose_cluster_survives_restarts_and_an_empty_volume(root, cleanup):
+    project = Compose(root, cleanup, shipped.COMPOSE_FILE)
+    project.up()
+    for index, name in enumerate(NODES):
+        project[name].wait_until_healthy()
+        assert http_status("127.0.0.1", 19644 + index, "/readyz") == 200
+    client = Client(COMPOSE_BOOTSTRAP)
+    client.run("topic", "create", "orders", "--partitions=6")
+    with steady_writes(client):
+        for name in NODES:
+            project.recreate(name, "data-2" if name == "ottla-2" else None)
+    client.wait_until_healthy()
+    client.expect_acknowledged()
+    print(project["ottla-1"].shell("ottla doctor; ottla doctor -o json | head -30"))
+
+
+def secure_compose_cluster_survives_a_renewed_certificate(root, cleanup):
+    issue = [
+        shipped.ISSUE_CERTIFICATE,
+        root / "secrets/node.pem",
+        "node",
+        *NODES,
+        "localhost",
+        "127.0.0.1",
+    ]
+    output_of(*issue)
+    (root / "secrets/node.pem").chmod(0o644)
+    project = Compose(root, cleanup, shipped.COMPOSE_FILE, shipped.SECURE_COMPOSE_FILE)
+    project.up()
+    for name in NODES:
+        project[name].wait_until_healthy()
+    assert http_status("127.0.0.1", 19644, "/readyz") != 200
+    client = Client(COMPOSE_BOOTSTRAP)
+    project["ottla-1"].add_user(client, root / "secrets/ca.crt")
+    output_of(*issue)
+    with steady_writes(client):
+        for name in NODES:
+            project.recreate(name)
+    client.expect_acknowledged()
+    project["ottla-1"].expect_no_warning_about_settings()
+
+
+def stock_testcontainers_modules_start_the_image(root, cleanup):
+    """Each program starts a variant of its module, and passes the address to a command."""
+    cleanup.callback(engine.remove_all, root)
+    cleanup.enter_context(engine.health_checks())
+    settings = (
+        "RYUK_DISABLED=true CHECKS_DISABLE=true HOST_OVERRIDE=127.0.0.1 CONNECTION_MODE=docker_host"
+    )
+    variables = [f"TESTCONTAINERS_{it}" for it in settings.split()]
+    check = 'echo through | "$OTTLA" produce t -b "$0"'
+    check += ' && "$OTTLA" consume t -b "$0" --from-beginning --exit'
+    java = ["java", "-Dapi.version=1.41", "-cp", os.environ["JARS"], HERE / "modules/WithJava.java"]
+    python = [sys.executable, HERE / "modules/with_python.py"]
+    for program in [
+        [*java, "apache"],
+        [*java, "confluent"],
+        [*python, "kraft"],
+        [*python, "zookeeper"],
+        ["node", HERE / "modules/with_node.js"],
+    ]:
+        assert "through\n" in output_of("env", *variables, *program, check)
+
+
+engine.start()
+run_checks(
+    [
+        manuals_command_runs_a_node_with_a_console,
+        dev_cluster_is_healthy_and_reachable,
+        unusable_definitions_stop_with_their_remedy,
+        small_volume_takes_records_and_survives_being_full,
+        files_for_kafkas_images_keep_their_records_through_down,
+        console_of_a_node_with_logins_needs_one,
+        compose_cluster_survives_restarts_and_an_empty_volume,
+        secure_compose_cluster_survives_a_renewed_certificate,
+        stock_testcontainers_modules_start_the_image,
+    ]
+)
