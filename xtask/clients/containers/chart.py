@@ -62,6 +62,7 @@ def broker_is_removed_only_after_its_decommission(root, cleanup):
     assert "decommissioned" in release.try_apply({"replicas": 3})
     assert "ottla cluster decommission 3" in Container("hook").log()
     assert "decommissioned" in release.helm("rollback", "ottla", "1")
+    assert not release.helm("rollback", "ottla", "2")
     assert release.api.call("statefulsets/ottla")["spec"]["replicas"] == 4
     client.run("cluster", "decommission", "3", "--yes")
     release.apply({"replicas": 3})

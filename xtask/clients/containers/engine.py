@@ -8,7 +8,6 @@ import contextlib
 import json
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -27,7 +26,7 @@ HOST = "192.0.2.1"
 CONFIGURATION = {
     "CONTAINERS_CONF": """[containers]
 log_driver = "k8s-file"
-default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
+default_ulimits = ["nofile=16384:16384", "nproc=4096:4096"]
 http_proxy = false
 [engine]
 runtime = "runc"
@@ -92,11 +91,13 @@ def isolate(root):
 
 def build_image(root):
     # A development build links RocksDB from this user's cache, by its path.
-    shutil.copy(os.environ["BASE"], root / "base.tar")
-    libraries = re.findall(r"\s(/(?!lib|usr/lib)\S+) \(", output_of("ldd", binary()))
-    parents = sorted({parent for it in libraries for parent in Path(it).parents[:-1]})
-    append = ["tar", "--append", "--dereference", "--no-recursion", "--mode=755"]
-    output_of(*append, "--file", root / "base.tar", *parents, *libraries)
+    base = root / "base"
+    base.mkdir()
+    output_of("tar", "--extract", "--file", os.environ["BASE"], "--directory", base)
+    for library in re.findall(r"\s/((?!lib|usr/lib)\S+) \(", output_of("ldd", binary())):
+        output_of("install", "-D", f"/{library}", base / library)
+    (base / "root").chmod(0o755)
+    output_of("tar", "--create", "--file", root / "base.tar", "--directory", base, ".")
     podman(
         "import",
         "--change=ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin",

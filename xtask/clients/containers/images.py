@@ -59,7 +59,7 @@ def manuals_command_runs_a_node_with_a_console(root, cleanup):
     ).wait_until_healthy()
     client = Client("127.0.0.1:9092")
     client.produce()
-    assert http_status("127.0.0.1", 9644, "/api/topics/orders/records") == 200
+    assert http_status("127.0.0.1", 9644, "/api/records?topic=orders") == 200
     container.stop()
     assert "WARN" not in container.log()
     # The data stays where it is when a volume of Kafka's images appears.
@@ -160,7 +160,9 @@ def compose_cluster_survives_restarts_and_an_empty_volume(root, cleanup):
             project.recreate(name, "data-2" if name == "ottla-2" else None)
     client.wait_until_healthy()
     client.expect_acknowledged()
-    print(project["ottla-1"].shell("ottla doctor; ottla doctor -o json | head -30"))
+    report = project["ottla-1"].shell("ottla doctor")
+    # These depend on the machine.
+    assert not re.search(r"^WARNING +(?! |fsync|free-space|file-system)", report, re.M), report
 
 
 def secure_compose_cluster_survives_a_renewed_certificate(root, cleanup):

@@ -64,6 +64,7 @@ fn time_service(environment: &[(String, String)]) -> Option<TimeService> {
     });
     let exists = |path: &str| Path::new(path).exists();
     let is_container = ["/.dockerenv", "/run/.containerenv"].into_iter().any(exists)
+        || base::config::is_container(environment)
         || environment.iter().any(|(name, _)| name == "KUBERNETES_SERVICE_HOST");
     Some(match service {
         Some("systemd-timesyn") if !exists(TIMESYNCD_MARKER) => TimeService::Unsynchronised,

@@ -18,4 +18,5 @@ for id in $(grep -oP '\tReplicas: \K[0-9,]+' <<<"$described" | tr , '\n' | sort 
         status=1
     fi
 done
+((status == 0)) || echo "If helm status shows pending-rollback, only another rollback, such as to the running revision, clears it." >&2
 exit $status
