@@ -6,10 +6,12 @@
 //! is no other ordering guarantee.
 
 mod cache;
-#[cfg(target_os = "linux")]
-mod cachestat;
 pub(crate) mod observed;
 mod os;
+#[cfg(target_os = "linux")]
+mod residency;
+#[cfg(target_os = "linux")]
+mod writeback;
 
 use std::{
     any::Any,

@@ -1,5 +1,5 @@
-//! [`Disk`] on the operating system's file API: with `cachestat`, the only module of this crate
-//! that does I/O.
+//! [`Disk`] on the operating system's file API: with `residency` and `writeback`, the only module of
+//! this crate that does I/O.
 #![allow(clippy::disallowed_methods)] // The lint directs all other code to this module.
 
 use std::{
@@ -44,11 +44,11 @@ impl Disk for OsDisk {
                 options.write(true).create_new(true);
             }
         }
-        Ok(Arc::new(OsFile(options.open(path)?)))
+        Ok(Arc::new(OsFile(options.open(path)?.into())))
     }
 
     fn open_existing(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        Ok(Arc::new(OsFile(fs::OpenOptions::new().read(true).write(true).open(path)?)))
+        Ok(Arc::new(OsFile(fs::OpenOptions::new().read(true).write(true).open(path)?.into())))
     }
 
     #[cfg(target_os = "linux")]
@@ -56,7 +56,7 @@ impl Disk for OsDisk {
         match read_direct(path, buffer, position) {
             // The file system has no direct I/O. A scan of a whole file must not displace other pages.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                let file = OsFile(fs::File::open(path)?);
+                let file = OsFile(fs::File::open(path)?.into());
                 let was_cached = file.is_cached(&(position..position + buffer.len() as u64));
                 let read = file.read_at(buffer, position)?;
                 if let Some(len) =
@@ -200,7 +200,7 @@ fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usiz
 }
 
 #[derive(Debug)]
-struct OsFile(fs::File);
+struct OsFile(Arc<fs::File>);
 
 impl File for OsFile {
     fn len(&self) -> io::Result<u64> {
@@ -250,11 +250,14 @@ impl File for OsFile {
 
     #[cfg(target_os = "linux")]
     fn is_cached(&self, range: &std::ops::Range<u64>) -> Option<bool> {
-        super::cachestat::is_cached(std::os::fd::AsFd::as_fd(&self.0), range)
+        super::residency::is_cached(std::os::fd::AsFd::as_fd(&self.0), range)
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.0.write_all_at(bytes, position)
+        self.0.write_all_at(bytes, position)?;
+        #[cfg(target_os = "linux")]
+        super::writeback::after_write(&self.0, &(position..position + bytes.len() as u64));
+        Ok(())
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
@@ -296,7 +299,7 @@ impl HeldFile for OsFile {
     }
 
     fn native(&self) -> &dyn Any {
-        &self.0
+        &*self.0
     }
 }
 

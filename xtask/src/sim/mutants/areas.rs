@@ -72,12 +72,13 @@ const AREAS: [(&str, &[&str]); 8] = [
 ];
 
 /// Parts of the paths of tests and assertions, and of the adapters that the simulator replaces with its own.
-const EXCLUDED: [&str; 7] = [
+const EXCLUDED: [&str; 8] = [
     "tests",
     "test_data",
     "sync/explored",
     "disk/os",
-    "disk/cachestat",
+    "disk/residency",
+    "disk/writeback",
     "remote_storage/stores",
     "/invariants.rs",
 ];
