@@ -3,17 +3,16 @@
 //! The partition keeps each producer's epoch and last five batches, to detect duplicates and reject
 //! sequence gaps. The state is derived from batch headers and markers, so followers and restarted brokers
 //! rebuild the same state as the leader.
-//!
-//! Not implemented: a limit on the number of producers.
 
 mod entry;
 mod mirrored;
+mod table;
 mod transactions;
 
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{borrow::Cow, ops::Range};
 
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, ProducerId, ProducerStateEntry, Sequence, Timestamp,
@@ -23,6 +22,7 @@ use protocol::{
 
 use entry::Producer;
 pub use entry::{ActiveProducer, BatchSequence, NUM_BATCHES_TO_RETAIN};
+use table::ProducerTable;
 pub use transactions::CompletedTransaction;
 pub(crate) use transactions::TransactionStatus;
 use transactions::Transactions;
@@ -39,7 +39,7 @@ pub enum SequenceCheck {
 /// The producers of one partition, like Kafka's `ProducerStateManager`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates {
-    producers: BTreeMap<ProducerId, Producer>,
+    producers: ProducerTable,
     transactions: Transactions,
     /// A mirror has copied the batches of lower leader epochs.
     first_local_epoch: LeaderEpoch,
@@ -61,12 +61,12 @@ impl ProducerStates {
         for entry in entries {
             match entry.producer_id == ProducerId::default() {
                 true => states.restore_gap(&entry),
-                false => states.producers.entry(entry.producer_id).or_default().restore(&entry),
+                false => states.producers.get_or_insert(entry.producer_id).restore(&entry),
             }
         }
-        for (producer_id, producer) in &states.producers {
+        for (producer_id, producer) in states.producers.iter() {
             if let Some(first_offset) = producer.transaction_first_offset {
-                states.transactions.begin(*producer_id, first_offset);
+                states.transactions.begin(producer_id, first_offset);
             }
         }
         states
@@ -78,8 +78,21 @@ impl ProducerStates {
     /// replaces the earlier one. Without the older batches, a retry of one of them would look like
     /// a sequence gap, and the producer could not know which records were stored.
     pub fn entries(&self) -> impl Iterator<Item = ProducerStateEntry> {
-        let producers = self.producers.iter().flat_map(|(id, producer)| producer.to_entries(*id));
+        let producers =
+            self.producers.iter().flat_map(|(id, producer)| producer.into_owned().into_entries(id));
         self.gap_entry().into_iter().chain(producers)
+    }
+
+    /// The [entries](Self::entries), in one allocation: a growing one would need twice the memory.
+    #[must_use]
+    pub fn snapshot(&self) -> Vec<ProducerStateEntry> {
+        let mut entries = Vec::with_capacity(self.entries().count());
+        entries.extend(self.entries());
+        entries
+    }
+
+    fn producer_in_transaction(&self, id: ProducerId) -> Cow<'_, Producer> {
+        self.producers.get(id).expect("a producer with an open transaction is kept")
     }
 
     /// The number of producers.
@@ -114,7 +127,7 @@ impl ProducerStates {
         if !header.has_producer_id() {
             return Ok(SequenceCheck::Next);
         }
-        let Some(producer) = self.producers.get(&header.producer_id) else {
+        let Some(producer) = self.producers.get(header.producer_id) else {
             return Ok(SequenceCheck::Next);
         };
         if let Some(batch) = producer.find_duplicate_batch(header) {
@@ -159,11 +172,11 @@ impl ProducerStates {
         }
         if header.attributes.is_control() {
             if marker.is_none() {
-                self.producers.entry(header.producer_id).or_default().replay_empty_marker(header);
+                self.producers.get_or_insert(header.producer_id).replay_empty_marker(header);
             }
             return self.replay_marker(header, marker?);
         }
-        let producer = self.producers.entry(header.producer_id).or_default();
+        let producer = self.producers.get_or_insert(header.producer_id);
         producer.replay_batch(header);
         if header.attributes.is_transactional() && producer.transaction_first_offset.is_none() {
             producer.transaction_first_offset = Some(header.base_offset);
@@ -177,11 +190,11 @@ impl ProducerStates {
         header: &BatchHeader,
         marker: EndTransactionMarker,
     ) -> Option<CompletedTransaction> {
-        let producer = self.producers.entry(header.producer_id).or_default();
+        let producer = self.producers.get_or_insert(header.producer_id);
         let is_mirrored = producer.is_mirrored();
         let first_offset = producer.replay_marker(header, marker);
         if is_mirrored {
-            self.producers.remove(&header.producer_id);
+            self.producers.remove(header.producer_id);
         }
         // A marker completes no transaction in a partition that the transaction didn't write to.
         let completed = CompletedTransaction {
@@ -200,8 +213,8 @@ impl ProducerStates {
         producer_id: ProducerId,
         queued: impl IntoIterator<Item = (&'a BatchHeader, Option<EndTransactionMarker>)>,
     ) -> TransactionStatus {
-        let known = self.producers.get(&producer_id);
-        let status = known.map_or_else(|| Producer::default().status(), Producer::status);
+        let known = self.producers.get(producer_id);
+        let status = known.unwrap_or_default().status();
         let own = queued.into_iter().filter(|(header, _)| header.producer_id == producer_id);
         own.fold(status, |status, (header, marker)| status.after_queued(header, marker))
     }
@@ -209,26 +222,27 @@ impl ProducerStates {
     /// This cluster's producers, ordered by id.
     pub fn active_producers(&self) -> impl Iterator<Item = ActiveProducer> {
         let local = self.producers.iter().filter(|(_, producer)| !producer.is_mirrored());
-        local.map(|(producer_id, producer)| producer.describe(*producer_id))
+        local.map(|(producer_id, producer)| producer.describe(producer_id))
     }
 
     /// This cluster's producers with an open transaction, the oldest transaction first.
     pub fn open_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
-        let open = self.transactions.open_producers().map(|id| (id, &self.producers[&id]));
+        let open =
+            self.transactions.open_producers().map(|id| (id, self.producer_in_transaction(id)));
         open.filter(|(_, producer)| !producer.is_mirrored()).map(|(id, it)| it.describe(id))
     }
 
     /// Whether the partition has state for a producer.
     #[must_use]
     pub fn contains(&self, producer_id: ProducerId) -> bool {
-        self.producers.contains_key(&producer_id)
+        self.producers.get(producer_id).is_some()
     }
 
     /// Removes producers whose last batch timestamp is older than `producer.id.expiration.ms`.
     /// Keeps those with an open transaction, and those that wrote at or after `active_from`: a
     /// producer that copies records with old timestamps is still active.
     pub fn expire(&mut self, now: Timestamp, expiration_ms: i64, active_from: Offset) {
-        self.producers.retain(|_, producer| {
+        self.producers.retain(|producer| {
             producer.transaction_first_offset.is_some()
                 || producer.last_offset() >= Some(active_from)
                 || now.0.saturating_sub(producer.last_timestamp.0) < expiration_ms

@@ -80,7 +80,7 @@ pub(super) struct Producer {
     pub(super) last_timestamp: Timestamp,
     pub(super) transaction_first_offset: Option<Offset>,
     /// The last batches of this epoch, oldest first.
-    batches: VecDeque<BatchSequence>,
+    pub(super) batches: VecDeque<BatchSequence>,
 }
 
 impl Default for Producer {
@@ -128,8 +128,8 @@ impl Producer {
     }
 
     /// The snapshot entries: one per batch, or a single one without offsets if there is no batch.
-    pub(super) fn to_entries(
-        &self,
+    pub(super) fn into_entries(
+        self,
         producer_id: ProducerId,
     ) -> impl Iterator<Item = ProducerStateEntry> {
         let template = ProducerStateEntry {
@@ -144,7 +144,7 @@ impl Producer {
         };
         let last = self.batches.len().checked_sub(1);
         let entries =
-            self.batches.iter().enumerate().map(move |(index, batch)| ProducerStateEntry {
+            self.batches.into_iter().enumerate().map(move |(index, batch)| ProducerStateEntry {
                 last_sequence: batch.last_sequence,
                 last_offset: batch.last_offset,
                 offset_delta: batch.offset_delta,
@@ -152,7 +152,7 @@ impl Producer {
                 timestamp: if Some(index) == last { template.timestamp } else { batch.timestamp },
                 ..template
             });
-        self.batches.is_empty().then_some(template).into_iter().chain(entries)
+        last.is_none().then_some(template).into_iter().chain(entries)
     }
 
     pub(super) fn describe(&self, producer_id: ProducerId) -> ActiveProducer {

@@ -29,7 +29,8 @@ impl ProducerStates {
 
     /// The copied transactions that have no marker, the oldest first.
     pub fn mirrored_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
-        let open = self.transactions.open_producers().map(|id| (id, &self.producers[&id]));
+        let open =
+            self.transactions.open_producers().map(|id| (id, self.producer_in_transaction(id)));
         open.filter(|(_, producer)| producer.is_mirrored()).map(|(id, it)| it.describe(id))
     }
 
@@ -56,7 +57,7 @@ impl ProducerStates {
     /// The snapshot entry that keeps the end of a gap. It has no producer id.
     pub(super) fn gap_entry(&self) -> Option<ProducerStateEntry> {
         let last_offset = self.before_gap.as_ref()?.end.plus(-1);
-        let entry = Producer::default().to_entries(ProducerId::default()).next()?;
+        let entry = Producer::default().into_entries(ProducerId::default()).next()?;
         Some(ProducerStateEntry { last_offset, ..entry })
     }
 
@@ -68,7 +69,7 @@ impl ProducerStates {
     /// This replica may have copied batches of them in a range that a later leader had to skip.
     pub(super) fn before_local_batch(&mut self) {
         let oldest = self.transactions.open_producers().next();
-        if oldest.is_some_and(|id| self.producers[&id].is_mirrored())
+        if oldest.is_some_and(|id| self.producer_in_transaction(id).is_mirrored())
             && !bug!(FailoverKeepsTransactionsOpen)
         {
             self.drop_transactions();
@@ -76,7 +77,7 @@ impl ProducerStates {
     }
 
     fn drop_transactions(&mut self) {
-        self.producers.clear();
+        self.producers = Default::default();
         self.transactions = Default::default();
     }
 
@@ -89,17 +90,17 @@ impl ProducerStates {
         if header.is_gap() {
             self.replay_gap(header);
         } else if header.attributes.is_control() {
-            let marker = marker.filter(|_| self.producers.contains_key(&id))?;
+            let marker = marker.filter(|_| self.producers.get(id).is_some())?;
             return self.replay_marker(header, marker);
         } else if header.attributes.is_transactional() && header.has_producer_id() {
-            let open = self.producers.get(&id).and_then(|it| it.transaction_first_offset);
+            let open = self.producers.get(id).and_then(|it| it.transaction_first_offset);
             if open.is_none() {
                 self.transactions.begin(id, header.base_offset);
             }
             let first_offset = open.unwrap_or(header.base_offset);
-            self.producers.insert(id, Producer::mirrored(header, first_offset));
+            *self.producers.get_or_insert(id) = Producer::mirrored(header, first_offset);
         } else if header.has_producer_id() && bug!(MirrorKeepsProducerState) {
-            self.producers.entry(id).or_default().replay_batch(header);
+            self.producers.get_or_insert(id).replay_batch(header);
         }
         None
     }
