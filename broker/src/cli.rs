@@ -5,6 +5,7 @@
 //! which passes them in as a [`Process`].
 
 mod attached;
+mod cgroup;
 mod completions;
 mod configuration;
 mod dev;

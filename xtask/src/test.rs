@@ -130,6 +130,7 @@ const STEPS: &[Step] = &[
     Step { name: "containers: lint and render", level: Full, run: containers::lint },
     Step { name: "containers: processes", level: Full, run: containers::processes },
     Step { name: "containers: chart", level: Full, run: containers::chart },
+    Step { name: "containers: memory", level: Full, run: containers::memory },
     Step { name: "containers: wiped volumes", level: Full, run: containers::wiped_volumes },
     Step { name: "segments: DumpLogSegments", level: Standard, run: clients::dump_log_segments },
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },

@@ -28,6 +28,7 @@ mod initial_users;
 mod jvm_options;
 mod keys;
 mod listener;
+mod memory;
 mod peers;
 mod providers;
 mod quorum;
@@ -87,6 +88,7 @@ pub use jvm_options::jvm_kerberos_file;
 pub use keys::all as broker_keys;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
+pub use memory::{MemoryShares, Share};
 pub use peers::PeerSettings;
 pub(crate) use peers::{NodeLogin, PeerListener};
 pub use providers::Providers;
@@ -112,10 +114,6 @@ use sources::{FOREVER, Settings};
 
 /// The number of Raft heartbeats that a voter must miss before it starts an election.
 const HEARTBEATS_PER_ELECTION_TIMEOUT: u32 = 4;
-
-/// The limit that applies for `queued.max.request.bytes=-1`. Unlike in Kafka, it is never
-/// unbounded.
-const REQUEST_MEMORY_BYTES_DEFAULT: usize = 512 << 20;
 
 /// A node's validated configuration. A duration that Kafka treats as infinite is a hundred years
 /// here, or `None` if it disables a periodic task.
@@ -224,6 +222,9 @@ pub struct BrokerConfig {
     pub connections_max_idle: Duration,
     /// The memory limit for buffered requests.
     pub request_bytes_queued_max: usize,
+    /// The shares of `ottla.memory.bytes`.
+    #[doc(hidden)]
+    pub memory: MemoryShares,
     /// The size limit of a Fetch response.
     pub fetch_bytes_max: usize,
     /// `ottla.fetch.verify.every.read`.
@@ -352,8 +353,19 @@ impl BrokerConfig {
 
     #[doc(hidden)]
     pub fn load_with(sources: &Sources, logins: Logins) -> Result<Loaded, ConfigError> {
+        Self::load_within(sources, logins, None)
+    }
+
+    /// `memory_bytes` is the limit of the process's cgroup or machine.
+    #[doc(hidden)]
+    pub fn load_within(
+        sources: &Sources,
+        logins: Logins,
+        memory_bytes: Option<u64>,
+    ) -> Result<Loaded, ConfigError> {
         let mut settings = Settings::merge(sources)?;
-        let config = Self::from_settings(&mut settings, sources, logins);
+        let memory = MemoryShares::from_settings(&mut settings, memory_bytes);
+        let config = Self::from_settings(&mut settings, sources, logins, &memory);
         let config = config.map_err(|error| settings.redact(error))?;
         console::warn_of_open_names(&config, &mut settings);
         Ok(Loaded { config, warnings: settings.warnings })
@@ -374,6 +386,7 @@ impl BrokerConfig {
         settings: &mut Settings,
         sources: &Sources,
         logins: Logins,
+        memory: &MemoryShares,
     ) -> Result<Self, ConfigError> {
         let roles = Roles::from_settings(settings)?;
         let node_id = roles::node_id(settings)?;
@@ -456,14 +469,18 @@ impl BrokerConfig {
                 .boolean("ottla.compressed.batch.validation.enable"),
             log_cleaner_enable: settings.boolean("log.cleaner.enable"),
             log_cleaner_threads: settings.count("log.cleaner.threads")?,
-            log_cleaner_dedupe_buffer_size: settings.count("log.cleaner.dedupe.buffer.size")?,
+            log_cleaner_dedupe_buffer_size: settings
+                .count("log.cleaner.dedupe.buffer.size")?
+                .min(memory.bytes(Share::Cleaner)),
             log_cleaner_io_bytes_per_second_max: settings
                 .double("log.cleaner.io.max.bytes.per.second"),
             log_cleaner_backoff: settings.millis("log.cleaner.backoff.ms")?,
             producer_id_expiration: settings.millis("producer.id.expiration.ms")?,
             producer_id_expiration_check_interval: settings
                 .millis("producer.id.expiration.check.interval.ms")?,
-            remote_storage: RemoteStorageConfig::from_settings(settings, roles)?,
+            remote_storage: RemoteStorageConfig::from_settings(settings, roles)?.map(|it| {
+                RemoteStorageConfig { cache_bytes: memory.bytes(Share::RemoteCache), ..it }
+            }),
 
             socket_request_bytes_max: settings.count("socket.request.max.bytes")?,
             connections_max: settings.count("max.connections")?,
@@ -473,7 +490,8 @@ impl BrokerConfig {
                 system::resolve_host,
             )?,
             connections_max_idle: connections_max_idle(settings)?,
-            request_bytes_queued_max: request_bytes_queued_max(settings)?,
+            request_bytes_queued_max: memory.bytes(Share::Requests),
+            memory: memory.clone(),
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_verifies_every_read: settings.boolean("ottla.fetch.verify.every.read"),
             fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
@@ -591,13 +609,6 @@ fn connections_max_idle(settings: &Settings) -> Result<Duration, ConfigError> {
     match settings.number("connections.max.idle.ms") {
         ..0 => Ok(FOREVER),
         _ => settings.millis("connections.max.idle.ms"),
-    }
-}
-
-fn request_bytes_queued_max(settings: &Settings) -> Result<usize, ConfigError> {
-    match settings.number("queued.max.request.bytes") {
-        ..1 => Ok(REQUEST_MEMORY_BYTES_DEFAULT.max(settings.count("socket.request.max.bytes")?)),
-        _ => settings.count("queued.max.request.bytes"),
     }
 }
 

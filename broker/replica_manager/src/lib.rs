@@ -31,6 +31,7 @@ mod tail_cache;
 pub mod throttle;
 mod validation;
 
+use base::config::Share;
 use std::sync::{Arc, MutexGuard};
 
 use base::{
@@ -132,7 +133,10 @@ impl ReplicaManager {
             log_dirs: Arc::new(log_dirs),
             alter_partition: Arc::clone(&alter_partition),
             cut_off: Arc::default(),
-            batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
+            batch_validator: BatchValidator::new(
+                config.compressed_batch_validation_enable,
+                config.memory.bytes(Share::Validation),
+            ),
             throttles,
             fetchers: Arc::new(ReplicaFetcherManager::new(context, supervisor.clone())),
             directory_assignments: Arc::default(),

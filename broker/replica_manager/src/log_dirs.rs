@@ -163,7 +163,7 @@ impl LogManager {
             for error in dir.checkpoint_errors() {
                 warn!(error = %error, "ignoring an unreadable checkpoint file");
             }
-            let handle = LogDirHandle::new(dir, id, config.log_dir_reserve(), Arc::clone(&signals));
+            let handle = LogDirHandle::new(dir, id, &config, Arc::clone(&signals));
             handle.check_disk_space();
             handles.push(Arc::new(handle));
         }
@@ -471,7 +471,7 @@ impl Replay for ProducerStateReplay {
     }
 
     fn entries(&self) -> Option<Vec<ProducerStateEntry>> {
-        Some(self.states.entries().collect())
+        Some(self.states.snapshot())
     }
 }
 

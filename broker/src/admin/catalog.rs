@@ -37,6 +37,12 @@ metrics! {
         PROCESS_CPU: Counter = "process_cpu_seconds";
         /// Resident memory, in bytes. It excludes the page cache, which holds the logs.
         PROCESS_RESIDENT_MEMORY: Gauge = "process_resident_memory_bytes";
+        /// The memory budget: the least of `ottla.memory.bytes` and the limits of the cgroup and the machine.
+        MEMORY_BUDGET: Gauge = "ottla_memory_budget_bytes";
+        /// The limit of each share of that budget, as of the node's start.
+        MEMORY_SHARE_LIMIT: Gauge = "ottla_memory_share_limit_bytes" { share };
+        /// The memory in use of the shares `requests` and `responses`, at whose limits clients wait.
+        MEMORY_SHARE_USED: Gauge = "ottla_memory_share_used_bytes" { share };
         /// Virtual memory, in bytes.
         PROCESS_VIRTUAL_MEMORY: Gauge = "process_virtual_memory_bytes";
         /// Threads of the operating system.

@@ -8,6 +8,7 @@ mod controllers;
 pub(super) mod groups;
 mod logins;
 mod logs;
+mod memory;
 mod mirrors;
 mod process;
 mod quotas;
@@ -83,6 +84,7 @@ pub(super) async fn scrape(
     quotas::write(&broker.metrics, &mut page);
     certificates::write(&broker.tls, &mut page);
     logins::write(&broker.authenticator, &mut page);
+    memory::write(broker, &mut page);
     security::write(broker, &mut page);
     page.finish()
 }

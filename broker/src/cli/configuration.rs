@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use base::config::{BrokerConfig, ConfigError, Loaded, Logins, Sources, read_text};
 use clap::Args;
 
-use super::{Process, host_name};
+use super::{Process, cgroup, host_name};
 
 /// The sources of a node's configuration.
 #[derive(Clone, Debug, Args)]
@@ -39,9 +39,12 @@ impl Configuration {
         logins: Logins,
     ) -> Result<Loaded, ConfigError> {
         let sources = self.sources(process)?;
-        let loaded = BrokerConfig::load_with(&sources, logins)?;
+        let memory = cgroup::own_memory();
+        let loaded = BrokerConfig::load_within(&sources, logins, memory)?;
         match host_name::to_advertise(&loaded.config, &sources.hostname, host_name::canonical) {
-            Some(hostname) => BrokerConfig::load_with(&Sources { hostname, ..sources }, logins),
+            Some(hostname) => {
+                BrokerConfig::load_within(&Sources { hostname, ..sources }, logins, memory)
+            }
             None => Ok(loaded),
         }
     }

@@ -3,6 +3,7 @@
 //!
 //! Each runs on its own task at its own interval, and does its disk I/O on the blocking pool.
 
+use base::config::Share;
 use std::{sync::Arc, time::Duration};
 
 use base::{
@@ -45,6 +46,7 @@ pub(super) fn start(
     supervisor: &Supervisor,
 ) -> Vec<JoinHandle<()>> {
     let config = &broker.config;
+    storage::limit_idle_buffers(config.memory.bytes(Share::ReadBuffers));
     let sync_interval = config.log_flush_scheduler_interval.unwrap_or(SYNC_CHECK_INTERVAL);
     let reporter = Arc::clone(&publisher);
     let reopen = move |_| {

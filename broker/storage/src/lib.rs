@@ -51,7 +51,7 @@ pub use log_dir::{
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
 pub use properties;
-pub use read_buffer::release_idle_buffers;
+pub use read_buffer::{limit_idle_buffers, release_idle_buffers};
 pub use replay::{Replay, read_marker};
 pub use txn_index::{AbortedLookup, AbortedTxn};
 pub use walk::Hole;

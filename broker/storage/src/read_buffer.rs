@@ -20,7 +20,7 @@ use protocol::sync::Mutex;
 /// The largest buffer that comes from the allocator.
 const ALLOCATED_BYTES_MAX: usize = 64 << 10;
 
-/// The limit on the total size of the idle buffers.
+/// The default limit on the total size of the idle buffers.
 const POOLED_BYTES_MAX: usize = 256 << 20;
 
 static POOL: BufferPool = BufferPool::new();
@@ -31,6 +31,11 @@ pub fn release_idle_buffers() {
     POOL.release_idle();
 }
 
+/// Sets the limit on the total size of the process's idle read buffers.
+pub fn limit_idle_buffers(bytes: usize) {
+    POOL.pooled().bytes_max = bytes;
+}
+
 #[derive(Debug)]
 struct BufferPool(Mutex<Pooled>);
 
@@ -39,13 +44,19 @@ struct Pooled {
     /// The idle buffers, oldest first, each with the period in which it was returned.
     buffers: VecDeque<(MmapMut, u64)>,
     bytes: usize,
+    bytes_max: usize,
     /// The number of calls to [`BufferPool::release_idle`].
     period: u64,
 }
 
 impl BufferPool {
     const fn new() -> Self {
-        Self(Mutex::new(Pooled { buffers: VecDeque::new(), bytes: 0, period: 0 }))
+        Self(Mutex::new(Pooled {
+            buffers: VecDeque::new(),
+            bytes: 0,
+            bytes_max: POOLED_BYTES_MAX,
+            period: 0,
+        }))
     }
 
     /// Takes the buffer that was used last, so that the others become idle.
@@ -58,7 +69,7 @@ impl BufferPool {
 
     fn put(&self, buffer: MmapMut) {
         let mut pooled = self.pooled();
-        if pooled.bytes + buffer.len() <= POOLED_BYTES_MAX {
+        if pooled.bytes + buffer.len() <= pooled.bytes_max {
             let period = pooled.period;
             pooled.bytes += buffer.len();
             pooled.buffers.push_back((buffer, period));

@@ -465,7 +465,7 @@ fn unlimited_values_map_to_finite_limits_or_none() {
     let config = config.unwrap().config;
     assert_eq!(config.connections_max_idle, FOREVER);
     assert_eq!(config.log_flush_scheduler_interval, None);
-    assert_eq!(config.request_bytes_queued_max, REQUEST_MEMORY_BYTES_DEFAULT);
+    assert_eq!(config.request_bytes_queued_max, 512 << 20);
     let limits: Vec<_> = config.connections_per_ip_overrides.into_values().collect();
     assert_eq!(limits, [5, 6]);
 }

@@ -10,6 +10,7 @@ use client::frame::ReadAhead;
 use futures_util::future::{BoxFuture, poll_immediate};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
+    sync::OwnedSemaphorePermit,
     time::{Instant, timeout},
 };
 
@@ -97,6 +98,8 @@ struct Body {
     /// The bytes of the body for which memory has been granted.
     granted: usize,
     permit: MemoryPermit,
+    /// Covers the buffer's capacity beyond `granted`.
+    spare: Option<OwnedSemaphorePermit>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -148,7 +151,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.body.is_none() {
             let Some(length) = self.length().await? else { return Ok(None) };
             self.prefix = LengthPrefix::default();
-            self.body = Some(Body { length, granted: 0, permit: MemoryPermit::default() });
+            self.body =
+                Some(Body { length, granted: 0, spare: None, permit: MemoryPermit::default() });
         }
         self.fill().await?;
         let Body { length, permit, .. } = self.body.take().expect("set above, and filled");
@@ -229,9 +233,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         body.permit.merge(more);
         body.granted += step;
         if buffer.capacity() < body.granted + LENGTH_BYTES {
-            // Capacity beyond the grant uses no physical memory until it is written, and avoids
-            // copies.
-            buffer.reserve((length - granted).min(STEP_BYTES_MAX) + LENGTH_BYTES);
+            // Capacity beyond the grant avoids copies. It counts, because the allocator reuses resident pages.
+            let ahead = (length - granted).min(STEP_BYTES_MAX) - step;
+            body.spare = (ahead > 0).then(|| budget.try_acquire_spare(ahead)).flatten();
+            buffer.reserve(step + body.spare.as_ref().map_or(0, |_| ahead) + LENGTH_BYTES);
         }
     }
 

@@ -16,6 +16,8 @@ pub struct MemoryBudget {
     kibibytes: Arc<Semaphore>,
     total: u32,
     overdraft: Arc<Semaphore>,
+    /// For the capacity of buffers beyond their permits, a quarter of the total.
+    spare_kibibytes: Arc<Semaphore>,
 }
 
 /// Memory taken from a budget, and returned on drop.
@@ -63,6 +65,7 @@ impl MemoryBudget {
             kibibytes: Arc::new(Semaphore::new(permits)),
             total,
             overdraft: Arc::new(Semaphore::new(1)),
+            spare_kibibytes: Arc::new(Semaphore::new(permits / 4)),
         }
     }
 
@@ -105,6 +108,25 @@ impl MemoryBudget {
         let wanted = kibibytes(bytes).min(left);
         let permits = Arc::clone(&self.kibibytes).try_acquire_many_owned(wanted);
         MemoryPermit { kibibytes: permits.ok(), overdraft: None }
+    }
+
+    /// Turns a reservation into the permit for the `bytes` that were used. Dropping it first would
+    /// give its memory to a waiter.
+    pub fn settle(&self, mut reserved: MemoryPermit, bytes: usize) -> MemoryPermit {
+        let mut permit = reserved.split(bytes.next_multiple_of(1024));
+        if permit.bytes() < bytes {
+            permit.merge(self.acquire_up_to(bytes - permit.bytes()));
+        }
+        permit
+    }
+
+    /// Allows a buffer to be allocated ahead of its bytes. A refusal costs copies, but no wait.
+    pub(super) fn try_acquire_spare(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.spare_kibibytes).try_acquire_many_owned(kibibytes(bytes)).ok()
+    }
+
+    pub fn used_bytes(&self) -> usize {
+        (self.total as usize * 1024).saturating_sub(self.free_bytes())
     }
 
     /// Whether more than half of the budget is in use.

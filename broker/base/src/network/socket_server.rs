@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::{ListenerKind, MemoryBudget, address_rates::AddressRates, creation_rate::CreationRate};
 use crate::{
     config::{
-        BrokerConfig,
+        BrokerConfig, Share,
         dynamic::{ConnectionLimits, DynamicConfig},
     },
     metrics::Metrics,
@@ -20,9 +20,6 @@ use crate::{
 /// The minimum request size limit on a controller listener, even if `socket.request.max.bytes` is
 /// lower. It equals that key's default.
 const QUORUM_REQUEST_BYTES_MAX: usize = 100 << 20;
-
-/// The memory budget for the responses of all connections. Fetch responses shrink as it fills.
-const RESPONSE_MEMORY_BYTES: usize = 512 << 20;
 
 /// The most lists of all transactions that are built at once. They count towards the budget
 /// only once they are complete.
@@ -62,6 +59,7 @@ impl SocketServer {
         quotas: Arc<QuotaManager>,
         connections_max: usize,
     ) -> Self {
+        let responses_max = config.memory.bytes(Share::Responses);
         let queued_max = config.request_bytes_queued_max;
         Self {
             static_limits: Arc::new(dynamic.values().connections.clone()),
@@ -76,7 +74,7 @@ impl SocketServer {
             controller_request_memory: MemoryBudget::new(queued_max.max(QUORUM_REQUEST_BYTES_MAX)),
             login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
             controller_login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
-            response_memory: MemoryBudget::new(RESPONSE_MEMORY_BYTES),
+            response_memory: MemoryBudget::new(responses_max),
             coordinator_listings: Arc::new(Semaphore::new(COORDINATOR_LISTINGS_MAX)),
         }
     }
@@ -92,7 +90,7 @@ impl SocketServer {
 
     /// The request memory budget for a kind of listener. Controller listeners have their own, so
     /// that producers cannot delay heartbeats or Raft messages.
-    pub(super) fn request_memory(&self, kind: ListenerKind) -> &MemoryBudget {
+    pub fn request_memory(&self, kind: ListenerKind) -> &MemoryBudget {
         match kind {
             ListenerKind::Broker => &self.request_memory,
             ListenerKind::Controller => &self.controller_request_memory,

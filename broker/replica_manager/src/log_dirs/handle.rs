@@ -12,7 +12,7 @@ use std::{
 };
 
 use base::{
-    config::Reserve,
+    config::{BrokerConfig, Share},
     metrics::{Histogram, HistogramSnapshot},
     network::MemoryBudget,
     runtime::{
@@ -115,7 +115,7 @@ impl LogDirHandle {
     pub(super) fn new(
         dir: Arc<LogDir>,
         id: DirectoryId,
-        reserve: Reserve,
+        config: &BrokerConfig,
         signals: Arc<ReplicaSignals>,
     ) -> Self {
         let sync_times = Arc::<Histogram>::default();
@@ -127,12 +127,14 @@ impl LogDirHandle {
             set_aside: Mutex::default(),
             id,
             is_cordoned: AtomicBool::new(false),
-            disk_space: DiskSpace::new(reserve),
+            disk_space: DiskSpace::new(config.log_dir_reserve()),
             space: Mutex::default(),
             sync_queue: Mutex::default(),
             timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX.get()),
             consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX.get())),
-            unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX.get()),
+            unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX.get().min(
+                config.memory.bytes(Share::UnreplicatedBatches) / config.log_dirs.len().max(1),
+            )),
             reads_ahead: Semaphore::new(READS_AHEAD_MAX),
             rolls: Semaphore::new(ROLLS_MAX.get()),
             checks: Semaphore::new(CHECKS_MAX.get()),

@@ -146,7 +146,7 @@ impl Partition {
             Operation::Close,
             |state| {
                 state.retire(ErrorCode::NotLeaderOrFollower);
-                Ok((state.log.working_copy(), Vec::from_iter(state.replica.producers().entries())))
+                Ok((state.log.working_copy(), state.replica.producers().snapshot()))
             },
             |(mut log, producers)| log.close(&producers),
             |_, result| Ok(result),

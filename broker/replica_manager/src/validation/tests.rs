@@ -224,7 +224,7 @@ fn skipping_validation_applies_only_where_the_records_are_not_needed() {
     let crc = protocol::records::crc32c(&sent[21..]);
     sent[17..21].copy_from_slice(&crc.to_be_bytes());
     let skipping = |sent: &BytesMut, settings: &[(&str, &str)]| {
-        let validator = BatchValidator::new(false);
+        let validator = BatchValidator::new(false, 1 << 30);
         let checking = validator.check(sent.clone(), Arc::new(config(settings)), true, NOW);
         checking.now_or_never().expect("a small batch is validated inline")
     };
@@ -305,7 +305,7 @@ fn large_decompression_moves_to_the_blocking_pool() {
     runtime.unwrap().block_on(async {
         let (release, released) = std::sync::mpsc::channel::<()>();
         let _occupied = base::runtime::blocking::spawn(move || released.recv());
-        let validator = BatchValidator::new(true);
+        let validator = BatchValidator::new(true, 1 << 30);
         let check = |size| {
             let sent = zeros(size, Compression::Zstd);
             Box::pin(validator.check(sent, Arc::new(config(&[])), true, NOW))

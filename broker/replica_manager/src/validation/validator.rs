@@ -19,10 +19,6 @@ const INLINE_COMPRESSED_BYTES_MAX: Limit = limit!(64 << 10, 64..=512);
 /// How much is decompressed on an async worker before the batch moves to the blocking pool.
 const INLINE_DECOMPRESSED_BYTES_MAX: Limit = limit!(256 << 10, 64..=2048);
 
-/// The memory of all validations on the blocking pool, in MiB. Each reserves the worst case of its
-/// codecs; one that needs more than this runs alone.
-const VALIDATION_MEMORY_MIB: u32 = 1024;
-
 /// The most validations that run on the blocking pool at a time, however little memory they need.
 const VALIDATIONS_MAX: u32 = 16;
 
@@ -31,13 +27,17 @@ const VALIDATIONS_MAX: u32 = 16;
 pub struct BatchValidator {
     /// `ottla.compressed.batch.validation.enable`.
     validates_compressed: bool,
+    /// The memory of all validations on the blocking pool. Each reserves the worst case of its
+    /// codecs; one that needs more than the total runs alone.
     memory_mib: Arc<Semaphore>,
+    total_mib: u32,
 }
 
 impl BatchValidator {
-    pub(crate) fn new(validates_compressed: bool) -> Self {
-        let memory_mib = Arc::new(Semaphore::new(VALIDATION_MEMORY_MIB as usize));
-        Self { validates_compressed, memory_mib }
+    pub(crate) fn new(validates_compressed: bool, memory_bytes: usize) -> Self {
+        let total_mib = u32::try_from(memory_bytes >> 20).unwrap_or(u32::MAX).max(1);
+        let memory_mib = Arc::new(Semaphore::new(total_mib as usize));
+        Self { validates_compressed, memory_mib, total_mib }
     }
 
     /// [`ProducedBatch::check`], without long work on the caller's thread.
@@ -63,7 +63,7 @@ impl BatchValidator {
         }
         let mib = u32::try_from(batch.memory_bytes_max(&config).div_ceil(1 << 20));
         let mib = mib.unwrap_or(u32::MAX);
-        let mib = mib.clamp(VALIDATION_MEMORY_MIB / VALIDATIONS_MAX, VALIDATION_MEMORY_MIB);
+        let mib = mib.clamp(self.total_mib.div_ceil(VALIDATIONS_MAX), self.total_mib);
         let permit = Arc::clone(&self.memory_mib).acquire_many_owned(mib).await;
         let permit = permit.expect("the semaphore is never closed");
         let checking = blocking::spawn(move || {

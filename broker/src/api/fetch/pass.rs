@@ -18,7 +18,7 @@ use replica_manager::{
     fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
     partition::{FetchOrigin, FetchWaiter, Reader},
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{
     Fetch,
@@ -37,6 +37,13 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// A consumer's response may use at most the free response memory divided by this, so that slow
 /// consumers never exhaust the budget.
 const FREE_MEMORY_DIVISOR: usize = 8;
+
+/// The reservation for a consumer's first batch, which ignores the limits: the default size limit of a batch.
+const FIRST_BATCH_BYTES: usize = 1 << 20;
+
+/// How long a consumer waits for that reservation, before it gets a response without records. Clients
+/// time out after 30 s.
+const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The result of one pass over the partitions of the fetch.
 pub(super) struct ReadPass<'a> {
@@ -169,17 +176,24 @@ impl<'a> Fetch<'a> {
         follower_to_update: Option<FetchOrigin>,
         waits: &mut Waits,
     ) -> ReadPass<'a> {
+        let mut first_batch = self.reserve_first_batch().await;
         let started_at = Instant::now();
         let mut pass = ReadPass {
             results: Vec::with_capacity(partitions.len()),
             partitions,
             bytes: 0,
             permit: MemoryPermit::default(),
-            urgent: false,
+            urgent: first_batch.is_none(),
             throttles: PassThrottles::new(&self.broker.replicas.throttles, self.follower),
         };
         let mut budget = YieldBudget::start();
-        let bytes_max = self.limits.bytes_max.min(self.free_bytes() / FREE_MEMORY_DIVISOR);
+        // A turn is worth more than one small batch.
+        let assured =
+            |turn: &Option<_>| turn.as_ref().map_or(0, |_| FIRST_BATCH_BYTES / FREE_MEMORY_DIVISOR);
+        let bytes_max = self
+            .limits
+            .bytes_max
+            .min((self.free_bytes() / FREE_MEMORY_DIVISOR).max(assured(&first_batch)));
         let mut authorized = BTreeMap::new();
         for requested in pass.partitions.iter() {
             budget.maybe_yield().await;
@@ -190,17 +204,21 @@ impl<'a> Fetch<'a> {
             }
             let left = ReadLimits {
                 // Concurrent fetches use the same budget.
-                bytes_max: bytes_max.saturating_sub(pass.bytes).min(self.free_bytes()),
+                bytes_max: bytes_max
+                    .saturating_sub(pass.bytes)
+                    .min(self.free_bytes().max(assured(&first_batch))),
                 // The first batch of the first non-empty partition ignores the limits, so that an
                 // oversized batch cannot block the consumer (KIP-74).
-                first_whole: pass.bytes == 0,
+                first_whole: first_batch.is_some(),
             };
             // Reserve the memory before a possibly slow disk read, so that concurrent fetches
             // account for it.
             let requested_bytes =
                 usize::try_from(requested.max_bytes).unwrap_or(0).min(left.bytes_max);
             let memory = &self.broker.socket_server.response_memory;
-            let reserved = self.follower.is_none().then(|| memory.acquire_up_to(requested_bytes));
+            let mut reserved = self
+                .follower
+                .map_or_else(|| memory.acquire_up_to(requested_bytes), |_| MemoryPermit::default());
             let result = match self
                 .read_partition(
                     requested,
@@ -220,14 +238,31 @@ impl<'a> Fetch<'a> {
             };
             let bytes = result.batches.size_in_bytes();
             pass.bytes += bytes;
-            drop(reserved);
-            pass.permit.merge(memory.acquire_up_to(bytes));
+            if bytes > 0 {
+                reserved.merge(first_batch.take().unwrap_or_default());
+                pass.permit.merge(memory.settle(reserved, bytes));
+            }
             // Another pass would have to wait for the throttle again.
             let was_admitted = matches!(result.throttling, Throttling::Admitted(_)) && bytes > 0;
             pass.urgent |= was_admitted || result.redirects();
             pass.results.push(result);
         }
         pass
+    }
+
+    /// Consumers take turns once the budget is exhausted. `None` if no turn has come in time.
+    async fn reserve_first_batch(&self) -> Option<MemoryPermit> {
+        let (memory, nothing) =
+            (&self.broker.socket_server.response_memory, MemoryPermit::default());
+        match self.follower {
+            Some(_) => Some(nothing),
+            None if memory.free_bytes() >= FIRST_BATCH_BYTES => {
+                Some(memory.acquire_up_to(FIRST_BATCH_BYTES))
+            }
+            None => {
+                timeout(MEMORY_WAIT_MAX, memory.acquire(FIRST_BATCH_BYTES, &nothing)).await.ok()
+            }
+        }
     }
 
     /// The memory available to this response. Followers are exempt: they are few, and slow

@@ -98,7 +98,7 @@ metadata::config_keys! {
     "log.cleaner.threads": Int = "1", at_least(0), cluster_wide;
     /// The limit on all cleaners' combined I/O, in bytes per second.
     "log.cleaner.io.max.bytes.per.second": Double = "1.7976931348623157E308", cluster_wide;
-    /// The total size of all cleaners' offset maps, in bytes.
+    /// The total size of all cleaners' offset maps, in bytes. The default shrinks with `ottla.memory.bytes`.
     "log.cleaner.dedupe.buffer.size": Long = "134217728", cluster_wide;
     /// The total size of all cleaners' I/O buffers, in bytes.
     "log.cleaner.io.buffer.size": Int = "524288", at_least(0), cluster_wide, ignored(NO_BUFFER);

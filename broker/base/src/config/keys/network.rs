@@ -44,7 +44,7 @@ metadata::config_keys! {
     /// The limit on queued requests. At the limit, the broker stops reading from connections.
     "queued.max.requests": Int = "500", at_least(1), high, ignored(NOT_YET);
     /// The memory limit for buffered requests, in bytes. At the limit, the broker stops reading
-    /// from connections. -1 means 512 MiB, or `socket.request.max.bytes` if that is larger.
+    /// from connections. -1 means a share of `ottla.memory.bytes`, up to 512 MiB.
     "queued.max.request.bytes": Long = "-1";
     /// The number of Kafka's network threads.
     "num.network.threads": Int = "3",

@@ -122,7 +122,11 @@ metadata::config_keys! {
     /// `ottla.remote.storage.option.NAME`, such as `ottla.remote.storage.option.aws_region`. Their
     /// values are never shown.
     "ottla.remote.storage.url": String = null, high;
+    /// The node's memory budget, in bytes, from which its buffers and caches take their shares. It is at most the
+    /// limit of the node's cgroup or machine, which -1 selects. Set it if other programs share that limit.
+    "ottla.memory.bytes": Long = "-1", at_least(-1);
     /// The memory in which a broker caches chunks and indexes of remote segments, in bytes.
+    /// The default shrinks with `ottla.memory.bytes`.
     "ottla.remote.cache.bytes": Long = "268435456", at_least(1);
     /// The interval between uploads of the groups' committed offsets, in milliseconds. A restored
     /// cluster gets the offsets of the last upload.

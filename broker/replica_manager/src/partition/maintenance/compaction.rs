@@ -81,7 +81,7 @@ impl Partition {
                     "a compaction starts during a transaction",
                     producers.first_unstable_offset().is_some()
                 );
-                Ok(Vec::from_iter(producers.entries()))
+                Ok(producers.snapshot())
             },
             move |producers| match Cleaner::start(log, &producers, memory_bytes, hash_key) {
                 // The log has moved to another log directory since it was selected.

@@ -37,7 +37,7 @@ pub(super) async fn produce(
     partition: Arc<Partition>,
     values: Range<u8>,
 ) -> Result<Records, ErrorCode> {
-    let (validator, mut written) = (BatchValidator::new(true), Records::new());
+    let (validator, mut written) = (BatchValidator::new(true, 1 << 30), Records::new());
     for value in values {
         let (batch, context) = (batch(Offset(0), value), ProduceContext::default());
         let result = partition.append(&validator, batch, Acks::All, context, NOW).await;

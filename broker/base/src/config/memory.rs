@@ -1,0 +1,172 @@
+//! The node's one memory budget, of which each large buffer and cache gets a share.
+//!
+//! The shares add up to five eighths of the memory beyond [`RESERVED_BYTES`]. The rest is for the state
+//! that grows with partitions, producers and connections, and for the page cache.
+
+use std::collections::BTreeMap;
+
+use super::sources::Settings;
+
+const KEY: &str = "ottla.memory.bytes";
+
+/// For the code, the stacks, and the caches and memtables of the two RocksDB stores.
+const RESERVED_BYTES: u64 = 64 << 20;
+
+/// A use of memory with a limit of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Share {
+    Requests,
+    Responses,
+    ReadBuffers,
+    UnreplicatedBatches,
+    Validation,
+    Cleaner,
+    RemoteCache,
+}
+
+impl Share {
+    pub const ALL: [Self; 7] = [
+        Self::Requests,
+        Self::Responses,
+        Self::ReadBuffers,
+        Self::UnreplicatedBatches,
+        Self::Validation,
+        Self::Cleaner,
+        Self::RemoteCache,
+    ];
+
+    /// The label in the metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Requests => "requests",
+            Self::Responses => "responses",
+            Self::ReadBuffers => "read_buffers",
+            Self::UnreplicatedBatches => "unreplicated_batches",
+            Self::Validation => "validation",
+            Self::Cleaner => "cleaner",
+            Self::RemoteCache => "remote_cache",
+        }
+    }
+
+    /// The key that replaces the share.
+    fn key(self) -> Option<&'static str> {
+        match self {
+            Self::Requests => Some("queued.max.request.bytes"),
+            Self::Cleaner => Some("log.cleaner.dedupe.buffer.size"),
+            Self::RemoteCache => Some("ottla.remote.cache.bytes"),
+            _ => None,
+        }
+    }
+
+    /// Beyond the limit, memory is of more use in the page cache.
+    fn of(self, budget: u64) -> u64 {
+        let (sixteenths, mib_max) = match self {
+            Self::Requests | Self::Responses => (2, 512),
+            Self::RemoteCache => (2, 256),
+            Self::ReadBuffers => (1, 256),
+            Self::UnreplicatedBatches | Self::Validation => (1, 1024),
+            Self::Cleaner => (1, 128),
+        };
+        (divisible(budget) / 16 * sixteenths).min(mib_max << 20)
+    }
+}
+
+/// Even the smallest node must hold a few batches.
+fn divisible(budget: u64) -> u64 {
+    budget.saturating_sub(RESERVED_BYTES).max(RESERVED_BYTES / 2)
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemoryShares {
+    /// `ottla.memory.bytes`.
+    configured: Option<u64>,
+    /// The limit of the cgroup or the machine.
+    available: Option<u64>,
+    overrides: BTreeMap<Share, u64>,
+}
+
+impl MemoryShares {
+    pub(super) fn from_settings(settings: &mut Settings, available: Option<u64>) -> Self {
+        let positive = |key: &str| {
+            u64::try_from(settings.number(key)).ok().filter(|it| *it > 0 && settings.is_set(key))
+        };
+        let overrides =
+            Share::ALL.into_iter().filter_map(|it| Some((it, positive(it.key()?)?))).collect();
+        let shares = Self { configured: positive(KEY), available, overrides };
+        for key in shares.budget().map(|it| shares.excessive_keys(it)).unwrap_or_default() {
+            settings.warn(key, "the node may run out of memory; remove the key, so that it gets a share of the node's memory");
+        }
+        shares
+    }
+
+    /// `None` for a node in another program, unless that sets the key.
+    pub fn budget(&self) -> Option<u64> {
+        self.configured.into_iter().chain(self.available).min()
+    }
+
+    pub fn bytes(&self, share: Share) -> usize {
+        usize::try_from(self.within(share, self.budget().unwrap_or(u64::MAX))).unwrap_or(usize::MAX)
+    }
+
+    /// The keys with which the shares exceed a limit.
+    pub fn excessive_keys(&self, limit: u64) -> Vec<&'static str> {
+        let budget = limit.min(self.configured.unwrap_or(limit));
+        let sum =
+            Share::ALL.into_iter().map(|it| self.within(it, budget)).fold(0, u64::saturating_add);
+        let raised = self
+            .overrides
+            .iter()
+            .filter(|(share, bytes)| sum > divisible(limit) && **bytes > share.of(budget));
+        raised.filter_map(|(share, _)| share.key()).collect()
+    }
+
+    fn within(&self, share: Share, budget: u64) -> u64 {
+        self.overrides.get(&share).copied().unwrap_or_else(|| share.of(budget))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{BrokerConfig, Loaded, Logins, Sources};
+
+    fn load(sets: &[&str], mib: u64) -> Loaded {
+        let sources =
+            Sources { sets: sets.iter().map(ToString::to_string).collect(), ..Sources::default() };
+        BrokerConfig::load_within(&sources, Logins::Required, Some(mib << 20)).unwrap()
+    }
+
+    #[test]
+    fn shares_follow_the_lower_of_the_key_and_the_limit() {
+        for (sets, mib) in [
+            (&[][..], 256),
+            (&["ottla.memory.bytes=268435456"], 8192),
+            (&["ottla.memory.bytes=9000000000"], 256),
+        ] {
+            let Loaded { config, warnings } = load(sets, mib);
+            assert_eq!(
+                Share::ALL.map(|it| config.memory.bytes(it) >> 20),
+                [24, 24, 12, 12, 12, 12, 24]
+            );
+            assert_eq!(
+                (
+                    config.request_bytes_queued_max,
+                    config.log_cleaner_dedupe_buffer_size,
+                    warnings.len()
+                ),
+                (24 << 20, 12 << 20, 0)
+            );
+        }
+        assert_eq!(load(&[], 1 << 20).config.request_bytes_queued_max, 512 << 20);
+    }
+
+    #[test]
+    fn key_replaces_its_share_and_warns_if_it_does_not_fit() {
+        let Loaded { config, warnings } = load(
+            &["queued.max.request.bytes=200000000", "log.cleaner.dedupe.buffer.size=1000000"],
+            256,
+        );
+        assert_eq!(config.request_bytes_queued_max, 200_000_000);
+        assert!(matches!(&warnings[..], [only] if only.starts_with("queued.max")), "{warnings:?}");
+    }
+}
