@@ -447,7 +447,7 @@ export interface OffsetChange {
   lag: Long
 }
 
-export interface SubjectVersion {
+export interface SubjectVersion extends Response {
   version: number
   versions: number[]
   id: number
