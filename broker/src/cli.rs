@@ -17,6 +17,7 @@ mod format;
 mod host_name;
 mod import;
 mod kafka;
+mod kafka_data;
 mod logging;
 mod man_pages;
 mod recover;

@@ -81,7 +81,7 @@ pub use environment::is_container;
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
 pub use groups::group_layers;
-pub use image::is_image_file;
+pub use image::{is_image_file, is_image_log_dir};
 pub(crate) use initial_users::InitialPassword;
 pub use initial_users::InitialUser;
 pub use jvm_options::jvm_kerberos_file;
@@ -367,6 +367,7 @@ impl BrokerConfig {
         let memory = MemoryShares::from_settings(&mut settings, memory_bytes);
         let config = Self::from_settings(&mut settings, sources, logins, &memory);
         let config = config.map_err(|error| settings.redact(error))?;
+        security::check_open_controllers(&config, &mut settings)?;
         console::warn_of_open_names(&config, &mut settings);
         Ok(Loaded { config, warnings: settings.warnings })
     }

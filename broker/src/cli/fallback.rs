@@ -11,44 +11,43 @@ use std::{
     path::PathBuf,
 };
 
-use base::config::{ConfigError, Loaded, read_text};
+use base::config::read_text;
 use storage::properties;
 use tracing::{error, warn};
 
-use super::{Process, configuration::Configuration};
+use super::{Error, Exit, configuration::Configuration};
 
 const KEY: &str = "ottla.config.fallback.file";
 
-/// A valid file's text, and the path for its copy.
+/// The text of a configuration file, and the paths that it lists in the key.
 pub(super) struct Fallback {
-    path: PathBuf,
     text: String,
-}
-
-/// Loads the configuration, or else its last valid copy.
-pub(super) fn load(
-    configuration: &Configuration,
-    process: &Process,
-) -> Result<(Loaded, Option<Fallback>), ConfigError> {
-    let loaded = configuration.load(process);
-    match (loaded, Fallback::of(configuration)) {
-        (Ok(loaded), fallback) => Ok((loaded, fallback)),
-        (Err(error), None) => Err(error),
-        (Err(error), Some(Fallback { path, .. })) => {
-            let copy = Configuration { config: Some(path.clone()), ..configuration.clone() };
-            let Ok(loaded) = copy.load(process) else { return Err(error) };
-            error!(%error, copy = %path.display(), "the configuration is invalid; starting with the last valid one");
-            Ok((loaded, None))
-        }
-    }
+    path: PathBuf,
+    others: Vec<PathBuf>,
 }
 
 impl Fallback {
-    fn of(configuration: &Configuration) -> Option<Self> {
+    pub(super) fn of(configuration: &Configuration) -> Option<Self> {
         // A pipe can be read only once.
         let text = read_text(configuration.config.as_ref().filter(|path| path.is_file())?).ok()?;
         let value = properties::parse(&text).ok()?.into_iter().rfind(|it| it.key == KEY)?.value;
-        (!value.trim().is_empty()).then(|| Self { path: value.trim().into(), text })
+        let mut paths =
+            value.split(',').map(str::trim).filter(|it| !it.is_empty()).map(PathBuf::from);
+        Some(Self { text, path: paths.next()?, others: paths.collect() })
+    }
+
+    /// The file to start with instead, if a changed configuration may have caused the error.
+    pub(super) fn after(self, error: &Error) -> Option<PathBuf> {
+        let (text, path) = [self.path]
+            .into_iter()
+            .chain(self.others)
+            .find_map(|it| Some((read_text(&it).ok()?, it)))?;
+        let is_invalid = error.exit() == Exit::Usage
+            || matches!(error, Error::Node(base::error::Error::Listen { .. }));
+        (is_invalid && text != self.text).then(|| {
+  error!(%error, copy = %path.display(), "the configuration is invalid; starting with the last valid one");
+  path
+ })
     }
 
     pub(super) fn save(&self) {

@@ -11,7 +11,7 @@ use tracing::warn;
 
 use crate::{DirectoryFormatted, FormatMode, InitialControllers, format_node};
 
-use super::{Error, Process, configuration::Configuration, unwritable};
+use super::{Error, Process, configuration::Configuration, kafka_data, unwritable};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -88,6 +88,7 @@ impl Format {
         for warning in warnings {
             warn!("{warning}");
         }
+        kafka_data::refuse(&config)?;
         ClusterId::check(&self.cluster_id).map_err(Error::Usage)?;
         let initial = self.initial_controllers()?;
         for (position, text) in self.add_scram.iter().enumerate() {

@@ -79,6 +79,15 @@ enum Phase {
 impl Import {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
         let env = Env::production(process.quorum_runtime.clone());
+        // A mounted source must not become the default target. Any variable of the user's overrides this one.
+        if self.nodes.config.is_empty()
+            && self
+                .sources
+                .iter()
+                .any(|it| base::config::is_image_log_dir(it, &process.environment))
+        {
+            process.environment.insert(0, ("KAFKA_LOG_DIR".to_owned(), "data".to_owned()));
+        }
         let (cluster, configs) = self.nodes.load(&process)?;
         let sources = self.sources.clone();
         let read = move |progress: &Progress| SourceSecurity::read(&sources, progress);

@@ -12,8 +12,8 @@ use tracing::{info, warn};
 use crate::{Node, node::advertised_check};
 
 use super::{
-    Error, Process, attached, configuration::Configuration, fallback, logging::LogFormat,
-    systemd::Systemd, unwritable,
+    Error, Process, attached, configuration::Configuration, fallback::Fallback, kafka_data,
+    logging::LogFormat, systemd::Systemd, unwritable,
 };
 
 const EXAMPLES: &str = "\
@@ -37,19 +37,32 @@ pub(super) struct Start {
 }
 
 impl Start {
-    pub(super) async fn run(self, process: Process) -> Result<(), Error> {
+    pub(super) async fn run(mut self, mut process: Process) -> Result<(), Error> {
         // An attached node inherits NOTIFY_SOCKET, but is not the service's main process.
         let systemd = Systemd { is_main_process: !self.attached };
-        let result = self.run_node(process, systemd).await;
+        let mut fallback = Fallback::of(&self.configuration);
+        let mut result = self.run_node(&mut process, systemd, &mut fallback).await;
+        if let Err(error) = &result
+            && let Some(copy) = fallback.and_then(|it| it.after(error))
+        {
+            self.configuration.config = Some(copy);
+            result = self.run_node(&mut process, systemd, &mut None).await;
+        }
         if let Err(error) = &result {
             systemd.failed(error);
         }
         result
     }
 
-    async fn run_node(self, mut process: Process, systemd: Systemd) -> Result<(), Error> {
-        let (Loaded { config, warnings }, fallback) =
-            fallback::load(&self.configuration, &process)?;
+    /// A successful start takes `fallback`.
+    async fn run_node(
+        &self,
+        process: &mut Process,
+        systemd: Systemd,
+        fallback: &mut Option<Fallback>,
+    ) -> Result<(), Error> {
+        let Loaded { config, warnings } = self.configuration.load(process)?;
+        kafka_data::refuse(&config)?;
         for warning in warnings {
             warn!("{warning}");
         }
@@ -68,6 +81,7 @@ impl Start {
         systemd.starting();
         let env = Env::production(process.quorum_runtime.clone());
         let net = Arc::clone(&env.net);
+        let explain = |error| unwritable::explain(error, &config, &process.environment);
         let node = tokio::select! {
             biased;
             () = &mut process.stop => {
@@ -75,9 +89,9 @@ impl Start {
                 info!("stopped before the node was up");
                 return Ok(());
             }
-            started = Box::pin(Node::start(config.clone(), env)) => started.map_err(|error| unwritable::explain(error, &config, &process.environment))?,
+            started = Box::pin(Node::start(config.clone(), env)) => started.map_err(explain)?,
         };
-        if let Some(fallback) = fallback {
+        if let Some(fallback) = fallback.take() {
             fallback.save();
         }
         systemd.ready(config.node_id, node.cluster_id());

@@ -41,6 +41,14 @@ impl Settings {
             (own, other) => own.unwrap_or_else(|| other.unwrap_or(fallback).to_owned()),
         };
         let keys = match text("keyTab").filter(|_| is_on("useKeyTab")) {
+            // Java tries the cache first. A keytab is preferred here, because its tickets are renewed.
+            Some(path)
+                if is_on("useTicketCache")
+                    && !path.starts_with("file:")
+                    && !std::path::Path::new(&path).exists() =>
+            {
+                Keys::TicketCache(text("ticketCache"))
+            }
             // Java also takes a URL.
             Some(path) => Keys::Keytab(
                 path.trim_start_matches("file://").trim_start_matches("file:").to_owned(),

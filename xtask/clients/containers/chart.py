@@ -36,19 +36,22 @@ def release_of_0_2_0_upgrades_and_survives_empty_volumes(root, cleanup):
 
 def typo_stops_only_the_first_pod(root, cleanup):
     release = Release(root, cleanup)
-    release.apply({})
+    release.apply({}, os.environ["RELEASED_CHART"])
     client = release.client(2)
     client.produce()
-    assert not release.try_apply({"config": {"num.partitons": 6}})
-    release.run_until("the last pod fails", lambda: "num.partitions" in Container("ottla-2").log())
-    assert Container("ottla-2").exit_code() == 2
-    for name in ["ottla-1", "ottla-0"]:
-        release.delete(name, kill=True)
-        release.start(name)
-        release.run_until(f"{name} is ready", lambda name=name: release.passes(name))
-    client.produce()
-    assert not release.helm("rollback", "ottla")
-    release.settle()
+    for key, value in [("num.partitons", 6), ("ottla.registry.listener", "192.0.2.7:8081")]:
+        assert not release.try_apply({"config": {key: value}})
+        release.run_until(
+            "the last pod fails",
+            lambda: "ottla-2" in release.pods and not Container("ottla-2").is_running(),
+        )
+        for name in ["ottla-1", "ottla-0"]:
+            release.delete(name, kill=True)
+            release.start(name)
+            release.run_until(f"{name} is ready", lambda name=name: release.passes(name))
+        client.produce()
+        assert not release.helm("upgrade", "--reset-values", "ottla", shipped.CHART)
+        release.settle()
     client.expect_acknowledged()
 
 

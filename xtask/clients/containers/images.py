@@ -65,7 +65,11 @@ def manuals_command_runs_a_node_with_a_console(root, cleanup):
     # The data stays where it is when a volume of Kafka's images appears.
     container = Container.run("ottla", *flags, "--volume=other:/bitnami").wait_until_healthy()
     client.expect_acknowledged()
-    assert "the data is not on the volume at /bitnami" in container.log()
+    container.stop()
+    Container.run("ottla", *flags, "--workdir=/opt/kafka/bin").wait_until_healthy()
+    client.expect_acknowledged()
+    container = Container.run("other", "--volume=temporary:/tmp").wait_until_healthy()
+    assert "is not on the volume at /tmp" in container.log()
     assert podman("run", "--rm", engine.IMAGE, "--version").startswith("ottla ")
 
 
@@ -86,9 +90,11 @@ def unusable_definitions_stop_with_their_remedy(root, cleanup):
     cleanup.callback(engine.remove_all, root)
     root.chmod(0o755)
     (root / "init.sh").touch()
+    (root / "kafka/__cluster_metadata-0").mkdir(parents=True)
     for flags, remedy in [
         (f"--volume={root}:/var/lib/kafka/data", "chown -R 1000:1000"),
         (f"--volume={root}:/docker-entrypoint-initdb.d", "init container"),
+        (f"--volume={root}/kafka:/var/lib/kafka/data", "ottla import"),
         ("--volume=a:/bitnami --volume=b:/var/lib/kafka", "KAFKA_LOG_DIRS"),
         ("-e KAFKA_BROKER_ID=2 -e KAFKA_ZOOKEEPER_CONNECT=zoo:2181", "QUORUM_VOTERS"),
     ]:

@@ -11,4 +11,7 @@ if [[ ${1-} == start ]] && compgen -G '/docker-entrypoint-initdb.d/*.sh' >/dev/n
         "and run them in an init container, or with the command: bash -c 'SCRIPT && exec ottla start'" >&2
     exit 2
 fi
+if [[ ${1-} == start && -n ${KAFKA_CREATE_TOPICS-} ]]; then
+    echo "warning: KAFKA_CREATE_TOPICS has no effect; create the topics with kafka-topics in an init container" >&2
+fi
 exec ottla "$@"

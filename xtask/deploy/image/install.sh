@@ -38,7 +38,7 @@ for scripts in /etc/{kafka,confluent}/docker; do
 done
 script '' /opt/bitnami/scripts/kafka/setup.sh
 script "exec $here/entrypoint.sh start" /etc/{kafka,confluent}/docker/launch /opt/bitnami/scripts/kafka/run.sh /run.sh
-for file in /etc/kafka/kafka.properties /opt/{kafka/config{,/kraft},bitnami/kafka/config}/server.properties; do
+for file in /etc/kafka/{kafka,server,kraft/server}.properties /opt/{kafka/config{,/kraft},bitnami/kafka/config}/server.properties; do
     echo '# The node reads any keys in this file. Its variables override them.' | install -D -m 644 /dev/stdin "$file"
 done
 

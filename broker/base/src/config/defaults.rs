@@ -129,6 +129,7 @@ fn complete_listeners(
             continue;
         }
         let address = Address::new(host, controller_port(settings, &listeners));
+        settings.has_implied_controller_listener = true;
         settings.append("listeners", &format!("{name}://{address}"))?;
         let map = parse_protocols(&settings.text(PROTOCOL_MAP).unwrap_or_default());
         if settings.is_set(PROTOCOL_MAP) && map.is_ok_and(|map| !map.contains_key(name)) {

@@ -17,12 +17,14 @@ use super::{
 };
 
 /// The image has some of these files, without any key, for scripts that name or extend them.
-const FILES: [&str; 7] = [
+const FILES: [&str; 9] = [
     "/mnt/shared/config/server.properties",
     "/etc/kafka/docker/server.properties",
     "/opt/kafka/config/server.properties",
     "/opt/kafka/config/kraft/server.properties",
     "/etc/kafka/kafka.properties",
+    "/etc/kafka/server.properties",
+    "/etc/kafka/kraft/server.properties",
     "/bitnami/kafka/config/server.properties",
     "/opt/bitnami/kafka/config/server.properties",
 ];
@@ -37,21 +39,30 @@ const LOG_DIRS: [(&str, &str); 4] = [
 
 /// Ottla's own default, below the image's working directory.
 const OWN_LOG_DIR: &str = "/var/lib/ottla/data";
+const OWN_VOLUME: &str = "/var/lib/ottla";
 
 /// Whether a node reads this file even without `--config`.
 #[must_use]
 pub fn is_image_file(path: &Path, environment: &[(String, String)]) -> bool {
-    is_container(environment) && FILES.iter().any(|file| path == Path::new(file))
+    is_container(environment)
+        && path.canonicalize().is_ok_and(|path| FILES.iter().any(|file| path == Path::new(file)))
+}
+
+/// Whether a volume for this directory would become the default log directory.
+#[must_use]
+pub fn is_image_log_dir(path: &Path, environment: &[(String, String)]) -> bool {
+    is_container(environment) && LOG_DIRS.iter().any(|(_, top)| path.starts_with(top))
 }
 
 /// The file system of a container.
 #[derive(Clone, Copy)]
 pub(super) struct Image<'a> {
     read: &'a dyn Fn(&Path) -> io::Result<String>,
+    default_log_dir: &'a str,
 }
 
 impl Image<'_> {
-    pub(super) const REAL: Self = Self { read: &system::read_text };
+    pub(super) const REAL: Self = Self { read: &system::read_text, default_log_dir: "data" };
 
     /// The path and the text of the one file that has keys.
     pub(super) fn mounted_file(self) -> Result<Option<(PathBuf, String)>, ConfigError> {
@@ -76,7 +87,15 @@ impl Image<'_> {
 
     /// Makes a mounted volume the default log directory. A directory that has data always wins.
     pub(super) fn apply_log_dir(self, settings: &mut Settings) -> Result<(), ConfigError> {
-        let mounted = self.mounted_log_dirs();
+        let mounts = self.mounts();
+        let is_on = |path: &str, top: &str| {
+            mounts.iter().any(|it| {
+                Path::new(path).starts_with(&it.point) && Path::new(&it.point).starts_with(top)
+            })
+        };
+        let mounted: Vec<_> =
+            LOG_DIRS.into_iter().filter(|(dir, top)| is_on(dir, top)).map(|it| it.0).collect();
+        let origin = Origin::Environment(IN_CONTAINER.to_owned());
         let key = if settings.is_set("log.dirs") { "log.dirs" } else { "log.dir" };
         if !settings.is_set(key) && !mounted.is_empty() {
             let with_data: Vec<_> = [OWN_LOG_DIR]
@@ -92,9 +111,18 @@ impl Image<'_> {
                     mounted.join(" and ")
                 )));
             };
-            settings.set_default_from(key, dir, Origin::Environment(IN_CONTAINER.to_owned()))?;
+            settings.set_default_from(key, dir, origin.clone())?;
         }
-        let used = settings.overrides().remove(key).unwrap_or_default();
+        // After a script's `cd`, the default `./data` would be on no volume.
+        let relative = std::path::absolute(self.default_log_dir)
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        if is_on(OWN_LOG_DIR, OWN_VOLUME) && !is_on(&relative, "/") && !self.is_formatted(&relative)
+        {
+            settings.set_default_from(key, OWN_LOG_DIR, origin)?;
+        }
+        let used = settings.overrides().remove(key).unwrap_or(relative);
         // Versions before 0.3.0 ignored the mounted file.
         let is_from_file = matches!(settings.origin(key), Some(Origin::File(..)));
         if is_from_file
@@ -106,12 +134,17 @@ impl Image<'_> {
                 settings.describe(key)
             )));
         }
-        if let Some(unused) = mounted.first().filter(|_| {
-            !LOG_DIRS.iter().any(|(dir, top)| mounted.contains(dir) && used.contains(top))
-        }) {
-            settings.warn(key, &format!(
-                "the data is not on the volume at {unused}, and may be removed with the container; to keep it, \
-                 move it there and set KAFKA_LOG_DIRS={unused}"));
+        let holds = |mount: &Mount, dir: &str| {
+            mount.is_lasting
+                && std::path::absolute(dir.trim()).is_ok_and(|it| it.starts_with(&mount.point))
+        };
+        let defaults = || LOG_DIRS.iter().map(|it| it.0).chain([OWN_LOG_DIR]);
+        if !mounts.iter().any(|it| used.split(',').any(|dir| holds(it, dir)))
+            && let Some(unused) = mounts.iter().find(|it| defaults().any(|dir| holds(it, dir)))
+        {
+            settings.warnings.push(format!(
+                "the data in {used} is not on the volume at {}, and may be removed with the container; set \
+                 KAFKA_LOG_DIRS to a directory on a volume, and move any data there", unused.point));
         }
         Ok(())
     }
@@ -122,15 +155,27 @@ impl Image<'_> {
             .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
     }
 
-    fn mounted_log_dirs(self) -> Vec<&'static str> {
+    /// All but the root.
+    fn mounts(self) -> Vec<Mount> {
         let table = (self.read)(Path::new("/proc/self/mountinfo")).unwrap_or_default();
-        let points: Vec<&Path> =
-            table.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new).collect();
-        let is_mounted = |(dir, top): &(&str, &str)| {
-            points.iter().any(|point| Path::new(dir).starts_with(point) && point.starts_with(top))
+        let parse = |line: &str| {
+            let mut fields = line.split(' ').skip(3);
+            let (source, point) = (fields.next()?, fields.next().filter(|it| *it != "/")?);
+            // Engines name an anonymous volume with 64 hexadecimal digits.
+            let is_anonymous = source.split('/').any(|it| it.len() == 64);
+            Some(Mount {
+                point: point.to_owned(),
+                is_lasting: !is_anonymous && !line.contains(" - tmpfs "),
+            })
         };
-        LOG_DIRS.into_iter().filter(is_mounted).map(|(dir, _)| dir).collect()
+        table.lines().filter_map(parse).collect()
     }
+}
+
+struct Mount {
+    point: String,
+    /// Whether the next container probably gets the same volume.
+    is_lasting: bool,
 }
 
 #[cfg(test)]
@@ -155,14 +200,16 @@ mod tests {
             (format!("{formatted}/meta.properties"), String::new()),
         ];
         let mut settings = Settings::default();
-        Image { read: &reader(&files) }.apply_log_dir(&mut settings).ok()?;
+        Image { read: &reader(&files), default_log_dir: "/opt/data" }
+            .apply_log_dir(&mut settings)
+            .ok()?;
         Some((settings.overrides().remove("log.dir").unwrap_or_default(), settings.warnings.len()))
     }
 
     #[test]
     fn data_goes_to_the_mounted_volume_unless_it_is_elsewhere() {
         for (mounts, formatted, expected) in [
-            ("/ /tmp /var/lib /var/lib/ottla /bitnami/kafka/config", "", Some(("", 0))),
+            ("/ /tmp /var/lib /var/lib/ottla /bitnami/kafka/config", "", Some((OWN_LOG_DIR, 0))),
             ("/var/lib/ottla /var/lib/kafka", "", Some(("/var/lib/kafka/data", 0))),
             ("/bitnami/kafka", "", Some(("/bitnami/kafka/data", 0))),
             ("/bitnami", OWN_LOG_DIR, Some((OWN_LOG_DIR, 1))),
@@ -185,7 +232,10 @@ mod tests {
                 .zip(texts)
                 .map(|(path, text)| ((*path).to_owned(), text.to_owned()))
                 .collect();
-            Image { read: &reader(&files) }.mounted_file().map(|file| file.map(|it| it.1)).ok()
+            Image { read: &reader(&files), default_log_dir: "/opt/data" }
+                .mounted_file()
+                .map(|file| file.map(|it| it.1))
+                .ok()
         };
         assert_eq!(mounted(["# none", ""]), Some(None));
         assert_eq!(mounted(["node.id=2", "# none"]), Some(Some("node.id=2".to_owned())));

@@ -1,9 +1,9 @@
 //! The security settings of a node as a whole: TLS, SASL, its own logins and the authorizer.
 
 use super::{
-    AuthorizerSettings, ConfigError, Logins, PeerSettings, Roles, SaslSettings, TlsSettings,
-    endpoints::Endpoints, image_secrets, jvm_options::JvmOptions, restrictions, rules,
-    sources::Settings,
+    AuthorizerSettings, BrokerConfig, ConfigError, Logins, PeerSettings, Roles, SaslSettings,
+    SecurityProtocol, TlsSettings, endpoints::Endpoints, image_secrets, jvm_options::JvmOptions,
+    quorum::is_loopback, restrictions, rules, sources::Settings,
 };
 
 pub(super) struct Security {
@@ -62,4 +62,32 @@ impl Security {
         let authorizer = AuthorizerSettings::from_settings(settings, endpoints, has_other_voters)?;
         Ok(Self { tls, sasl, peers, authorizer })
     }
+}
+
+/// A plaintext controller listener lets anyone who reaches it administer a cluster whose clients need a
+/// login. It stops the start only where it would silently take the place of a ZooKeeper.
+pub(super) fn check_open_controllers(
+    config: &BrokerConfig,
+    settings: &mut Settings,
+) -> Result<(), ConfigError> {
+    let open = config.listeners.iter().find(|it| {
+        config.is_controller_listener(&it.name)
+            && it.protocol == SecurityProtocol::Plaintext
+            && !is_loopback(&it.host)
+    });
+    let Some(open) = open.filter(|_| config.requires_login() && config.authorizer.is_none()) else {
+        return Ok(());
+    };
+    let message = format!(
+        "clients need a login, but anyone who reaches {open} can administer the cluster; give {} a protocol \
+         with a login in listener.security.protocol.map",
+        open.name
+    );
+    if settings.names_zookeeper && settings.has_implied_controller_listener {
+        return Err(ConfigError::Rule(format!(
+            "{message}, or accept this by adding it to listeners"
+        )));
+    }
+    settings.warnings.push(message);
+    Ok(())
 }

@@ -132,6 +132,8 @@ pub(crate) struct Settings {
     /// Whether the node has no `--config`. It may have the mounted file of a container.
     pub(crate) is_single_node: bool,
     pub(super) has_bitnami_variables: bool,
+    pub(super) names_zookeeper: bool,
+    pub(super) has_implied_controller_listener: bool,
     strict: bool,
 }
 
@@ -179,6 +181,7 @@ impl Settings {
         }
         if settings.is_single_node {
             if let Some(connect) = assignments.iter().find(|set| set.key == zookeeper::CONNECT) {
+                settings.names_zookeeper = true;
                 zookeeper::check(&settings, &connect.text)?;
             }
             defaults::apply(&mut settings, is_container)?;

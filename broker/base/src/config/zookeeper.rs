@@ -41,7 +41,8 @@ pub(super) fn check(settings: &Settings, connect: &str) -> Result<(), ConfigErro
     Err(ConfigError::Rule(format!(
         "{CONNECT} is set, but Ottla has no ZooKeeper, so each broker would form a cluster of its own. If this is \
          the only broker, remove the key (KAFKA_ZOOKEEPER_CONNECT). Otherwise give each broker its own id, the same \
-         CLUSTER_ID, and KAFKA_CONTROLLER_QUORUM_VOTERS=1@HOST1:9099,2@HOST2:9099,3@HOST3:9099"
+         CLUSTER_ID, and KAFKA_CONTROLLER_QUORUM_VOTERS=1@HOST1:9099,2@HOST2:9099,3@HOST3:9099; \
+         a broker that has already run alone needs a new volume"
     )))
 }
 

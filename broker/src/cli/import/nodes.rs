@@ -24,7 +24,7 @@ pub(super) struct Nodes {
     /// The server.properties of a new node. Repeat it for every node, also for those on other
     /// machines. Without it, the cluster is a single node with its data in ./data.
     #[arg(long, short, value_name = "FILE")]
-    config: Vec<PathBuf>,
+    pub(super) config: Vec<PathBuf>,
     /// Set a key on all nodes, overriding the files and the environment. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = crate::cli::configuration::without_units)]
     sets: Vec<String>,

@@ -93,6 +93,11 @@ impl Operations {
         self.operation.is_empty() && !self.producer && !self.consumer
     }
 
+    /// Whether `--producer` or `--consumer` is given, and has no operation on this type.
+    pub(crate) fn is_role_without(&self, of: ResourceType) -> bool {
+        (self.producer || self.consumer) && self.of_type(of).is_err()
+    }
+
     /// Each resource with each of its operations.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgGroup, Args};
 use client::Admin;
-use protocol::acl::{Acl, AclFilter, Operation, Permission, ResourceType};
+use protocol::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, Permission, ResourceType};
 
 use super::{
     connection::Connection,
@@ -51,6 +51,9 @@ pub struct Acls {
     /// How the names of the resources are matched.
     #[arg(long, default_value = "literal", ignore_case = true)]
     resource_pattern_type: Pattern,
+    /// Older manuals write `--cluster kafka-cluster`.
+    #[arg(hide = true, value_parser = [CLUSTER_NAME], requires = "cluster")]
+    cluster_name: Option<String>,
     #[command(flatten)]
     resources: Resources,
     #[command(flatten)]
@@ -81,7 +84,9 @@ impl Acls {
     }
 
     fn acls(&self) -> Result<Vec<Acl>, Error> {
-        let resources = self.resources.required()?;
+        let mut resources = self.resources.required()?;
+        // As in Kafka, `--producer` skips a group.
+        resources.retain(|(of, _)| !self.operations.is_role_without(*of));
         let operations = match self.operations.is_empty() {
             true => resources.into_iter().map(|it| (it, Operation::All)).collect(),
             false => self.operations.on(&resources)?,

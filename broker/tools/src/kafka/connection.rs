@@ -1,5 +1,6 @@
 //! The flags that name a cluster, and client properties from files and flags.
 
+use super::text::join;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -56,7 +57,11 @@ impl Connection {
         client_id: Option<&str>,
         context: &Context,
     ) -> Result<Cluster, Error> {
-        properties.insert("bootstrap.servers".to_owned(), self.bootstrap_server.clone());
+        let servers = self
+            .bootstrap_server
+            .split(',')
+            .map(|it| if it.starts_with(':') { format!("localhost{it}") } else { it.to_owned() });
+        properties.insert("bootstrap.servers".to_owned(), join(servers, ","));
         properties
             .entry("client.id".to_owned())
             .or_insert_with(|| client_id.unwrap_or("adminclient-1").to_owned());

@@ -52,6 +52,9 @@ pub struct ConsoleConsumer {
     /// Exit if no record arrives for this long.
     #[arg(long)]
     timeout_ms: Option<u64>,
+    /// Skip a record that the deserializer refuses.
+    #[arg(long)]
+    skip_message_on_error: bool,
     /// read_committed or read_uncommitted.
     #[arg(long)]
     isolation_level: Option<String>,
@@ -68,7 +71,7 @@ pub struct ConsoleConsumer {
     /// Only the default formatter is supported.
     #[arg(long, value_parser = ["org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"])]
     formatter: Option<String>,
-    /// Kafka's class for a string, a short, an integer or a long.
+    /// Kafka's class for a string, a short, an integer, a long or a double.
     #[arg(long, value_name = "CLASS")]
     key_deserializer: Option<String>,
     /// Likewise.
@@ -131,13 +134,19 @@ impl ConsoleConsumer {
         properties
             .extend(self.isolation_level.clone().map(|it| ("isolation.level".to_owned(), it)));
         let options = options(&properties, context).map_err(Error::Usage)?;
+        if let Some(ms) = self.timeout_ms {
+            properties.insert("default.api.timeout.ms".to_owned(), ms.to_string());
+        }
         let cluster =
             self.connection.open_with(properties, Some("console-consumer"), context).await?;
         let source = progress.source.insert(self.source(cluster, options)?);
         let mut last_at = Instant::now();
         while progress.count != self.max_messages {
             if let Some(record) = progress.unprinted.front() {
-                context.output.write_all(&formatter.line(record)?)?;
+                match formatter.line(record) {
+                    Err(error) if self.skip_message_on_error => context.warn(error),
+                    line => context.output.write_all(&line?)?,
+                }
                 context.output.flush()?;
                 progress.unprinted.pop_front();
                 (progress.count, last_at) = (progress.count + 1, Instant::now());

@@ -53,6 +53,13 @@ pub struct ConsumerGroups {
     /// Compute new offsets for groups without members.
     #[arg(long, group = "action", requires_all = ["groups", "topics", "target"])]
     reset_offsets: bool,
+    /// Delete a group's offsets of the topics.
+    #[arg(long, group = "action", requires_all = ["groups", "topics"])]
+    #[arg(conflicts_with_all = ["all_groups", "all_topics", "dry_run", "target"])]
+    delete_offsets: bool,
+    /// How long to wait for the cluster, in milliseconds.
+    #[arg(long)]
+    timeout: Option<u32>,
     /// A group. May be repeated.
     #[arg(long, group = "groups")]
     group: Vec<String>,
@@ -93,7 +100,10 @@ impl ConsumerGroups {
         if has_filter && !self.list {
             return Err(Error::Usage("only --list takes values of --state and --type".to_owned()));
         }
-        let cluster = self.connection.open(&context).await?;
+        let properties = self
+            .connection
+            .properties(self.timeout.map(|ms| format!("default.api.timeout.ms={ms}")).as_slice())?;
+        let cluster = self.connection.open_with(properties, None, &context).await?;
         let admin = Admin::new(cluster.clone());
         let mut groups: Vec<GroupId> = self.group.iter().map(|it| it.as_str().into()).collect();
         if self.list || self.all_groups {
@@ -106,6 +116,9 @@ impl ConsumerGroups {
         }
         if self.delete {
             return delete(&admin, &groups, &mut context).await;
+        }
+        if self.delete_offsets {
+            return self.delete_offsets(&admin, &groups, &mut context).await;
         }
         let lookup = OffsetLookup { admin, isolation: Isolation::ReadUncommitted };
         if self.reset_offsets {
@@ -224,16 +237,8 @@ impl ConsumerGroups {
         }
     }
 
-    async fn reset(
-        &self,
-        lookup: &OffsetLookup,
-        groups: &[GroupId],
-        context: &mut Context,
-    ) -> Result<(), Error> {
-        let (admin, mut named, mut rows) = (&lookup.admin, BTreeSet::new(), Vec::new());
-        if !self.execute && !self.dry_run {
-            context.warn("no offset is changed without --execute");
-        }
+    async fn named_partitions(&self, admin: &Admin) -> Result<BTreeSet<TopicPartition>, Error> {
+        let mut named = BTreeSet::new();
         for Scope { topic, partitions } in &self.topic {
             let all: Vec<_> =
                 admin.describe_topic(topic).await?.partitions.keys().copied().collect();
@@ -245,6 +250,43 @@ impl ConsumerGroups {
             named
                 .extend(wanted.map(|partition| TopicPartition { topic: topic.clone(), partition }));
         }
+        Ok(named)
+    }
+
+    async fn delete_offsets(
+        &self,
+        admin: &Admin,
+        groups: &[GroupId],
+        context: &mut Context,
+    ) -> Result<(), Error> {
+        let partitions = Vec::from_iter(self.named_partitions(admin).await?);
+        for id in groups {
+            admin
+                .delete_consumer_group_offsets(id, &partitions)
+                .await?
+                .into_values()
+                .collect::<Result<(), _>>()?;
+            context
+                .line(format_args!("Request succeeded for deleting offsets from group {id}.\n"))?;
+            let rows = partitions.iter().map(|at| {
+                vec![at.topic.to_string(), at.partition.to_string(), "Successful".to_owned()]
+            });
+            context.table(&[PARTITION[1], PARTITION[2], ("STATUS", 0)], rows)?;
+        }
+        Ok(())
+    }
+
+    async fn reset(
+        &self,
+        lookup: &OffsetLookup,
+        groups: &[GroupId],
+        context: &mut Context,
+    ) -> Result<(), Error> {
+        let (admin, mut rows) = (&lookup.admin, Vec::new());
+        if !self.execute && !self.dry_run {
+            context.warn("no offset is changed without --execute");
+        }
+        let named = self.named_partitions(admin).await?;
         for (id, group) in admin.describe_consumer_groups(groups).await {
             match group {
                 Ok(GroupDescription { state, .. }) if !matches!(&*state, "Empty" | "Dead") => {

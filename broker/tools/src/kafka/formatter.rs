@@ -5,14 +5,17 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use client::ConsumerRecord;
 
-use super::connection::{Properties, is_true};
+use super::{
+    connection::{Properties, is_true},
+    text::java_double,
+};
 use crate::{Context, Error};
 
 /// The parts that `print.PART` selects, in their order on the line.
 const PARTS: [&str; 7] = ["timestamp", "partition", "offset", "epoch", "headers", "key", "value"];
 
-/// The size of a big-endian integer, or `None` for text.
-type Deserializer = Option<usize>;
+/// The size of a big-endian number and the text of its bits, or `None` for text.
+type Deserializer = Option<(usize, fn(i64) -> String)>;
 
 #[derive(Debug)]
 pub(super) struct Formatter {
@@ -79,14 +82,14 @@ impl Formatter {
         match (bytes, deserializer) {
             (None, _) => Ok(self.null_literal.clone().into()),
             (Some(bytes), None) => Ok(bytes.to_vec()),
-            (Some(bytes), Some(size)) if bytes.len() == size => {
+            (Some(bytes), Some((size, text))) if bytes.len() == size => {
                 let number =
                     bytes[1..].iter().fold(i64::from(bytes[0].cast_signed()), |sum, byte| {
                         sum << 8 | i64::from(*byte)
                     });
-                Ok(number.to_string().into())
+                Ok(text(number).into())
             }
-            (Some(bytes), Some(size)) => Err(Error::Usage(format!(
+            (Some(bytes), Some((size, _))) => Err(Error::Usage(format!(
                 "the deserializer needs {size} bytes, but a record has {}",
                 bytes.len()
             ))),
@@ -97,9 +100,12 @@ impl Formatter {
 fn deserializer(class: &str) -> Result<Deserializer, Error> {
     match class.trim().trim_start_matches("org.apache.kafka.common.serialization.") {
         "" | "StringDeserializer" | "UUIDDeserializer" => Ok(None),
-        "ShortDeserializer" => Ok(Some(2)),
-        "IntegerDeserializer" => Ok(Some(4)),
-        "LongDeserializer" => Ok(Some(8)),
+        "ShortDeserializer" => Ok(Some((2, |it| it.to_string()))),
+        "IntegerDeserializer" => Ok(Some((4, |it| it.to_string()))),
+        "LongDeserializer" => Ok(Some((8, |it| it.to_string()))),
+        "DoubleDeserializer" => {
+            Ok(Some((8, |bits| java_double(f64::from_bits(bits.cast_unsigned())))))
+        }
         _ => Err(Error::Usage(format!(
             "the deserializer {class} is not supported; `ottla consume` decodes records with schemas"
         ))),

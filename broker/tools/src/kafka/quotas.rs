@@ -10,7 +10,7 @@ use protocol::{
 
 use super::{
     configs::{Changes, DEFAULT, EntityType},
-    text::join,
+    text::{java_double, join},
 };
 use crate::{Context, Error, printable, producer_flags::parse_value};
 
@@ -123,12 +123,4 @@ fn credential(user: &str, mechanism: ScramMechanism, text: &str) -> Option<NewSc
         _ => before.strip_prefix("iterations=")?.strip_suffix(',')?.parse().ok()?,
     };
     Some(NewScramCredential::new(user, mechanism, password).iterations(iterations))
-}
-
-fn java_double(value: f64) -> String {
-    match format!("{value:E}") {
-        _ if (1e-3..1e7).contains(&value) => format!("{value:?}"),
-        text if text.contains('.') => text,
-        text => text.replace('E', ".0E"),
-    }
 }

@@ -65,3 +65,11 @@ pub(super) fn constant(name: &str) -> String {
     }
     text
 }
+
+pub(super) fn java_double(value: f64) -> String {
+    match format!("{value:E}") {
+        _ if value == 0.0 || (1e-3..1e7).contains(&value.abs()) => format!("{value:?}"),
+        text if text.contains('.') => text,
+        text => text.replace('E', ".0E"),
+    }
+}

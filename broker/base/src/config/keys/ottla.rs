@@ -155,8 +155,9 @@ metadata::config_keys! {
     /// read any cluster as their principals.
     "ottla.mirror.kerberos.keytabs": List = "";
     /// A path at which `ottla start --config FILE` keeps a copy of the file after each successful start. If the
-    /// file is invalid later, the node logs the error and starts with the copy. The key is read only from that file.
-    "ottla.config.fallback.file": String = null;
+    /// file is invalid later, the node logs the error and starts with the copy. Further paths are tried if there
+    /// is no copy. The key is read only from that file.
+    "ottla.config.fallback.file": List = "";
     /// The time within which a new connection to a SASL listener must log in, in milliseconds.
     "ottla.sasl.login.timeout.ms": Int = "10000", at_least(1);
     /// The number of metadata log entries between two snapshots.

@@ -46,9 +46,19 @@ data:
     log.dirs=/var/lib/ottla/data{{ range untilStep 1 (int $.Values.persistence.disks) 1 }},/var/lib/ottla-{{ . }}/data{{ end }}
     {{- /* An update starts with the last pod, which must fail on an invalid file and so stop the update. */}}
     {{- if lt (add1 $id) $replicas }}
-    {{ $fallback }}
+    {{ $fallback }},/etc/ottla/{{ $name }}-{{ $id }}.previous
     {{- end }}
     {{- $shared | nindent 4 }}
+  {{- /* A pod of chart 0.2.0, or one that was the last, has kept no copy of its file. */}}
+  {{- range dig "spec" "volumes" list (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $id)) }}
+  {{- if eq .name "config" }}
+  {{- $files := (lookup "v1" "ConfigMap" $.Release.Namespace .configMap.name).data | default dict }}
+  {{- $suffix := ternary "previous" "properties" (eq .configMap.name (include "ottla.configName" $)) }}
+  {{- with get $files (printf "%s-%d.%s" $name $id $suffix) }}
+  {{ $name }}-{{ $id }}.previous: {{ toJson . }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
   {{- end }}
   {{- range $ordinal := until (ternary (int .Values.controllers) 0 $isDedicated) }}
   {{- $pod := printf "%s-%d" (include "ottla.controllerName" $) $ordinal }}

@@ -7,7 +7,7 @@ metadata:
   name: {{ include "ottla.fullname" . }}
   {{- include "ottla.metadata" . | nindent 2 }}
   annotations:
-    # The pods of an earlier revision cannot be created without it.
+    # The pods of an earlier revision need these three objects.
     helm.sh/resource-policy: keep
 ---
 {{- end }}
@@ -15,6 +15,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $role | quote }}
+  annotations:
+    helm.sh/resource-policy: keep
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
 ---
@@ -22,6 +24,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $role | quote }}
+  annotations:
+    helm.sh/resource-policy: keep
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role | quote }}}
 subjects:
   - {kind: ServiceAccount, name: {{ include "ottla.serviceAccountName" . }}, namespace: {{ .Release.Namespace | quote }}}
