@@ -97,6 +97,8 @@ struct Body {
     length: usize,
     /// The bytes of the body for which memory has been granted.
     granted: usize,
+    /// The size of the grant that is pending, or else of the last one.
+    step: usize,
     permit: MemoryPermit,
     /// Covers the buffer's capacity beyond `granted`.
     spare: Option<OwnedSemaphorePermit>,
@@ -151,8 +153,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.body.is_none() {
             let Some(length) = self.length().await? else { return Ok(None) };
             self.prefix = LengthPrefix::default();
-            self.body =
-                Some(Body { length, granted: 0, spare: None, permit: MemoryPermit::default() });
+            self.body = Some(Body {
+                length,
+                granted: 0,
+                step: 0,
+                spare: None,
+                permit: MemoryPermit::default(),
+            });
         }
         self.fill().await?;
         let Body { length, permit, .. } = self.body.take().expect("set above, and filled");
@@ -218,7 +225,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.large_frames_paused && length > small && granted == 0 {
             return std::future::pending().await;
         }
-        let step = granted.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX).min(length - granted);
+        if pending_permit.is_none() {
+            // Small steps would spread a scarce budget over many frames, of which none could complete.
+            let step_min = if budget.is_low() { STEP_BYTES_MAX } else { STEP_BYTES_MIN };
+            body.step = granted.clamp(step_min, STEP_BYTES_MAX).min(length - granted);
+        }
+        let step = body.step;
         let immediate = match pending_permit {
             // Small requests such as heartbeats never wait behind large, slow ones.
             None if length <= small => Some(budget.acquire_up_to(step)),
@@ -346,6 +358,20 @@ mod tests {
         client.write_all(&length_prefix(8 * MIB)).await.unwrap();
         assert!(frames.next().now_or_never().is_none());
         assert_eq!(16 * MIB - budget.free_bytes(), STEP_BYTES_MIN);
+    }
+
+    #[tokio::test]
+    async fn crowd_of_frames_gets_whole_grants_and_little_spare_capacity() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let mut readers: Vec<_> = (0..200).map(|_| reader(&budget)).collect();
+        for (client, frames) in &mut readers {
+            client.write_all(&length_prefix(MIB)).await.unwrap();
+            assert!(tokio::task::unconstrained(frames.next()).now_or_never().is_none());
+        }
+        let can_complete =
+            readers.iter().filter(|(_, it)| it.body.as_ref().unwrap().granted == MIB);
+        assert_eq!(can_complete.count(), 3);
+        assert!(readers.iter().map(|(_, it)| it.buffer.capacity()).sum::<usize>() <= 10 * MIB);
     }
 
     #[tokio::test(start_paused = true)]
