@@ -18,9 +18,9 @@ impl Machine {
     /// # Errors
     /// The recovery was refused, or the disk failed.
     pub(crate) async fn recover_quorum(&self, options: RecoverOptions) -> Result<()> {
-        let plan = recover::plan(&self.shared.config, &self.tool_env(), options).await?;
+        let plan = Box::pin(recover::plan(&self.shared.config, &self.tool_env(), options)).await?;
         let (quorum, source) = (plan.quorum.clone(), plan.sources[plan.chosen].backup.index);
-        plan.execute().await?;
+        Box::pin(plan.execute()).await?;
         self.note(format_args!(
             "generation {} starts from entry {source}",
             quorum.image.generation()

@@ -60,6 +60,11 @@ def manuals_command_runs_a_node_with_a_console(root, cleanup):
     client = Client("127.0.0.1:9092")
     client.produce()
     assert http_status("127.0.0.1", 9644, "/api/records?topic=orders") == 200
+    # podman's seccomp profile refuses cachestat.
+    client.run("produce", "large", stdin="x" * 500_000 + "\n")
+    client.run("consume", "large", "--from-beginning", "--exit")
+    metrics = container.shell("curl --silent localhost:9644/metrics")
+    assert re.search(r"^ottla_fetch_zero_copy_bytes_total [1-9]", metrics, re.M)
     container.stop()
     assert "WARN" not in container.log()
     # The data stays where it is when a volume of Kafka's images appears.

@@ -20,8 +20,9 @@ const BINARY_VARIABLE: &str = "OTTLA_PACKAGED";
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Files that both packages must have, below their prefix.
-const EXPECTED_FILES: [&str; 8] = [
+const EXPECTED_FILES: [&str; 9] = [
     "lib/systemd/system/ottla.service",
+    "lib/ottla/bin/kafka-topics.sh",
     "share/bash-completion/completions/ottla",
     "share/doc/ottla/start/install.md",
     "share/man/man1/ottla-topic-create.1.gz",
