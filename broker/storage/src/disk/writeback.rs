@@ -8,7 +8,7 @@
 #![allow(unsafe_code)] // Neither the standard library nor rustix wraps `sync_file_range`.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     fs::File,
     ops::Range,
     os::{fd::AsRawFd as _, unix::fs::MetadataExt as _},
@@ -17,6 +17,7 @@ use std::{
         mpsc::{Receiver, SyncSender, sync_channel},
     },
     thread,
+    time::Duration,
 };
 
 use protocol::sync::Mutex;
@@ -25,6 +26,11 @@ const STEP_BYTES: u64 = 1 << 20;
 
 /// If a device falls further behind, the ranges are left to the kernel, which also slows the writers.
 const QUEUED_MAX: usize = 4096;
+
+/// The page cache absorbs a burst of this many ranges, which are then written with pauses, at about
+/// 64 MiB/s. Only a longer backlog is written at the device's speed, which takes CPU time from requests.
+const BURST_RANGES: usize = 1024;
+const PAUSE: Duration = Duration::from_millis(15);
 
 /// A queued range does not keep its file open.
 type Job = (Weak<File>, Range<u64>);
@@ -48,13 +54,19 @@ pub(super) fn after_write(file: &Arc<File>, written: &Range<u64>) {
 fn start() -> SyncSender<Job> {
     let (sender, jobs) = sync_channel(QUEUED_MAX);
     let _best_effort =
-        thread::Builder::new().name("ottla-writeback".to_owned()).spawn(|| run(jobs));
+        thread::Builder::new().name("ottla-writeback".to_owned()).spawn(move || run(&jobs));
     sender
 }
 
-fn run(jobs: Receiver<Job>) {
-    for (file, range) in jobs.into_iter().filter_map(|(file, range)| Some((file.upgrade()?, range)))
-    {
+#[allow(clippy::disallowed_methods, reason = "the simulator has its own disk")]
+fn run(jobs: &Receiver<Job>) {
+    let mut backlog = VecDeque::new();
+    while let Some((file, range)) = backlog.pop_front().or_else(|| jobs.recv().ok()) {
+        backlog.extend(jobs.try_iter().take(BURST_RANGES - backlog.len()));
+        if backlog.len() < BURST_RANGES && file.strong_count() > 0 {
+            thread::sleep(PAUSE);
+        }
+        let Some(file) = file.upgrade() else { continue };
         let (start, len) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
         // SAFETY: The call takes no pointer, and the descriptor is open.
         unsafe { libc::sync_file_range(file.as_raw_fd(), start, len, libc::SYNC_FILE_RANGE_WRITE) };
