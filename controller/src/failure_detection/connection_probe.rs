@@ -19,7 +19,7 @@
 
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
-use client::net::Net;
+use client::{backoff::Backoff, net::Net};
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use metadata::{
     Decision,
@@ -45,8 +45,10 @@ const PROBES_MAX: usize = 128;
 /// How long one endpoint is probed. A refusal arrives immediately.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// The delay before reconnecting. A live broker may be closing new connections.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// The delays before reconnecting. The first often adds to a failover, and the later ones spare a live broker
+/// that closes new connections.
+const BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(1), max: Duration::from_millis(20) };
 
 /// The number of missed heartbeats after which a broker is probed.
 const HEARTBEATS_MISSED: u32 = 2;
@@ -221,6 +223,7 @@ pub(crate) async fn probe_endpoints(
 /// Connects until the endpoint refuses, and returns the start of that attempt. Does not return
 /// while a connection stays open.
 async fn wait_for_refusal(net: &dyn Net, endpoint: &BrokerEndpoint) -> Instant {
+    let mut failures = 0;
     loop {
         let attempted_at = Instant::now();
         match net.connect(&endpoint.host, endpoint.port).await {
@@ -230,7 +233,7 @@ async fn wait_for_refusal(net: &dyn Net, endpoint: &BrokerEndpoint) -> Instant {
             // The connection may have been reset right after it was established.
             Err(_) => {}
         }
-        sleep(RETRY_PAUSE).await;
+        sleep(BACKOFF.next(&mut failures)).await;
     }
 }
 

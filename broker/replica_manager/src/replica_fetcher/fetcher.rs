@@ -43,9 +43,11 @@ use crate::{
     throttle::{Side, ThrottleKind},
 };
 
-/// The backoff after a first failure. It is short because a leader often learns of its election
-/// just after its followers. It doubles up to `replica.fetch.backoff.ms`.
+/// The backoff after a first failure. It doubles up to `replica.fetch.backoff.ms`.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
+
+/// The same after an error from the leader, which often learns of its election just after its followers.
+const LEADER_ERROR_BACKOFF_MIN: Duration = Duration::from_millis(2);
 
 /// The first Fetch version that has both topic ids and the follower's broker epoch (KIP-903). At an
 /// older version, the leader would treat the request as a consumer's.
@@ -234,7 +236,7 @@ impl ReplicaFetcher {
     fn report_sync_stall(&mut self, key: Key, stall: Stall, now: Instant) {
         if !self.delayed.get(&key).is_some_and(|backoff| backoff.is_active(stall.leader_epoch, now))
         {
-            self.delay_partition(key, stall.leader_epoch, stall.offset);
+            self.delay_partition(key, stall.leader_epoch, stall.offset, BACKOFF_MIN);
             self.stalls.insert(key, stall);
         }
     }
@@ -275,7 +277,7 @@ impl ReplicaFetcher {
                 } else {
                     debug!(leader = %self.leader, reason, "replica fetch failed; retrying");
                 }
-                let pause = self.backoff(self.failures);
+                let pause = self.backoff(BACKOFF_MIN, self.failures);
                 self.failures = self.failures.saturating_add(1);
                 let _added = timeout(pause, self.partitions.wait_for_added()).await;
             }
@@ -402,12 +404,13 @@ impl ReplicaFetcher {
         }
         match outcome {
             FetchOutcome::Processed => drop(self.delayed.remove(&key)),
+            // An error from the leader is not a stall of this replica.
+            FetchOutcome::Failed if response.is_none() => {
+                self.delay_partition(key, leader_epoch, offset, LEADER_ERROR_BACKOFF_MIN);
+            }
             FetchOutcome::Failed => {
-                self.delay_partition(key, leader_epoch, offset);
-                // An error from the leader is not a stall of this replica.
-                if response.is_some() {
-                    self.stalls.insert(key, partition.append_stall(leader_epoch));
-                }
+                self.delay_partition(key, leader_epoch, offset, BACKOFF_MIN);
+                self.stalls.insert(key, partition.append_stall(leader_epoch));
             }
         }
         let waits = partition.maybe_request_sync() && self.partitions.may_wait_for_sync(key);
@@ -444,18 +447,24 @@ impl ReplicaFetcher {
         }
     }
 
-    fn delay_partition(&mut self, key: Key, leader_epoch: LeaderEpoch, offset: Offset) {
+    fn delay_partition(
+        &mut self,
+        key: Key,
+        leader_epoch: LeaderEpoch,
+        offset: Offset,
+        first: Duration,
+    ) {
         let before = self
             .delayed
             .get(&key)
             .filter(|it| it.leader_epoch == leader_epoch && it.offset == offset);
         let failures = before.map_or(0, |backoff| backoff.failures.saturating_add(1));
-        let until = Instant::now() + self.backoff(failures);
+        let until = Instant::now() + self.backoff(first, failures);
         self.delayed.insert(key, PartitionBackoff { until, failures, offset, leader_epoch });
     }
 
-    fn backoff(&self, failures: u32) -> Duration {
+    fn backoff(&self, first: Duration, failures: u32) -> Duration {
         let max = self.context.config.replica_fetch_backoff;
-        Backoff { first: BACKOFF_MIN, max }.without_jitter(failures.saturating_add(1))
+        Backoff { first, max }.without_jitter(failures.saturating_add(1))
     }
 }
