@@ -145,7 +145,7 @@ pub struct Replica {
     initial_copy: Option<initial_copy::InitialCopy>,
     producers: ProducerStates,
     /// Empty unless this replica is the leader.
-    verifications: Verifications,
+    verifications: Box<Verifications>,
     /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
     damage: Damage,
@@ -179,7 +179,7 @@ impl Replica {
             truncations: 0,
             initial_copy: None,
             producers: ProducerStates::new(),
-            verifications: Verifications::default(),
+            verifications: Box::default(),
             active: Arc::default(),
             damage: Damage::default(),
             tier: None,

@@ -277,3 +277,13 @@ impl StateGuard<'_> {
         result.map_err(|error| self.handle_write_error(&error)).or(Err(Refusal::Failed))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    /// The allocator's next size class would add 512 bytes to every replica. Box a new field that is rarely used.
+    #[test]
+    fn partition_with_its_reference_counts_fits_in_2_kib() {
+        let bytes = size_of::<super::Partition>() + 2 * size_of::<usize>();
+        assert!(bytes <= 2048, "{bytes}");
+    }
+}

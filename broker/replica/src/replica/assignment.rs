@@ -51,7 +51,7 @@ pub enum Role {
         leader: Option<BrokerId>,
     },
     /// The partition leader.
-    Leader(Leader),
+    Leader(Box<Leader>),
 }
 
 /// The role change that an assignment caused.
@@ -195,7 +195,8 @@ impl Replica {
             }
             // Follower progress from an earlier leader epoch is not valid in this one (KIP-320).
             role => {
-                *role = Role::Leader(Leader::new(self.local, assignment, start_offset, now));
+                *role =
+                    Role::Leader(Box::new(Leader::new(self.local, assignment, start_offset, now)));
                 Transition::LeaderEpochStarted { leader_epoch: self.leader_epoch, start_offset }
             }
         }

@@ -124,7 +124,7 @@ pub enum RoleChange {
 /// Only an online replica has a job or a pending assignment. The holds are derived, so none outlasts its cause.
 #[derive(Clone, Debug)]
 pub(super) enum Lifecycle {
-    Online { job: Option<Job>, pending: Option<Assignment>, is_moving: bool },
+    Online { job: Option<Job>, pending: Option<Box<Assignment>>, is_moving: bool },
     Failed,
     Closed,
 }
@@ -272,14 +272,14 @@ impl Replica {
         if let Lifecycle::Online { pending, .. } = &mut self.lifecycle
             && Some(assignment.partition_epoch) > known
         {
-            *pending = Some(assignment);
+            *pending = Some(Box::new(assignment));
         }
     }
 
     /// The latest assignment, if it is not applied yet.
     pub fn pending(&self) -> Option<&Assignment> {
         let Lifecycle::Online { pending, .. } = &self.lifecycle else { return None };
-        pending.as_ref()
+        pending.as_deref()
     }
 
     /// The reasons why no assignment can be applied now.

@@ -33,7 +33,7 @@ pub(crate) struct PartitionState {
     pub(crate) log: Log,
     pub(crate) config: Arc<TopicConfig>,
     /// Set if the topic is tiered, and the broker has an object store.
-    pub(super) tier_task: Option<TierTask>,
+    pub(super) tier_task: Option<Box<TierTask>>,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
@@ -47,7 +47,7 @@ pub(crate) struct PartitionState {
     pub(super) fetchers: Fetchers,
     uncommitted: UncommittedBatches,
     pub(super) unreplicated: UnreplicatedBatches,
-    pub(super) read_ahead: Option<ReadAhead>,
+    pub(super) read_ahead: Option<Box<ReadAhead>>,
     pub(super) opened_at: Instant,
     /// The current or the last leadership.
     pub(super) leadership: Option<Leadership>,

@@ -37,7 +37,7 @@ pub(super) struct Damage {
     pub(super) undecided_from: Option<Offset>,
     /// The base offset of a last batch whose leader epoch may be damaged.
     pub(super) unconfirmed_from: Option<Offset>,
-    pub(super) transactions: AroundHoles,
+    pub(super) transactions: Box<AroundHoles>,
 }
 
 /// The transactions of a log whose indexes cannot be verified, because of its holes.
@@ -236,7 +236,7 @@ impl Log {
             }
         });
         if damage.holes.len() < count {
-            damage.transactions = AroundHoles::default();
+            *damage.transactions = AroundHoles::default();
         }
         damage.recorded.retain(|entry| {
             damage.holes.iter().any(|hole| hole.segment == Some(entry.base_offset))

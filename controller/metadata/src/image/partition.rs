@@ -51,7 +51,7 @@ pub struct Partition {
     /// -1 below that level. No committed record of this or a later epoch may be truncated.
     pub protected_from: LeaderEpoch,
     /// Set before any replica relies on a manifest of tiered storage.
-    pub manifest: Option<RecordedManifest>,
+    pub manifest: Option<Box<RecordedManifest>>,
     /// The leader, or `None` if the partition is offline.
     pub leader: Option<BrokerId>,
     /// Incremented by every record that sets the leader.
@@ -220,7 +220,7 @@ impl Partition {
         }
         self.former_elr.retain(|id| self.replicas.contains(id));
         self.damage.retain(|damage| self.replicas.contains(&damage.broker));
-        self.manifest = record.manifest.or(self.manifest);
+        self.manifest = record.manifest.map(Box::new).or_else(|| self.manifest.take());
         self.lossy_epoch = record.lossy_epoch.unwrap_or(self.lossy_epoch);
         if let Some(leader) = record.leader {
             self.leader = some_broker(leader);
@@ -312,7 +312,7 @@ impl Partition {
             damage: self.damage.clone(),
             lossy_epoch: self.lossy_epoch,
             protected_from: self.protected_from,
-            manifest: self.manifest,
+            manifest: self.manifest.as_deref().copied(),
         }
     }
 }
@@ -333,7 +333,7 @@ impl From<&PartitionRecord> for Partition {
             damage: record.damage.clone(),
             lossy_epoch: record.lossy_epoch,
             protected_from: record.protected_from,
-            manifest: record.manifest,
+            manifest: record.manifest.map(Box::new),
             leader: some_broker(record.leader),
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,

@@ -59,6 +59,6 @@ impl Partition {
             let verifying = blocking::spawn(move || matches!(slice.fetch(), Ok(Fetched::Bytes(_))));
             verifying.await.expect("reading a slice does not panic")
         });
-        self.state().read_ahead = Some(ReadAhead { from, job, is_wanted });
+        self.state().read_ahead = Some(Box::new(ReadAhead { from, job, is_wanted }));
     }
 }

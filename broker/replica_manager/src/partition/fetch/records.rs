@@ -51,7 +51,7 @@ pub struct SliceRead {
     aborted: Option<AbortedLookup>,
     is_for_follower: bool,
     /// The job that verifies these batches, if the previous fetch has started one.
-    read_ahead: Option<ReadAhead>,
+    read_ahead: Option<Box<ReadAhead>>,
 }
 
 /// Batches as stored.
@@ -183,7 +183,7 @@ impl Partition {
         &self,
         slice: Slice,
         is_for_follower: bool,
-        read_ahead: Option<ReadAhead>,
+        read_ahead: Option<Box<ReadAhead>>,
     ) -> Result<StoredBatches, ErrorCode> {
         let from = slice.offsets().start;
         let was_cold = match read_ahead {

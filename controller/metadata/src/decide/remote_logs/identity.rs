@@ -27,7 +27,7 @@ impl ClusterImage {
         &self,
         (topic_id, index): (TopicId, PartitionIndex),
     ) -> Option<Offset> {
-        let recorded = self.topics().partition(topic_id, index)?.manifest?;
+        let recorded = self.topics().partition(topic_id, index)?.manifest.as_ref()?;
         (self.remote_logs().active(topic_id)?.generation == recorded.generation)
             .then_some(recorded.log_start_offset)
     }
