@@ -5,8 +5,7 @@ use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use protocol::{Offset, api::fetch::AbortedTransaction, bug, limit, variation::Limit};
-use storage::FirstBatch;
-use storage::{EncodedSnapshot, ProducerState};
+use storage::{EncodedSnapshot, FirstBatch, ProducerState};
 use tiering::{
     BatchLimits, CHUNKS_PER_PART, Damaged, Entry, Location, Manifest, Page, SegmentIndex,
     SnapshotLocation, StoreError, StoreErrorKind, select_batches, unseal,

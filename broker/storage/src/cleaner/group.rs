@@ -106,6 +106,8 @@ impl Group {
             let path = reader.log().path().with_extension(SNAPSHOT);
             if let Some(snapshot) = SnapshotFile::read(&self.dir, &path)? {
                 round.enter_segment(&snapshot.open_entries);
+            } else if self.dir.check(&path, self.dir.disk().exists(&path))? {
+                round.keep_markers();
             }
         }
         let batches = reader.read()?;

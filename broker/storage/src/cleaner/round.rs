@@ -33,6 +33,7 @@ pub(super) struct Round {
     producers: Box<dyn ProducerState>,
     /// The producers whose next marker must stay, at the position of the rewrite.
     with_remains: BTreeSet<ProducerId>,
+    keeps_markers: bool,
     epochs: LeaderEpochCache,
     /// The offset after the last tombstone or marker that the round has removed.
     pub(super) tombstones_removed_before: Offset,
@@ -53,6 +54,7 @@ impl Round {
             mapped_end: log.first_dirty_offset,
             producers,
             with_remains: BTreeSet::new(),
+            keeps_markers: false,
             epochs: log.epochs.clone(),
             tombstones_removed_before: Offset(0),
         }
@@ -108,9 +110,14 @@ impl Round {
         self.with_remains.extend(open.iter().map(|entry| entry.producer_id));
     }
 
+    /// Keeps all further markers, after a snapshot that cannot be read. A later read of it may succeed.
+    pub(super) fn keep_markers(&mut self) {
+        self.keeps_markers = true;
+    }
+
     /// Whether a retained batch or a snapshot still opens the producer's current transaction.
     pub(super) fn has_remains(&self, producer_id: ProducerId) -> bool {
-        self.with_remains.contains(&producer_id)
+        self.with_remains.contains(&producer_id) || self.keeps_markers
     }
 
     /// Returns the compacted batch, or `None` if it is dropped. With `is_needed`, the batch is kept
@@ -122,7 +129,8 @@ impl Round {
         is_needed: bool,
     ) -> Result<Option<Bytes>, BatchError> {
         let header = &batch.header;
-        let has_remains = is_marker(header) && self.with_remains.remove(&header.producer_id);
+        let has_remains = is_marker(header)
+            && (self.with_remains.remove(&header.producer_id) || self.keeps_markers);
         let compacted = if header.base_offset >= self.mapped_end {
             Some(batch.bytes.clone())
         } else if is_marker(header) {

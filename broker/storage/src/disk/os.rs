@@ -11,11 +11,11 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
-    time::{Duration, Instant, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use memmap2::{MmapOptions, MmapRaw};
-use protocol::{Timestamp, sync::Mutex};
+use protocol::Timestamp;
 use rustix::fs::FlockOperation;
 
 use super::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
@@ -202,13 +202,11 @@ fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usiz
 #[derive(Debug)]
 struct OsFile {
     inner: Arc<fs::File>,
-    /// The end and the time of the last write, until a sync or a truncation.
-    last_write: Mutex<Option<(u64, Instant)>>,
 }
 
 impl OsFile {
     fn new(file: fs::File) -> Self {
-        Self { inner: file.into(), last_write: Mutex::default() }
+        Self { inner: file.into() }
     }
 }
 
@@ -260,31 +258,21 @@ impl File for OsFile {
 
     #[cfg(target_os = "linux")]
     fn is_cached(&self, range: &std::ops::Range<u64>) -> Option<bool> {
-        // Each append asks for the byte before it. The kernel must write a page back before it can evict it.
-        const DIRTY_TIME: Duration = Duration::from_millis(20);
-        if self.last_write.lock().is_some_and(|(end, at)| {
-            range.end == end && range.start + 1 == end && at.elapsed() < DIRTY_TIME
-        }) {
-            return Some(true);
-        }
         super::residency::is_cached(std::os::fd::AsFd::as_fd(&self.inner), range)
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.inner.write_all_at(bytes, position)?;
-        *self.last_write.lock() = Some((position + bytes.len() as u64, Instant::now()));
         #[cfg(target_os = "linux")]
         super::writeback::after_write(&self.inner, &(position..position + bytes.len() as u64));
         Ok(())
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        *self.last_write.lock() = None;
         self.inner.set_len(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        *self.last_write.lock() = None;
         self.inner.sync_data()
     }
 

@@ -96,18 +96,15 @@ impl<Client: object_store::ObjectStore + PaginatedListStore> ObjectStore for Clo
             let size = check_read_size(response.range.end.saturating_sub(response.range.start))?;
             let (mut body, mut buffer, mut len) =
                 (response.into_stream(), ReadBuffer::with_size(size), 0);
-            while len < size
-                && let Some(piece) = body.next().await
-            {
+            while let Some(piece) = body.next().await {
                 let piece = piece.map_err(|error| bucket.classify(&error))?;
-                let count = piece.len().min(size - len);
-                buffer[len..len + count].copy_from_slice(&piece[..count]);
-                len += count;
+                let Some(space) = buffer[len..size].get_mut(..piece.len()) else {
+                    let reason = format!("the response exceeds its declared {size} bytes");
+                    return Err(StoreError::new(StoreErrorKind::Damaged, reason));
+                };
+                space.copy_from_slice(&piece);
+                len += piece.len();
                 progress.report();
-            }
-            // The connection is reused only after the end of the body.
-            if len == size {
-                let _end = body.next().await;
             }
             Ok(buffer.into_bytes(0..len))
         })

@@ -121,6 +121,18 @@ fn last_marker_of_an_active_producer_stays_as_an_empty_batch() {
 
 #[test]
 fn marker_stays_while_a_snapshot_lists_its_transaction_as_open() {
+    assert_snapshot_keeps_its_marker(|_| ());
+}
+
+#[test]
+fn marker_stays_while_a_snapshot_cannot_be_read() {
+    assert_snapshot_keeps_its_marker(|path| {
+        assert!(path.exists());
+        std::fs::write(path, "damaged").unwrap();
+    });
+}
+
+fn assert_snapshot_keeps_its_marker(change: fn(&std::path::Path)) {
     let mut fixture = Fixture::new(LogConfig { segment_bytes: 200, ..compacted() });
     let large = "x".repeat(120);
     fixture.write_with(&[("a", Some("1"))], transactional());
@@ -128,6 +140,9 @@ fn marker_stays_while_a_snapshot_lists_its_transaction_as_open() {
     let current_txn_first_offset = Some(Offset(0));
     let open = ProducerStateEntry { current_txn_first_offset, ..last_batch(transactional(), 0) };
     fixture.log.roll(fixture.now, vec![open]).unwrap();
+    change(
+        &fixture.root.path().join(partition().to_string()).join("00000000000000000002.snapshot"),
+    );
     fixture.end_transaction(0, false);
     (0..3).for_each(|_| fixture.clean_after(1000));
     assert!(fixture.dump().starts_with("1 b="), "{}", fixture.dump());
