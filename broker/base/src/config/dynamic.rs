@@ -136,7 +136,8 @@ impl Lookup<'_> {
             threads: if config.log_cleaner_enable { threads } else { 0 },
             dedupe_buffer_size: self
                 .count("log.cleaner.dedupe.buffer.size")
-                .unwrap_or(config.log_cleaner_dedupe_buffer_size),
+                .unwrap_or(config.log_cleaner_dedupe_buffer_size)
+                .min(config.memory.dynamic_bytes_max(super::Share::Cleaner)),
             io_bytes_per_second_max: self
                 .dynamic("log.cleaner.io.max.bytes.per.second")
                 .map_or(config.log_cleaner_io_bytes_per_second_max, |rate| rate.double()),

@@ -132,6 +132,12 @@ impl MemoryShares {
         usize::try_from(self.within(share, self.budget().unwrap_or(u64::MAX))).unwrap_or(usize::MAX)
     }
 
+    /// The most that a dynamic configuration raises a share to. It may be meant for the cluster's larger nodes.
+    pub(super) fn dynamic_bytes_max(&self, share: Share) -> usize {
+        let quarter = divisible(self.budget().unwrap_or(u64::MAX)) / 4;
+        self.bytes(share).max(quarter.try_into().unwrap_or(usize::MAX))
+    }
+
     /// `replica.fetch.response.max.bytes`, whose default is lower on a small node.
     pub(super) fn fetched_bytes_max(&self, settings: &Settings) -> Result<usize, ConfigError> {
         let key = "replica.fetch.response.max.bytes";
@@ -193,6 +199,13 @@ mod tests {
             );
         }
         assert_eq!(load(&[], 1 << 20).config.request_bytes_queued_max, 512 << 20);
+    }
+
+    #[test]
+    fn dynamic_value_gets_a_quarter_or_the_static_value() {
+        let max = |sets| load(sets, 256).config.memory.dynamic_bytes_max(Share::Cleaner);
+        assert_eq!(max(&[]), 48 << 20);
+        assert_eq!(max(&["log.cleaner.dedupe.buffer.size=99000000"]), 99_000_000);
     }
 
     #[test]
