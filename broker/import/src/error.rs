@@ -107,7 +107,7 @@ pub enum Problem {
     Undescribed { topic: TopicName, subject: String, flag: &'static str },
     #[error(
         "topic {0} uses tiered storage, so the log directories lack its older records: copy it \
-         with MirrorMaker 2, and pass --exclude-topic {0}"
+         with `ottla mirror`, and pass --exclude-topic {0}"
     )]
     Tiered(TopicName),
     #[error("topic {topic}: {reason}: correct the value in --topic-configs")]

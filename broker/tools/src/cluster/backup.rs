@@ -22,7 +22,7 @@ use crate::{Context, Error, connect::Connect, output::Output, printable::printab
 const EXAMPLES: &str = "\
 Examples:
   ottla cluster backup metadata.backup
-  ottla cluster backup metadata.backup --dir /var/lib/ottla
+  ottla cluster backup metadata.backup --dir /var/lib/ottla/data
 
 The file includes passwords and other sensitive values, and only its owner can read it.";
 

@@ -26,7 +26,7 @@ Examples:
   ottla cluster metadata /brokers/1
   ottla cluster metadata /topics/orders/partitions/0
   ottla cluster metadata /topics -o json
-  ottla cluster metadata --dir /var/lib/ottla --depth 3
+  ottla cluster metadata --dir /var/lib/ottla/data --depth 3
 
 The root has source, features, quorum, brokers, topics, topic_ids, configs, users, acls, quotas and
 producer_ids, and remote_logs if there are any. Sensitive configuration values are hidden.";

@@ -63,7 +63,7 @@ crate::config_keys! {
         ignored("Ottla's group coordinator has no such setting"), internal;
     /// The topic for a share group's rejected and exhausted records. Empty = they are dropped.
     "errors.deadletterqueue.topic.name": String = "";
-    /// Whether a dead letter has the record's key, value, headers and timestamp, besides its origin.
+    /// Whether a dead letter has the record's key, value and headers, besides its origin.
     "errors.deadletterqueue.copy.record.enable": Boolean = "false";
     /// The pause before a share group's record is delivered a second time, in milliseconds. It doubles
     /// with each further delivery.
