@@ -68,6 +68,7 @@ mod tests {
     fn words_select_cells_by_table_or_name() {
         let count = |word: &str| all().iter().filter(|it| it.matches(&[word.to_owned()])).count();
         assert_eq!(["footprint", "tls", "unknown"].map(count), [2, 1, 0]);
+        assert_eq!(["compare", "cluster", "growth", "security"].map(count), [all().len(), 1, 1, 1]);
     }
 
     #[test]

@@ -19,7 +19,7 @@ use warm_up::WarmUp;
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The rounds are discarded and repeated if a warm Kafka resumes compiling during them.
-const ATTEMPTS_MAX: usize = 3;
+pub(crate) const ATTEMPTS_MAX: usize = 3;
 
 /// The result of one turn.
 #[derive(Debug)]
@@ -141,7 +141,7 @@ pub(crate) fn record(
     }
 }
 
-fn is_quiet(samples: &[Sample]) -> bool {
+pub(crate) fn is_quiet(samples: &[Sample]) -> bool {
     warm_up::is_quiet(&Vec::from_iter(samples.iter().map(|it| it.usage.compiler_share())))
 }
 

@@ -7,10 +7,10 @@ mod mirror_maker;
 
 use crate::bench::{Bench, Side};
 use crate::cell::CellResults;
-use crate::comparison::Targets;
 use crate::comparison::meter::Mark;
 use crate::comparison::target::{Target, Topic};
 use crate::comparison::warm_up::{WarmUp, is_quiet};
+use crate::comparison::{ATTEMPTS_MAX, Targets};
 use crate::measure::{Quantity, Rank};
 use crate::topics::TopicLayout;
 use anyhow::Result;
@@ -46,23 +46,29 @@ fn compare(bench: &Bench, source: &Target, results: &mut CellResults) -> Result<
     for side in bench.main_sides().filter(|side| *side != Side::Kafka) {
         destinations.extend(results.check(Destination::start(bench, side, source, &[&topic])));
     }
-    let mut compiler_shares = Vec::new();
-    // Round 0 is not recorded.
-    for round in 0..=bench.repeats {
+    let mut recorded = 0;
+    // Round 0 is not recorded, and neither is one with a compiling JVM while enough rounds are left.
+    let last = if bench.quick { bench.repeats } else { bench.repeats * ATTEMPTS_MAX };
+    for round in 0..=last {
+        let mut turns = Vec::new();
         destinations.retain(|destination| {
             let turn = results.check(lag::turn(bench, source, destination, &topic));
-            if let Some((values, compiler_share)) = turn.filter(|_| round > 0) {
-                results.add(destination.side, &QUANTITIES, &values);
-                if destination.side == Side::MirrorMaker {
-                    compiler_shares.push(compiler_share);
-                }
-            }
+            turns.extend(turn.map(|turn| (destination.side, turn)));
             turn.is_some()
         });
         destinations.reverse();
-    }
-    if !is_quiet(&compiler_shares) {
-        results.marks.insert((Side::MirrorMaker, Mark::Cold));
+        let is_cold = turns
+            .iter()
+            .any(|(side, (_, share))| *side == Side::MirrorMaker && !is_quiet(&[*share]));
+        if round == 0 || (is_cold && last - round >= bench.repeats - recorded) {
+            continue;
+        }
+        results.marks.extend(is_cold.then_some((Side::MirrorMaker, Mark::Cold)));
+        turns.iter().for_each(|(side, (values, _))| results.add(*side, &QUANTITIES, values));
+        recorded += 1;
+        if recorded == bench.repeats {
+            break;
+        }
     }
     Ok(())
 }

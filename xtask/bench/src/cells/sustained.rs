@@ -6,7 +6,7 @@ use crate::cell::CellResults;
 use crate::cluster::NODES;
 use crate::comparison::meter::{Generator, metered};
 use crate::comparison::target::{Target, Topic};
-use crate::comparison::{Sample, Targets, record};
+use crate::comparison::{ATTEMPTS_MAX, Sample, Targets, is_quiet, record};
 use crate::fetcher::Fetcher;
 use crate::load::leaders::LeaderRequests;
 use crate::load::{in_parallel, join, sleep_until};
@@ -49,9 +49,13 @@ pub(super) fn run(bench: &Bench, targets: &mut Targets, results: &mut CellResult
         DURATION_MIN.max(past_limit)
     };
     for side in bench.main_sides() {
-        let sample = targets.on(bench, side, |target| turn(bench, target, duration));
-        if let Some(sample) = results.check(sample) {
-            record(results, side, &QUANTITIES, &[sample]);
+        for attempt in 1..=ATTEMPTS_MAX {
+            let sample = targets.on(bench, side, |target| turn(bench, target, duration));
+            let Some(samples) = results.check(sample).map(|it| [it]) else { break };
+            if is_quiet(&samples) || bench.quick || attempt == ATTEMPTS_MAX {
+                record(results, side, &QUANTITIES, &samples);
+                break;
+            }
         }
     }
     results.notes.push(format!(
