@@ -15,11 +15,11 @@ mod shop;
 pub(crate) mod streams_groups;
 
 pub(crate) use self::flink_job::FlinkJob;
+pub(crate) use self::java::{Java, open_log};
 pub(crate) use self::output::check_copy;
 pub(crate) use self::shop::Shop;
 
 use self::application::Application;
-use self::java::Java;
 use self::pipeline::Pipeline;
 use crate::clients;
 use crate::cluster::NODES;

@@ -4,6 +4,7 @@
 //! `launch` prepares a run and starts `run` as another process, in namespaces of its own. There
 //! `schedule` chooses the faults, and `nemesis` injects them into the `cluster`.
 
+mod cgroup;
 mod cluster;
 mod damage;
 mod fault;
@@ -16,8 +17,10 @@ mod power_loss;
 pub(crate) mod preload;
 pub(crate) mod run;
 mod schedule;
+mod soak;
 pub(crate) mod steps;
 mod summary;
+mod tls;
 mod volume;
 
 use crate::project::Project;

@@ -85,7 +85,7 @@ enum Command {
     Jepsen(jepsen::options::Options),
     #[command(name = jepsen::RUN_COMMAND, hide = true, no_binary_name = false)]
     JepsenRun(jepsen::options::Options),
-    /// `jepsen` with kills and disk stalls, on a fresh release build.
+    /// Run five nodes with all features under faults, and check that their use of resources levels off.
     Soak(soak::Options),
     /// Build the tarball, the Debian package and the test fixtures into target/dist.
     Dist {

@@ -7,7 +7,7 @@ mod from_kafka_3;
 mod operator;
 mod secured;
 mod standby;
-mod views;
+pub(crate) mod views;
 
 pub(crate) use from_kafka::move_from_kafka;
 pub(crate) use from_kafka_3::move_from_kafka_3;

@@ -1,10 +1,16 @@
-//! `cargo xtask soak`: a run of `cargo xtask jepsen` with kills and disk stalls, on a release build.
+//! `cargo xtask soak`: the command line of the long run with all features, which `jepsen::soak` carries out.
 
+use crate::jepsen::execute;
+use crate::project::Missing;
 use anyhow::Result;
 use std::process::ExitCode;
 
-/// Each pass has four rounds of kills and one stall.
-const FAULTS: &str = "kill,kill,kill,kill-leader,disk-stall";
+/// `slip` is repeated because it stands for several faults.
+const ALL_FEATURES: &str =
+    "--soak --tiered --client=ottla --nemesis=all,store-outage,disk-move,slip,slip,slip,slip";
+
+/// For a machine that lacks a JDK, Maven or MinIO.
+const PLAIN: &str = "--nemesis=kill,kill,kill,kill-leader,disk-stall";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -21,13 +27,23 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: Options) -> Result<ExitCode> {
     let Options { minutes, seed, ottla, base_port } = options;
-    let mut line = ["--release", "--nemesis", FAULTS].map(str::to_owned).to_vec();
+    let mut line = vec!["--release".to_owned()];
     let time = Some((minutes * 60.0).to_string());
     for (flag, value) in
         [("time", time), ("seed", seed), ("ottla", ottla), ("base-port", base_port)]
     {
         line.extend(value.map(|value| format!("--{flag}={value}")));
     }
-    let code = crate::jepsen::execute(&line, Some("soak"))?;
+    let run = |flags: &str| {
+        let words = flags.split(' ').map(str::to_owned).chain(line.clone());
+        execute(&Vec::from_iter(words), Some("soak"))
+    };
+    let code = run(ALL_FEATURES).or_else(|error| {
+        eprintln!(
+            "warning: running only kills and disk stalls, on three plain nodes: {}",
+            error.downcast::<Missing>()?
+        );
+        run(PLAIN)
+    })?;
     Ok(if code == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

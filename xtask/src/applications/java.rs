@@ -12,13 +12,13 @@ const HEAP_MAX: &str = "-Xmx512m";
 
 /// The class path of one directory of `clients/applications`: its POM's jars and its own classes.
 #[derive(Debug, Clone)]
-pub(super) struct Java {
-    class_path: String,
+pub(crate) struct Java {
+    pub(crate) class_path: String,
 }
 
 impl Java {
     /// Fetches the jars and compiles the sources.
-    pub(super) fn prepare(context: &mut StepContext<'_>, libraries: &str) -> Result<Self> {
+    pub(crate) fn prepare(context: &mut StepContext<'_>, libraries: &str) -> Result<Self> {
         let sources = context.project.clients().join("applications").join(libraries);
         let built = context.project.target.join("applications").join(libraries);
         let jars = maven::class_path(context, &sources.join("pom.xml"), &built.join("jars"))?;
@@ -38,7 +38,7 @@ impl Java {
 
     /// `java` with its options, to be followed by the main class. A killed JVM cannot remove its
     /// temporary files, so it keeps them in `directory`.
-    pub(super) fn command(&self, directory: &Path) -> Command {
+    pub(crate) fn command(&self, directory: &Path) -> Command {
         let mut command = Command::new("java");
         command.current_dir(directory).args(FAST_START_OPTIONS);
         command.args([HEAP_MAX, "-XX:-UsePerfData", "-cp", &self.class_path]);
@@ -50,7 +50,7 @@ impl Java {
 }
 
 /// Opens a JVM's log for appending, so that it covers restarts.
-pub(super) fn open_log(path: &Path) -> Result<File> {
+pub(crate) fn open_log(path: &Path) -> Result<File> {
     let file = File::options().create(true).append(true).open(path);
     file.with_context(|| format!("opening {}", path.display()))
 }

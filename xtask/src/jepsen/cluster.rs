@@ -1,13 +1,15 @@
-//! The nodes of a run: three processes of Ottla or of Apache Kafka, each a broker and a controller,
-//! under the fault library. A tiered run also has MinIO.
+//! The nodes of a run: processes of Ottla or of Apache Kafka under the fault library, of which
+//! three are also controllers. A tiered run also has MinIO.
 
+use super::cgroup::Cgroup;
 use super::fault::Kind;
 use super::network::{CLIENTS, Network};
 use super::options::Options;
 use super::plan::Plan;
 use super::preload::{self, Preload};
+use super::tls;
 use super::volume::Volume;
-use crate::cluster::{FAST_GROUP_SETTINGS, NODES};
+use crate::cluster::FAST_GROUP_SETTINGS;
 use crate::kafka::Kafka;
 use crate::namespace::run;
 use crate::tiered_storage::FAST_TIERING_SETTINGS;
@@ -15,6 +17,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::fs;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use testkit::object_store::Minio;
@@ -57,14 +60,41 @@ const SHARE_SETTINGS: [&str; 6] = [
 const TIERED_SETTINGS: [&str; 2] =
     ["ottla.remote.chunk.bytes=2048", "ottla.remote.cache.bytes=65536"];
 
+/// The limit of each node of a soak.
+pub(super) const MEMORY_BYTES: u64 = 256 << 20;
+
+/// State expires within a soak, but not within a clock jump.
+pub(super) const EXPIRY_SETTINGS: [&str; 8] = [
+    "producer.id.expiration.ms=2400000",
+    "transactional.id.expiration.ms=2400000",
+    "transaction.remove.expired.transaction.cleanup.interval.ms=60000",
+    "offsets.retention.minutes=40",
+    "log.cleaner.delete.retention.ms=2400000",
+    "log.roll.ms=120000",
+    "log.segment.delete.delay.ms=1000",
+    "ottla.set.aside.retention.ms=600000",
+];
+
+/// These replace `TIERED_SETTINGS`, since a soak writes more.
+const SOAK_SETTINGS: [&str; 6] = [
+    "ottla.remote.chunk.bytes=65536",
+    "ottla.remote.cache.bytes=4194304",
+    "ottla.remote.offsets.interval.ms=10000",
+    "remote.log.manager.task.interval.ms=1000",
+    "ottla.log.journal.bytes=1000000",
+    "ottla.scrub.interval.ms=300000",
+];
+
 /// The port of the object store in the clients' network namespace.
 const STORE_PORT: u16 = 9000;
 
 /// The disk of a node, and the state of its faults.
 #[derive(Debug)]
 pub(super) struct Node {
-    /// The log directory.
+    /// The log directory, or the parent of both.
     pub(super) disk: PathBuf,
+    log_dirs: Vec<PathBuf>,
+    pub(super) cgroup: Option<Cgroup>,
     /// The durable image. It exists only in runs with power losses.
     pub(super) image: PathBuf,
     pub(super) preload: Preload,
@@ -73,6 +103,13 @@ pub(super) struct Node {
     pub(super) may_exit: bool,
     /// The id under which it votes, which outlasts a wiped disk.
     pub(super) directory_id: String,
+}
+
+impl Node {
+    /// The log directory with this index, modulo their number.
+    pub(super) fn log_dir(&self, index: u64) -> PathBuf {
+        self.log_dirs[usize::from(index.to_le_bytes()[0]) % self.log_dirs.len()].clone()
+    }
 }
 
 /// The processes are killed when this is dropped.
@@ -97,14 +134,18 @@ impl Cluster {
         let ottla = scratch.join("ottla");
         fs::copy(&plan.ottla, &ottla).context("copying ottla")?;
         preload::build_library(&plan.sources, &scratch)?;
-        let create = |host: &String| Network::create(host, &plan.nft, &plan.sources, &scratch);
+        let create = |host: &String| {
+            Network::create(host, options.nodes(), &plan.nft, &plan.sources, &scratch)
+        };
         let network = plan.host_namespace.as_ref().map(create).transpose()?;
-        let has_volumes = network.is_some() && options.kinds().contains(&Kind::DiskFull);
+        // The files in a tmpfs would count against a memory limit.
+        let has_volumes =
+            network.is_some() && !options.is_soak && options.kinds().contains(&Kind::DiskFull);
         let has_images = options.kinds().iter().any(|kind| kind.loses_power());
 
         let kafka = plan.kafka_class_path.clone().map(Kafka::with_class_path);
         let program = kafka.map_or_else(|| (&ottla).into(), |kafka| kafka.program("info"));
-        let mut layout = Layout::new(program, &logs, NODES)
+        let mut layout = Layout::new(program, &logs, options.nodes())
             .with(SETTINGS)
             .with(FAST_GROUP_SETTINGS)
             .with(SHARE_SETTINGS);
@@ -123,11 +164,18 @@ impl Cluster {
             layout =
                 layout.with(store.settings()).with(FAST_TIERING_SETTINGS).with(TIERED_SETTINGS);
         }
+        if options.is_soak {
+            layout = layout.with(SOAK_SETTINGS).with(EXPIRY_SETTINGS);
+            (layout.has_internal_listener, layout.has_registry) = (true, true);
+        }
         (layout.quorum, layout.first_port) = (Quorum::InitialControllers, plan.first_port);
         if let Some(network) = &network {
-            layout.hosts.extend((1..=NODES).map(|id| (id, network.address(id).into())));
+            layout.hosts.extend((1..=options.nodes()).map(|id| (id, network.address(id).into())));
         }
         let mut processes = testkit::Cluster::create(layout.with(options.settings()))?;
+        if options.is_soak {
+            tls::secure(&mut processes, &scratch)?;
+        }
         let mut nodes = Vec::new();
         for process in processes.nodes_mut() {
             let home = scratch.join(format!("node-{}", process.id));
@@ -136,15 +184,29 @@ impl Cluster {
             let control = home.with_extension("control");
             let preload =
                 Preload::create(&scratch, &control, &disk, has_images.then_some(&*image))?;
-            process.properties.set("log.dirs", disk.display());
+            let (mut log_dirs, mut cgroup) = (vec![disk.clone()], None);
+            if options.is_soak {
+                log_dirs = vec![disk.join("1"), disk.join("2")];
+                cgroup = Cgroup::create(
+                    &format!("ottla-soak-{}-{}", plan.seed, process.id),
+                    MEMORY_BYTES,
+                );
+                if cgroup.is_none() {
+                    process.properties.set("ottla.memory.bytes", MEMORY_BYTES);
+                }
+            }
+            process.properties.set("log.dirs", join(&log_dirs));
             process.wrapper = match &network {
                 Some(network) => network.namespace(process.id).context("no namespace")?.wrapper(),
                 None => DIE_WITH_PARENT.map(Into::into).to_vec(),
             };
+            process.wrapper.extend(cgroup.iter().flat_map(Cgroup::wrapper));
             process.wrapper.extend(["env".into()].into_iter().chain(preload.environment.clone()));
             let volume = has_volumes.then(|| Volume::mount(&home)).transpose()?;
             nodes.push(Node {
                 disk,
+                log_dirs,
+                cgroup,
                 image,
                 preload,
                 volume,
@@ -163,6 +225,14 @@ impl Cluster {
         self.processes.layout().program.is_kafka()
     }
 
+    pub(super) fn ids(&self) -> RangeInclusive<u16> {
+        1..=self.processes.nodes().next_back().map_or(0, |node| node.id)
+    }
+
+    pub(super) fn others(&self, id: u16) -> Vec<u16> {
+        self.ids().filter(|other| *other != id).collect()
+    }
+
     pub(super) fn node(&mut self, id: u16) -> &mut Node {
         &mut self.nodes[usize::from(id - 1)]
     }
@@ -171,12 +241,24 @@ impl Cluster {
         self.processes.node(id).bootstrap()
     }
 
+    pub(super) fn inter_broker(&self, id: u16) -> SocketAddr {
+        match self.processes.layout().has_internal_listener {
+            true => self.processes.node(id).address(Listener::Internal),
+            false => self.broker(id),
+        }
+    }
+
     pub(super) fn controller(&self, id: u16) -> SocketAddr {
         self.processes.node(id).address(Listener::Controller)
     }
 
     pub(super) fn bootstrap(&self) -> String {
         self.processes.bootstrap()
+    }
+
+    pub(super) fn tls_bootstrap(&self) -> String {
+        Vec::from_iter(self.processes.nodes().map(|it| it.address(tls::CLIENTS).to_string()))
+            .join(",")
     }
 
     pub(super) fn metadata(&self, id: u16) -> Option<Metadata> {
@@ -189,6 +271,17 @@ impl Cluster {
         command.args(words);
         let output = run(command, &format!("--timeout {COMMAND_TIMEOUT_SECONDS} --output json"))?;
         Ok(serde_json::from_str(&output).unwrap_or_default())
+    }
+
+    /// Gives a node only its first `count` log directories from its next start.
+    pub(super) fn use_log_dirs(&mut self, id: u16, count: usize) {
+        let dirs = join(&self.node(id).log_dirs[..count]);
+        self.processes.node_mut(id).properties.set("log.dirs", dirs);
+    }
+
+    /// Formats a node's new disk, as the manual says.
+    pub(super) fn format(&self, id: u16) -> Result<()> {
+        self.processes.node(id).format(&self.processes.layout().cluster_id, &[])
     }
 
     /// Starts a node, unless it is running.
@@ -218,7 +311,7 @@ impl Cluster {
 
     /// Fails if a node has exited without a reason.
     pub(super) fn ensure_running(&mut self) -> Result<()> {
-        for id in 1..=NODES {
+        for id in self.ids() {
             if !self.node(id).may_exit
                 && let Some(status) = self.reap(id)?
             {
@@ -235,7 +328,7 @@ impl Cluster {
     pub(super) fn heal(&mut self) -> Result<()> {
         self.network.as_ref().map_or(Ok(()), Network::remove_all_rules)?;
         self.store.as_ref().map_or(Ok(()), |store| store.set_outage(None))?;
-        for id in 1..=NODES {
+        for id in self.ids() {
             self.reap(id)?;
             let node = self.node(id);
             node.preload.end_faults()?;
@@ -263,7 +356,7 @@ impl Cluster {
 
     /// Stops the nodes and the object store, and copies their files into `directory`.
     pub(super) fn keep_data(&mut self, directory: &Path) -> Result<()> {
-        self.kill(&Vec::from_iter(1..=NODES))?;
+        self.kill(&Vec::from_iter(self.ids()))?;
         fs::create_dir(directory).context("creating the directory for the nodes' data")?;
         for (id, node) in (1..).zip(&self.nodes) {
             let mut copy = Command::new("cp");
@@ -277,4 +370,8 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+fn join(dirs: &[PathBuf]) -> String {
+    Vec::from_iter(dirs.iter().map(|dir| dir.to_string_lossy())).join(",")
 }

@@ -65,6 +65,18 @@ pub(super) fn damage_journal(disk: &Path, random: &mut Random) -> Result<Vec<Str
     Ok(changes)
 }
 
+/// The directories of a log directory's current replicas, sorted. All others have a suffix after the partition.
+pub(super) fn replica_dirs(log_dir: &Path) -> Result<Vec<PathBuf>> {
+    let is_replica = |path: &PathBuf| {
+        path.to_string_lossy().ends_with(|it: char| it.is_ascii_digit())
+            && path.join("partition.metadata").exists()
+    };
+    let entries = fs::read_dir(log_dir).context("listing a log directory")?;
+    let mut dirs = Vec::from_iter(entries.flatten().map(|it| it.path()).filter(is_replica));
+    dirs.sort();
+    Ok(dirs)
+}
+
 /// Changes a file that is not empty, and describes the change.
 fn alter(path: &Path, random: &mut Random) -> Result<String> {
     let mut bytes = fs::read(path).with_context(|| format!("reading {}", path.display()))?;

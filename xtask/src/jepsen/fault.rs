@@ -25,9 +25,11 @@ pub(super) enum Kind {
     Voters,
     PowerLossAll,
     StoreOutage,
+    DiskMove,
+    Slip,
 }
 
-const NAMES: [(Kind, &str); 19] = [
+const NAMES: [(Kind, &str); 21] = [
     (Kind::Kill, "kill"),
     (Kind::KillLeader, "kill-leader"),
     (Kind::KillLastIsr, "kill-last-isr"),
@@ -47,14 +49,23 @@ const NAMES: [(Kind, &str); 19] = [
     (Kind::Voters, "voters"),
     (Kind::PowerLossAll, "power-loss-all"),
     (Kind::StoreOutage, "store-outage"),
+    (Kind::DiskMove, "disk-move"),
+    (Kind::Slip, "slip"),
 ];
 
 impl Kind {
     /// The kinds that leave an in-sync replica and a majority of the controllers undamaged, and
-    /// that need no object store.
+    /// that need no object store and no second disk.
     pub(super) fn tolerable() -> Vec<Self> {
         let kinds = NAMES.iter().map(|(kind, _)| *kind);
-        kinds.filter(|kind| !matches!(kind, Self::PowerLossAll | Self::StoreOutage)).collect()
+        kinds
+            .filter(|kind| {
+                !matches!(
+                    kind,
+                    Self::PowerLossAll | Self::StoreOutage | Self::DiskMove | Self::Slip
+                )
+            })
+            .collect()
     }
 
     /// Parses the value of `--nemesis`. A kind that is named twice is injected twice as often.
@@ -80,7 +91,10 @@ impl Kind {
     /// Whether the fault destroys data. It then needs full ISRs and a complete quorum before it,
     /// and no other fault until the node has recovered.
     pub(super) fn is_destructive(self) -> bool {
-        matches!(self, Self::DiskFull | Self::FileDamage | Self::PowerLoss | Self::PowerLossAll)
+        matches!(
+            self,
+            Self::DiskFull | Self::FileDamage | Self::PowerLoss | Self::PowerLossAll | Self::Slip
+        )
     }
 
     /// Whether the fault may hit a cluster that has not yet recovered from the previous one.
@@ -97,7 +111,15 @@ impl Kind {
         matches!(
             self,
             Partition | OneWay | PacketLoss | Delay | Clock | DiskSlow | Reassign | Voters
-        ) || self == Self::StoreOutage
+        ) || matches!(self, Self::StoreOutage | Self::DiskMove)
+    }
+
+    pub(super) fn may_restart_nodes(self) -> bool {
+        self.is_destructive()
+            || matches!(
+                self,
+                Self::Kill | Self::KillLeader | Self::KillLastIsr | Self::RollingRestart
+            )
     }
 
     pub(super) fn drops_packets(self) -> bool {
@@ -139,12 +161,39 @@ pub(super) enum Fault {
     Voters { node: u16 },
     PowerLossAll { seed: u64 },
     StoreOutage { outage: Outage },
+    DiskMove { node: u16, seed: u64 },
+    Slip { node: u16, slip: Slip, seed: u64 },
+}
+
+/// An operator's mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Slip {
+    LeaveOutDisk,
+    ReplaceDisk,
+    RestoreOldDisk,
+    DeleteReplica,
+    StopAll,
+    Unregister,
+    Mistype,
+}
+
+impl Slip {
+    /// Their number is odd, so that each hits the active controller in every second turn.
+    pub(super) const ALL: [Self; 7] = [
+        Self::LeaveOutDisk,
+        Self::ReplaceDisk,
+        Self::RestoreOldDisk,
+        Self::DeleteReplica,
+        Self::StopAll,
+        Self::Unregister,
+        Self::Mistype,
+    ];
 }
 
 /// The hosts that a partition separates from a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Peers {
-    /// One node. The third still reaches both.
+    /// One node. The others still reach both.
     Node(u16),
     /// The other nodes. Clients still reach all.
     Nodes,
@@ -173,6 +222,8 @@ impl Fault {
             Self::Voters { .. } => Kind::Voters,
             Self::PowerLossAll { .. } => Kind::PowerLossAll,
             Self::StoreOutage { .. } => Kind::StoreOutage,
+            Self::DiskMove { .. } => Kind::DiskMove,
+            Self::Slip { .. } => Kind::Slip,
         }
     }
 }
@@ -191,7 +242,9 @@ impl fmt::Display for Fault {
             | Self::DiskFull { node, .. }
             | Self::FileDamage { node, is_killed: false, .. }
             | Self::PowerLoss { node, .. }
+            | Self::DiskMove { node, .. }
             | Self::Voters { node } => write!(f, "node {node}"),
+            Self::Slip { node, slip, .. } => write!(f, "{slip:?}, node {node}"),
             Self::FileDamage { node, is_killed: true, .. } => {
                 write!(f, "node {node}, after a kill")
             }
@@ -235,7 +288,7 @@ mod tests {
     #[test]
     fn all_leaves_out_the_power_loss_of_all_nodes_and_the_store() {
         let all = Kind::parse_list("all").unwrap();
-        assert_eq!(all.len(), NAMES.len() - 2);
+        assert_eq!(all.len(), NAMES.len() - 4);
         assert!(!all.contains(&Kind::PowerLossAll) && !all.contains(&Kind::StoreOutage));
     }
 

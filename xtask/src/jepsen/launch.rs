@@ -7,6 +7,7 @@
 use super::RUN_COMMAND;
 use super::options::{Client, Options};
 use super::plan::{self, Plan};
+use crate::applications::Java;
 use crate::kafka::Kafka;
 use crate::namespace::namespace_of;
 use crate::project::{Missing, require};
@@ -50,6 +51,7 @@ pub(super) fn prepare(
         && succeeds(&[&UNSHARE[..], &["ip", "link", "add", "type", "bridge"]].concat());
     let host_namespace = is_isolated.then(|| namespace_of("self")).transpose()?;
     let kafka = options.is_kafka.then(|| Kafka::prepare(context)).transpose()?;
+    let streams = options.is_soak.then(|| Java::prepare(context, "kafka")).transpose()?;
     let default = context
         .project
         .target
@@ -62,6 +64,7 @@ pub(super) fn prepare(
         client: client(context, options.client)?,
         minio: options.is_tiered.then(|| programs::minio(context)).transpose()?,
         kafka_class_path: kafka.map(|kafka| kafka.class_path().to_owned()),
+        streams_class_path: streams.map(|java| java.class_path),
         host_namespace: host_namespace.map(|path| path.display().to_string()),
         nft: if is_isolated { nft(context)? } else { Vec::new() },
         seed,

@@ -7,6 +7,7 @@ mod disks;
 mod links;
 mod membership;
 mod processes;
+mod slips;
 
 use super::cluster::Cluster;
 use super::fault::{Fault, Kind};
@@ -119,9 +120,11 @@ impl<'a> Nemesis<'a> {
             Fault::Reassign { seed } => self.reassign(seed, during),
             Fault::Voters { node } => self.remove_voter(node, during),
             Fault::PowerLossAll { seed } => {
-                self.lose_power(&Vec::from_iter(1..=NODES), seed, during)
+                self.lose_power(&Vec::from_iter(self.cluster.ids()), seed, during)
             }
             Fault::StoreOutage { outage } => self.interrupt_store(outage, during),
+            Fault::DiskMove { node, seed } => self.move_replicas(node, seed, during),
+            Fault::Slip { node, slip, seed } => self.slip(node, slip, seed, during),
         }
     }
 
@@ -136,13 +139,15 @@ impl<'a> Nemesis<'a> {
         let leader = self.any_metadata().and_then(|metadata| {
             let of_topic =
                 || metadata.partitions.iter().filter(|it| Some(&it.topic) == topic.as_ref());
-            (1..=NODES).max_by_key(|node| of_topic().filter(|it| it.leader == Some(*node)).count())
+            self.cluster
+                .ids()
+                .max_by_key(|node| of_topic().filter(|it| it.leader == Some(*node)).count())
         });
         Ok(Roles { controller: self.controller, leader })
     }
 
     fn any_metadata(&self) -> Option<Metadata> {
-        (1..=NODES).find_map(|node| self.cluster.metadata(node))
+        self.cluster.ids().find_map(|node| self.cluster.metadata(node))
     }
 
     /// Waits until every node sees full ISRs, and every voter has caught up. Only then may a fault
@@ -151,11 +156,11 @@ impl<'a> Nemesis<'a> {
         // A node that has restarted serves only after the controller has taken it out of the ISRs,
         // so its own view is never too good.
         self.retry("the cluster has not recovered", |nemesis| {
-            (1..=NODES).try_for_each(|node| {
+            nemesis.cluster.ids().try_for_each(|node| {
                 let metadata = nemesis.cluster.metadata(node);
                 let metadata = metadata.with_context(|| format!("node {node} does not respond"))?;
                 metadata
-                    .degradation(NODES.into())
+                    .degradation(nemesis.cluster.ids().len())
                     .map_or(Ok(()), |reason| bail!("node {node} says that {reason}"))
             })
         })?;

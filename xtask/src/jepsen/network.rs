@@ -2,9 +2,9 @@
 //! nftables drops packets, and `xtask/faults/delay_line.c` delays them.
 
 use super::preload::compile;
-use crate::cluster::NODES;
 use crate::namespace::{self, BRIDGE_ADDRESS, Namespace, run};
 use anyhow::{Context, Result, ensure};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Lines};
 use std::net::Ipv4Addr;
@@ -42,13 +42,14 @@ impl Network {
     /// `host` is the network namespace that xtask was started in, which this process must have left.
     pub(super) fn create(
         host: &str,
+        nodes: u16,
         nft: &[String],
         sources: &Path,
         programs: &Path,
     ) -> Result<Self> {
         namespace::create_bridge(host.as_ref())?;
         let create = |node| Namespace::create(u8::try_from(node)?);
-        let namespaces = (1..=NODES).map(create).collect::<Result<Vec<_>>>()?;
+        let namespaces = (1..=nodes).map(create).collect::<Result<Vec<_>>>()?;
         let delay_line = programs.join("delay_line");
         compile(&[sources.join("delay_line.c")], &[], &delay_line)?;
         Ok(Self { namespaces, nft: nft.to_vec(), delay_line })
@@ -102,7 +103,8 @@ impl Network {
     }
 
     pub(super) fn remove_all_rules(&self) -> Result<()> {
-        let mut hosts = (CLIENTS..=NODES).filter(|_| self.can_drop_packets());
+        let mut hosts =
+            (CLIENTS..).take(self.namespaces.len() + 1).filter(|_| self.can_drop_packets());
         hosts.try_for_each(|host| self.nft(host, "flush ruleset").map(drop))
     }
 
@@ -150,8 +152,8 @@ impl Delay {
     }
 }
 
-fn receivers(rules: &[Rule]) -> impl Iterator<Item = u16> {
-    (CLIENTS..=NODES).filter(|host| rules.iter().any(|rule| rule.to == *host))
+fn receivers(rules: &[Rule]) -> BTreeSet<u16> {
+    rules.iter().map(|rule| rule.to).collect()
 }
 
 /// Sums the counters in the output of `nft list`.

@@ -1,11 +1,14 @@
 //! The command line of `cargo xtask jepsen`.
 
 use super::fault::Kind;
+use crate::cluster::NODES;
 use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum, value_parser};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
+
+const SOAK_NODES: u16 = 5;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(60);
 
@@ -53,6 +56,9 @@ pub(crate) struct Options {
     /// Tier the topics to MinIO, and keep only their active segments on the nodes.
     #[arg(long = "tiered", conflicts_with = "is_kafka")]
     pub(super) is_tiered: bool,
+    /// The run of `cargo xtask soak`.
+    #[arg(long = "soak", hide = true, requires = "is_tiered")]
+    pub(super) is_soak: bool,
     /// A setting of every node. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     set: Vec<String>,
@@ -113,6 +119,10 @@ impl Options {
     pub(super) fn time(&self) -> Duration {
         let default = if self.passes.is_some() { TIME_MAX } else { DEFAULT_TIME };
         self.time.unwrap_or(default)
+    }
+
+    pub(super) fn nodes(&self) -> u16 {
+        if self.is_soak { SOAK_NODES } else { NODES }
     }
 
     pub(super) fn passes(&self) -> Option<usize> {

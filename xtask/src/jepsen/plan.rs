@@ -3,12 +3,11 @@
 
 use super::fault::Kind;
 use anyhow::{Context, Result};
-use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 pub(super) const VARIABLE: &str = "OTTLA_JEPSEN_PLAN";
 
-#[derive(Debug)]
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub(super) struct Plan {
     /// The run's directory, as a canonical path.
     pub(super) directory: PathBuf,
@@ -21,6 +20,8 @@ pub(super) struct Plan {
     pub(super) minio: Option<PathBuf>,
     /// Set if the nodes are Apache Kafka's.
     pub(super) kafka_class_path: Option<String>,
+    /// Set for a soak, which runs a Streams application.
+    pub(super) streams_class_path: Option<String>,
     /// The network namespace that the run must leave. `None` for a run on loopback.
     pub(super) host_namespace: Option<String>,
     /// The words that run `nft`. Empty if it is missing.
@@ -32,41 +33,13 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn encode(&self) -> Result<String> {
-        let text = |path: &Path| path.to_str().map(str::to_owned).context("a path is not UTF-8");
-        let paths = [text(&self.directory)?, text(&self.sources)?, text(&self.ottla)?];
-        let client = self.client.as_deref().map(text).transpose()?;
-        let minio = self.minio.as_deref().map(text).transpose()?;
-        let Self { kafka_class_path, host_namespace, nft, seed, first_port, .. } = self;
-        Ok(json!([paths, client, minio, kafka_class_path, host_namespace, nft, seed, first_port])
-            .to_string())
+        serde_json::to_string(self).context("encoding the plan")
     }
 
     pub(super) fn from_environment() -> Result<Self> {
         let text = std::env::var(VARIABLE)
             .context("this command is internal: run `cargo xtask jepsen`")?;
-        let fields = serde_json::from_value(text.parse::<Value>()?).context(VARIABLE)?;
-        let (
-            [directory, sources, ottla],
-            client,
-            minio,
-            kafka_class_path,
-            host_namespace,
-            nft,
-            seed,
-            first_port,
-        ): ([PathBuf; 3], _, _, _, _, _, _, _) = fields;
-        Ok(Self {
-            directory,
-            sources,
-            ottla,
-            client,
-            minio,
-            kafka_class_path,
-            host_namespace,
-            nft,
-            seed,
-            first_port,
-        })
+        serde_json::from_str(&text).context(VARIABLE)
     }
 
     /// The programs and the nodes' data, which are removed however the run ends.
@@ -85,6 +58,8 @@ impl Plan {
             Some("it needs /dev/net/tun")
         } else if kind == Kind::StoreOutage && self.minio.is_none() {
             Some("it needs --tiered")
+        } else if matches!(kind, Kind::DiskMove | Kind::Slip) && self.streams_class_path.is_none() {
+            Some("it needs the nodes of `cargo xtask soak`")
         } else {
             None
         }

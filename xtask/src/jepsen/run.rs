@@ -7,8 +7,8 @@ use super::nemesis::{Injection, Nemesis};
 use super::options::Options;
 use super::plan::Plan;
 use super::schedule::Schedule;
+use super::soak::{self, Soak};
 use super::summary::Summary;
-use crate::cluster::NODES;
 use crate::verify::Verify;
 use anyhow::{Context, Result, ensure};
 use std::fs::File;
@@ -63,21 +63,59 @@ impl Run<'_> {
     }
 
     fn test(&mut self, cluster: &mut Cluster) -> Result<()> {
-        (1..=NODES).try_for_each(|node| cluster.start(node))?;
+        cluster.ids().try_for_each(|node| cluster.start(node))?;
         let mut nemesis = Nemesis::new(cluster);
         nemesis.await_recovery().context("starting the cluster")?;
         self.say(&self.describe(nemesis.cluster())?)?;
         let kinds = self.possible_kinds()?;
+        if self.options.is_soak {
+            return self.soak(&mut nemesis, kinds);
+        }
         nemesis.verify = Some(self.start_workloads(nemesis.cluster())?);
+        let mut schedule = Schedule::new(self.plan.seed, self.options.nodes(), kinds);
+        self.check_history(&mut nemesis, &mut schedule, self.options.time())
+    }
 
+    /// Checks one history for each period. No node restarts in the second half, so that a leak shows.
+    fn soak(&mut self, nemesis: &mut Nemesis<'_>, mut kinds: Vec<Kind>) -> Result<()> {
+        if nemesis.cluster().node(1).cgroup.is_none() {
+            self.say("cannot create a cgroup: the memory limit is only configured and measured")?;
+        }
+        let mut soak = Soak::start(self.plan, nemesis.cluster())?;
+        let (started_at, time) = (Instant::now(), self.options.time());
+        for (end, has_restarts) in [(time / 2, true), (time, false)] {
+            kinds.retain(|kind| has_restarts || !kind.may_restart_nodes());
+            let mut schedule = Schedule::new(self.plan.seed, self.options.nodes(), kinds.clone());
+            while started_at.elapsed() < end {
+                let period = soak::PERIOD.min(time / 2);
+                nemesis.verify = Some(soak.start_period(period, has_restarts)?);
+                self.check_history(nemesis, &mut schedule, period)?;
+                if self.summary.has_failed() {
+                    return Ok(());
+                }
+                self.say(&soak.end_period(nemesis, started_at.elapsed())?)?;
+            }
+        }
+        let (report, errors) = soak.finish(time)?;
+        self.summary.errors.extend(errors);
+        self.say(&report)
+    }
+
+    /// Injects faults for `time`, and then ends the workloads.
+    fn check_history(
+        &mut self,
+        nemesis: &mut Nemesis<'_>,
+        schedule: &mut Schedule,
+        time: Duration,
+    ) -> Result<()> {
         // After an error the history may still tell what went wrong.
-        if let Err(error) = self.inject_faults(&mut nemesis, kinds) {
+        if let Err(error) = self.inject_faults(nemesis, schedule, time) {
             let error = format!("{error:#}");
             self.say(&format!("error: {error}"))?;
             self.summary.errors.push(error);
             nemesis.cluster().heal()?;
         }
-        nemesis.injections.iter().for_each(|injection| self.summary.count(injection));
+        nemesis.injections.drain(..).for_each(|injection| self.summary.count(&injection));
         self.say("the faults have ended")?;
         let reads_before = nemesis.cluster().store_reads();
         self.summary.verdict = nemesis.verify.take().context("no workloads")?.finish()?;
@@ -91,7 +129,8 @@ impl Run<'_> {
         let mut features = description["features"].as_array().into_iter().flatten();
         let version = features.find(|it| it["name"] == "transaction.version");
         Ok(format!(
-            "{NODES} nodes of {} {}{}, transaction.version {}, {} client, seed {}",
+            "{} nodes of {} {}{}, transaction.version {}, {} client, seed {}",
+            self.options.nodes(),
             if cluster.is_kafka() { "Apache Kafka" } else { "Ottla" },
             if cluster.network.is_some() { "in network namespaces" } else { "on loopback" },
             if cluster.store.is_some() { " with MinIO" } else { "" },
@@ -127,13 +166,17 @@ impl Run<'_> {
         Verify::start(command, &self.plan.directory, self.plan.client.as_deref())
     }
 
-    fn inject_faults(&self, nemesis: &mut Nemesis<'_>, kinds: Vec<Kind>) -> Result<()> {
+    fn inject_faults(
+        &self,
+        nemesis: &mut Nemesis<'_>,
+        schedule: &mut Schedule,
+        time: Duration,
+    ) -> Result<()> {
         let started_at = Instant::now();
-        let time_left = || self.options.time().saturating_sub(started_at.elapsed());
+        let time_left = || time.saturating_sub(started_at.elapsed());
         nemesis.sleep(WARM_UP.min(time_left()))?;
         // The workloads have created the internal topics meanwhile.
         nemesis.await_recovery()?;
-        let mut schedule = Schedule::new(self.plan.seed, kinds);
         while !time_left().is_zero() && Some(schedule.passes()) != self.options.passes() {
             let Some(round) = schedule.next(nemesis.roles()?) else {
                 return nemesis.sleep(time_left());

@@ -4,7 +4,7 @@
 //! long for its turn. In the first pass every fault happens alone. Later ones overlap, or hit a
 //! cluster that is still recovering, unless that could destroy the last copy of a record.
 
-use super::fault::{Fault, Kind, Peers};
+use super::fault::{Fault, Kind, Peers, Slip};
 use crate::cluster::NODES;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +37,7 @@ pub(super) struct Round {
 #[derive(Debug)]
 pub(super) struct Schedule {
     random: Random,
+    nodes: u16,
     kinds: Vec<Kind>,
     /// The rest of this pass, from its end.
     pending: Vec<Kind>,
@@ -45,9 +46,9 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn new(seed: u64, kinds: Vec<Kind>) -> Self {
+    pub(super) fn new(seed: u64, nodes: u16, kinds: Vec<Kind>) -> Self {
         let random = Random(seed);
-        Self { random, kinds, pending: Vec::new(), rounds: 0, injected: BTreeMap::new() }
+        Self { random, nodes, kinds, pending: Vec::new(), rounds: 0, injected: BTreeMap::new() }
     }
 
     /// The number of complete passes.
@@ -97,20 +98,23 @@ impl Schedule {
         let count = self.injected.entry(kind).or_default();
         *count += 1;
         let hits_controller = *count % 2 == 1;
-        let random = &mut self.random;
+        let (random, nodes) = (&mut self.random, self.nodes);
         let controller = roles.controller.unwrap_or(1);
-        let other = another(random, controller);
+        let other = another(random, nodes, controller);
         let node = if hits_controller { controller } else { other };
         let leader = roles.leader.unwrap_or(node);
         let seed = random.number();
         match kind {
-            Kind::Kill => Fault::Kill { nodes: with_others(random, node) },
+            Kind::Kill => Fault::Kill { nodes: with_others(random, nodes, node) },
             Kind::KillLeader => Fault::KillLeader { node: leader },
             Kind::KillLastIsr => Fault::KillLastIsr { node: leader },
-            Kind::Pause => Fault::Pause { nodes: with_others(random, node) },
+            Kind::Pause => Fault::Pause { nodes: with_others(random, nodes, node) },
             Kind::Partition => {
-                let all =
-                    [Peers::Node(another(random, node)), Peers::Nodes, Peers::NodesAndClients];
+                let all = [
+                    Peers::Node(another(random, nodes, node)),
+                    Peers::Nodes,
+                    Peers::NodesAndClients,
+                ];
                 Fault::Partition { node, peers: all[random.index(all.len())] }
             }
             Kind::OneWay => Fault::OneWay {
@@ -134,7 +138,12 @@ impl Schedule {
             Kind::PowerLoss => Fault::PowerLoss { node, seed },
             Kind::RollingRestart => Fault::RollingRestart { first: node },
             Kind::Reassign => Fault::Reassign { seed },
-            Kind::Voters => Fault::Voters { node },
+            // Further nodes are only brokers.
+            Kind::Voters => Fault::Voters { node: (node - 1) % NODES + 1 },
+            Kind::DiskMove => Fault::DiskMove { node, seed },
+            Kind::Slip => {
+                Fault::Slip { node, slip: Slip::ALL[(*count as usize - 1) % Slip::ALL.len()], seed }
+            }
             Kind::PowerLossAll => Fault::PowerLossAll { seed },
             Kind::StoreOutage => Fault::StoreOutage {
                 outage: if *count % 2 == 1 { Outage::Refuse } else { Outage::Hang },
@@ -147,23 +156,18 @@ impl Schedule {
     }
 }
 
-/// The nodes other than `node`.
-pub(super) fn others(node: u16) -> Vec<u16> {
-    (1..=NODES).filter(|other| *other != node).collect()
-}
-
-fn another(random: &mut Random, node: u16) -> u16 {
-    let others = others(node);
+fn another(random: &mut Random, nodes: u16, node: u16) -> u16 {
+    let others = Vec::from_iter((1..=nodes).filter(|other| *other != node));
     others[random.index(others.len())]
 }
 
-/// Mostly `node` alone, but sometimes a majority or all nodes.
-fn with_others(random: &mut Random, node: u16) -> Vec<u16> {
-    let other = another(random, node);
+/// Mostly `node` alone, but sometimes two or all nodes.
+fn with_others(random: &mut Random, nodes: u16, node: u16) -> Vec<u16> {
+    let other = another(random, nodes, node);
     match random.between(1, 10) {
         1..=7 => vec![node],
         8 | 9 => vec![node, other],
-        _ => (1..=NODES).collect(),
+        _ => (1..=nodes).collect(),
     }
 }
 
@@ -174,7 +178,7 @@ mod tests {
     const ROLES: Roles = Roles { controller: Some(2), leader: Some(3) };
 
     fn rounds(seed: u64, kinds: Vec<Kind>, count: usize) -> Vec<Round> {
-        let mut schedule = Schedule::new(seed, kinds);
+        let mut schedule = Schedule::new(seed, 3, kinds);
         (0..count).map(|_| schedule.next(ROLES).unwrap()).collect()
     }
 
@@ -233,6 +237,6 @@ mod tests {
 
     #[test]
     fn schedule_without_kinds_has_no_round() {
-        assert!(Schedule::new(1, Vec::new()).next(ROLES).is_none());
+        assert!(Schedule::new(1, 3, Vec::new()).next(ROLES).is_none());
     }
 }

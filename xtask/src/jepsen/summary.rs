@@ -55,6 +55,11 @@ impl Summary {
         }
     }
 
+    /// Whether further faults could no longer make the run valid.
+    pub(super) fn has_failed(&self) -> bool {
+        exit_code(&self.verdict) != 0 || !self.errors.is_empty()
+    }
+
     fn effective(&self) -> u32 {
         self.faults.values().map(|tally| tally.effective).sum()
     }

@@ -12,11 +12,11 @@ use testkit::{Cli, wait};
 const PROGRESS_RECORDS: usize = 36;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Record {
+pub(crate) struct Record {
     pub(super) partition: u64,
     pub(super) offset: u64,
-    pub(super) key: String,
-    pub(super) value: String,
+    pub(crate) key: String,
+    pub(crate) value: String,
 }
 
 /// Offsets by topic and partition.
@@ -26,7 +26,7 @@ pub(super) fn list(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
 }
 
-pub(super) fn number(object: &Value, key: &str) -> Result<u64> {
+pub(crate) fn number(object: &Value, key: &str) -> Result<u64> {
     object[key].as_u64().with_context(|| format!("{key} is {}", object[key]))
 }
 
@@ -41,7 +41,7 @@ pub(super) fn by_partition(objects: &Value, key: &str) -> Result<Offsets> {
 }
 
 /// The records of a `read_committed` consumer, by partition and offset.
-pub(super) fn committed(cli: &Cli, topic: &str) -> Result<Vec<Record>> {
+pub(crate) fn committed(cli: &Cli, topic: &str) -> Result<Vec<Record>> {
     let flags = r"--from-beginning --exit --read-committed --timeout 60 -f %p/%o/%k/%s\n";
     let parse = |line: &str| {
         let mut fields = line.splitn(4, '/').map(str::to_owned);
@@ -112,7 +112,7 @@ pub(super) fn configs(cli: &Cli, keys: &str) -> Result<BTreeSet<String>> {
     Ok(configs)
 }
 
-pub(super) fn acls(cli: &Cli) -> Result<BTreeSet<String>> {
+pub(crate) fn acls(cli: &Cli) -> Result<BTreeSet<String>> {
     Ok(list(&cli.json("acl list")?).map(Value::to_string).collect())
 }
 

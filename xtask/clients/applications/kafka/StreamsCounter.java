@@ -1,3 +1,5 @@
+import java.io.FileReader;
+import java.io.IOException;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
@@ -12,12 +14,12 @@ import org.apache.kafka.streams.state.Stores;
  * A Kafka Streams application with exactly_once_v2. It appends to each value the number of records
  * with that key so far, so the output also shows whether the state store was restored exactly.
  *
- * <p>Usage: [-Dgroup.protocol=streams] StreamsCounter BOOTSTRAP INPUT OUTPUT STATE_DIRECTORY
+ * <p>Usage: [-Dgroup.protocol=streams] [-Dconfig=FILE] StreamsCounter BOOTSTRAP INPUT OUTPUT STATE_DIRECTORY
  */
 public final class StreamsCounter {
     private static final String STORE = "counts";
 
-    public static void main(String[] args) {
+    public static void main(String[] args) throws IOException {
         var config = new Properties();
         config.put(StreamsConfig.APPLICATION_ID_CONFIG, "counter");
         config.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, args[0]);
@@ -35,6 +37,11 @@ public final class StreamsCounter {
         }
         // Without it a record stays in the producer for most of its transaction.
         config.put(StreamsConfig.producerPrefix("linger.ms"), 10);
+        if (System.getProperty("config") != null) {
+            try (var file = new FileReader(System.getProperty("config"))) {
+                config.load(file);
+            }
+        }
 
         var builder = new StreamsBuilder();
         builder.addStateStore(

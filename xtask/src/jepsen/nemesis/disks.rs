@@ -1,9 +1,8 @@
 //! Faults of a node's disk: slow, stalled and full disks, damaged files and power losses.
 
 use super::{During, Effect, Nemesis, node_id};
-use crate::cluster::NODES;
 use crate::jepsen::cluster::RESERVE_BYTES;
-use crate::jepsen::damage::{damage, damage_journal};
+use crate::jepsen::damage::{damage, damage_journal, replica_dirs};
 use crate::jepsen::power_loss::{self, Loss};
 use crate::jepsen::preload::{Counter, Setting};
 use anyhow::{Context, Result, bail};
@@ -89,7 +88,7 @@ impl Nemesis<'_> {
                 nemesis.cluster.start(id)?;
             }
             let metadata = nemesis.cluster.metadata(id).context("it does not respond")?;
-            metadata.degradation(NODES.into()).map_or(Ok(()), |reason| bail!(reason))
+            metadata.degradation(nemesis.cluster.ids().len()).map_or(Ok(()), |reason| bail!(reason))
         })?;
         self.cluster.node(id).may_exit = false;
         if has_exited {
@@ -109,10 +108,10 @@ impl Nemesis<'_> {
     ) -> Result<Effect> {
         match is_killed {
             true => self.kill_running(&[id]).map(drop)?,
-            false => self.shut_down(id)?,
+            false => self.shut_down(&[id])?,
         }
         let is_kafka = self.cluster.is_kafka();
-        let Some(damage) = damage(&self.cluster.node(id).disk, is_kafka, seed)? else {
+        let Some(damage) = damage(&self.cluster.node(id).log_dir(seed), is_kafka, seed)? else {
             self.cluster.start(id)?;
             return Ok(Effect::counted(0, "files to damage"));
         };
@@ -144,7 +143,7 @@ impl Nemesis<'_> {
     }
 
     /// The fault library starts a new durable image, or a power loss would undo the change.
-    fn start_on_changed_files(&mut self, id: u16) -> Result<()> {
+    pub(super) fn start_on_changed_files(&mut self, id: u16) -> Result<()> {
         let image = &self.cluster.node(id).image;
         if image.exists() {
             std::fs::remove_dir_all(image).context("removing the durable image")?;
@@ -167,13 +166,36 @@ impl Nemesis<'_> {
         }
         // The other nodes have synced their own copies, so one journal may be damaged on top.
         let target = nodes[random.index(nodes.len())];
-        let changes = damage_journal(&self.cluster.node(target).disk, &mut random)?;
+        let changes = damage_journal(&self.cluster.node(target).log_dir(seed), &mut random)?;
         let damage: String = changes.iter().map(|it| format!("; node {target}'s {it}")).collect();
         during(self)?;
         nodes.iter().try_for_each(|node| self.cluster.start(*node))?;
         // With flush.messages=1 there may be nothing to lose, and the disk was still rebuilt.
         let Loss { files, bytes } = total;
         Ok(Effect::proven(format!("{bytes} unsynced bytes lost in {files} files{damage}")))
+    }
+
+    /// Moves all replicas of one log directory to the other. A restart may cancel moves, so the command is repeated.
+    pub(super) fn move_replicas(
+        &mut self,
+        id: u16,
+        seed: u64,
+        during: During<'_>,
+    ) -> Result<Effect> {
+        let mut dirs = [seed, seed ^ 1].map(|it| self.cluster.node(id).log_dir(it));
+        if replica_dirs(&dirs[0])?.is_empty() {
+            dirs.reverse();
+        }
+        let (count, broker) = (replica_dirs(&dirs[0])?.len(), id.to_string());
+        let [from, to] = dirs.each_ref().map(|it| it.to_string_lossy());
+        let words =
+            ["cluster", "log-dirs", "move", "--broker", &broker, "--from", &from, "--to", &to];
+        self.retry("the moves were refused", |it| it.cluster.admin(&words))?;
+        during(self)?;
+        self.retry("the replicas have not moved", |it| {
+            it.cluster.admin(&[&words[..], &["--wait"]].concat())
+        })?;
+        Ok(Effect::counted(count as u64, "replicas moved"))
     }
 
     /// Returns the number of calls that the setting has affected.

@@ -3,7 +3,6 @@
 use super::{During, Effect, Nemesis};
 use crate::jepsen::fault::Peers;
 use crate::jepsen::network::{CLIENTS, Network, Rule};
-use crate::jepsen::schedule::others;
 use anyhow::{Context, Result};
 use testkit::object_store::{Minio, Outage};
 
@@ -14,7 +13,7 @@ impl Nemesis<'_> {
         peers: Peers,
         during: During<'_>,
     ) -> Result<Effect> {
-        self.drop_packets("partition", &both_ways(node, peers, ""), during)
+        self.drop_packets("partition", &self.both_ways(node, peers, ""), during)
     }
 
     /// Without packets in one direction, TCP soon stalls in both. With `only_connections`, the
@@ -28,11 +27,12 @@ impl Nemesis<'_> {
     ) -> Result<Effect> {
         let rule = |other| {
             let (from, to) = if is_inbound { (other, node) } else { (node, other) };
-            let ports = [self.cluster.broker(to), self.cluster.controller(to)].map(|it| it.port());
+            let ports =
+                [self.cluster.inter_broker(to), self.cluster.controller(to)].map(|it| it.port());
             let listeners = format!("tcp dport {{ {}, {} }}", ports[0], ports[1]);
             Rule { from, to, condition: if only_connections { listeners } else { String::new() } }
         };
-        let rules: Vec<Rule> = others(node).into_iter().map(rule).collect();
+        let rules: Vec<Rule> = self.cluster.others(node).into_iter().map(rule).collect();
         self.drop_packets("one_way", &rules, during)
     }
 
@@ -43,14 +43,14 @@ impl Nemesis<'_> {
         during: During<'_>,
     ) -> Result<Effect> {
         let condition = format!("numgen random mod 100 < {percent}");
-        self.drop_packets("loss", &both_ways(node, Peers::NodesAndClients, &condition), during)
+        self.drop_packets("loss", &self.both_ways(node, Peers::NodesAndClients, &condition), during)
     }
 
     /// Keeps the followers from fetching from a node. Clients and the quorum still reach it.
     pub(super) fn without_replication(&mut self, node: u16, during: During<'_>) -> Result<Effect> {
-        let condition = format!("tcp dport {}", self.cluster.broker(node).port());
+        let condition = format!("tcp dport {}", self.cluster.inter_broker(node).port());
         let rule = |from| Rule { from, to: node, condition: condition.clone() };
-        let rules: Vec<Rule> = others(node).into_iter().map(rule).collect();
+        let rules: Vec<Rule> = self.cluster.others(node).into_iter().map(rule).collect();
         self.drop_packets("replication", &rules, during)
     }
 
@@ -84,14 +84,14 @@ impl Nemesis<'_> {
     fn network(&self) -> Result<&Network> {
         self.cluster.network.as_ref().context("the run has no network namespaces")
     }
-}
 
-fn both_ways(node: u16, peers: Peers, condition: &str) -> Vec<Rule> {
-    let hosts = match peers {
-        Peers::Node(other) => vec![other],
-        Peers::Nodes => others(node),
-        Peers::NodesAndClients => [others(node), vec![CLIENTS]].concat(),
-    };
-    let links = hosts.into_iter().flat_map(|host| [(node, host), (host, node)]);
-    links.map(|(from, to)| Rule { from, to, condition: condition.to_owned() }).collect()
+    fn both_ways(&self, node: u16, peers: Peers, condition: &str) -> Vec<Rule> {
+        let hosts = match peers {
+            Peers::Node(other) => vec![other],
+            Peers::Nodes => self.cluster.others(node),
+            Peers::NodesAndClients => [self.cluster.others(node), vec![CLIENTS]].concat(),
+        };
+        let links = hosts.into_iter().flat_map(|host| [(node, host), (host, node)]);
+        links.map(|(from, to)| Rule { from, to, condition: condition.to_owned() }).collect()
+    }
 }

@@ -5,14 +5,15 @@ use super::{During, Effect, Nemesis, node_id};
 use crate::cluster::NODES;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testkit::Random;
+use testkit::{Partition, Random};
 
 /// The replicas of each partition of a topic.
 type Assignment = Vec<(i32, Vec<u16>)>;
 
 impl Nemesis<'_> {
     /// Takes each partition of a topic from the replicas `a,b,c` over `a,b` and `b,c` to `c,a,b`.
-    /// Every step but the first copies a whole log, and the second removes the leader.
+    /// Every step but the first copies a whole log, and the second removes the leader. In a larger cluster,
+    /// another broker takes the place of `a` in the end.
     pub(super) fn reassign(&mut self, seed: u64, during: During<'_>) -> Result<Effect> {
         let metadata =
             self.retry("no node responds", |it| it.any_metadata().context("Metadata"))?;
@@ -23,9 +24,18 @@ impl Nemesis<'_> {
             partitions().all(|it| it.replicas.len() == usize::from(NODES)),
             "{topic} lacks replicas"
         );
+        let ids = self.cluster.ids();
+        let replica = |partition: &Partition, at: usize| {
+            let spare = Vec::from_iter(ids.clone().filter(|id| !partition.replicas.contains(id)));
+            *partition
+                .replicas
+                .get(at)
+                .or_else(|| Random(seed).choose(&spare))
+                .unwrap_or(&partition.replicas[0])
+        };
         let step = |positions: &[usize]| -> Assignment {
             partitions()
-                .map(|it| (it.index, positions.iter().map(|at| it.replicas[*at]).collect()))
+                .map(|it| (it.index, positions.iter().map(|at| replica(it, *at)).collect()))
                 .collect()
         };
         self.complete_reassignment(topic, &step(&[0, 1]))?;
@@ -34,7 +44,7 @@ impl Nemesis<'_> {
         })?;
         during(self)?;
         self.complete_reassignment(topic, &step(&[1, 2]))?;
-        self.complete_reassignment(topic, &step(&[2, 0, 1]))?;
+        self.complete_reassignment(topic, &step(&[2, 3, 1]))?;
         Ok(Effect::proven(format!("3 reassignments of {topic} completed")))
     }
 

@@ -1,10 +1,8 @@
 //! Faults of a node's process: kills, pauses, restarts and clock jumps.
 
 use super::{During, Effect, Nemesis};
-use crate::cluster::NODES;
 use crate::jepsen::network::Network;
 use crate::jepsen::preload::{Counter, Setting};
-use crate::jepsen::schedule::others;
 use anyhow::{Context, Result, ensure};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -49,7 +47,7 @@ impl Nemesis<'_> {
                 nemesis.kill_running(&[node]).map(drop)
             })?;
         } else {
-            self.pause(&others(node), &mut |nemesis| {
+            self.pause(&self.cluster.others(node), &mut |nemesis| {
                 nemesis.sleep(REPLICATION_GAP)?;
                 nemesis.kill_running(&[node]).map(drop)
             })?;
@@ -77,7 +75,8 @@ impl Nemesis<'_> {
     /// Returns whether the node had lost all its leaderships.
     fn restart_after_failover(&mut self, node: u16, during: During<'_>) -> Result<bool> {
         let has_moved = self.wait_for(FAILOVER_TIMEOUT, |nemesis| {
-            nemesis.count_partitions(&others(node), |it| it.leader == Some(node)) == Some(0)
+            nemesis.count_partitions(&nemesis.cluster.others(node), |it| it.leader == Some(node))
+                == Some(0)
         })?;
         during(self)?;
         self.cluster.start(node)?;
@@ -102,18 +101,23 @@ impl Nemesis<'_> {
     }
 
     pub(super) fn restart_in_turn(&mut self, first: u16) -> Result<Effect> {
-        for node in (first..=NODES).chain(1..first) {
+        let nodes = *self.cluster.ids().end();
+        for node in (first..=nodes).chain(1..first) {
             self.await_recovery()?;
-            self.shut_down(node)?;
+            self.shut_down(&[node])?;
             self.cluster.start(node)?;
         }
-        Ok(Effect::proven(format!("{NODES} controlled shutdowns")))
+        Ok(Effect::proven(format!("{nodes} controlled shutdowns")))
     }
 
-    /// Sends SIGTERM, and fails unless the node exits cleanly.
-    pub(super) fn shut_down(&mut self, node: u16) -> Result<()> {
-        self.cluster.signal(&[node], Signal::TERM)?;
-        self.cluster.node(node).may_exit = true;
+    /// Sends SIGTERM to the nodes at once, and fails unless they exit cleanly.
+    pub(super) fn shut_down(&mut self, nodes: &[u16]) -> Result<()> {
+        self.cluster.signal(nodes, Signal::TERM)?;
+        nodes.iter().for_each(|node| self.cluster.node(*node).may_exit = true);
+        nodes.iter().try_for_each(|node| self.await_clean_exit(*node))
+    }
+
+    fn await_clean_exit(&mut self, node: u16) -> Result<()> {
         let status = self.retry(&format!("node {node} has not stopped"), |nemesis| {
             nemesis.cluster.reap(node)?.context("it got SIGTERM")
         })?;
