@@ -1,11 +1,12 @@
-//! The formats that 0.2.0 added are read back in full: the journal, the bucket, mirrors, and the records
-//! of share groups and Streams groups.
+//! The formats that 0.2.0 and 0.3.0 added are read back in full: the journal, the bucket, mirrors, schemas, and
+//! the records of share groups and Streams groups.
 //!
-//! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
+//! `tests/fixtures/README.md` describes the data sets. Never regenerate one with a later build.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, process::Command};
 
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use testkit::Cli;
 
 use crate::{
@@ -13,8 +14,8 @@ use crate::{
     restore::{column, wait_until},
 };
 
-const ARCHIVE: &str = "tests/fixtures/node-0.2.0.tar.gz";
-const CLUSTER_ID: &str = "9bixt6STROuTg-Xf9i20gQ";
+const CLUSTER_ID_0_2_0: &str = "9bixt6STROuTg-Xf9i20gQ";
+const CLUSTER_ID_0_3_0: &str = "1cIzE3ttRxeRB6VD-CJpdg";
 const TIERING: &str = "remote.log.storage.system.enable=true";
 
 /// Nothing may expire, however old the data set is.
@@ -28,24 +29,21 @@ const SETTINGS: [&str; 5] = [
 
 #[test]
 fn data_of_0_2_0_is_read_back() {
-    read_back(&[]);
+    read_back_0_2_0(&[]);
 }
 
 #[test]
 fn coordinators_load_the_logs_of_0_2_0() {
-    read_back(&["groups", "shares", "transactions"]);
+    read_back_0_2_0(&["data/groups", "data/shares", "data/transactions"]);
 }
 
-fn read_back(removed_views: &[&str]) {
-    let directory = tempfile::tempdir().unwrap();
-    let (data, bucket) = (directory.path().join("data"), directory.path().join("bucket"));
-    let mut tar = Command::new("tar");
-    assert!(tar.args(["-xzf", ARCHIVE, "-C"]).arg(directory.path()).status().unwrap().success());
-    removed_views.iter().for_each(|view| fs::remove_dir_all(data.join(view)).unwrap());
-    let url = format!("ottla.remote.storage.url=file://{}", bucket.display());
-    assert_restorable(&url);
+fn read_back_0_2_0(removed_views: &[&str]) {
+    let (directory, url) = unpack("0.2.0", removed_views);
+    let plan = plan_restore(CLUSTER_ID_0_2_0, &url);
+    assert_eq!(column(&plan["topics"], "/partitions/0/end_offset"), json!([14]));
+    assert_eq!(column(&plan["groups"], "/offsets/0/offset"), json!([4]));
 
-    let node = start(&data, &url);
+    let node = start(&[&url, &format!("log.dirs={}/data", directory.path().display())]);
     let cli = Cli::new(binary(), node.address());
     for (topic, count) in [("tiered", 14), ("durable", 6), ("copied", 3), ("promoted", 4)] {
         let expected: String = (0..count).map(|value| format!("{value}\n")).collect();
@@ -68,16 +66,65 @@ fn read_back(removed_views: &[&str]) {
     assert!(!node.log().contains("damaged"), "{}", node.log());
 }
 
-fn start(data: &Path, url: &str) -> Node {
-    Node::start_with(&[&SETTINGS[..], &[url, &format!("log.dirs={}", data.display())]].concat())
+#[test]
+fn data_of_0_3_0_is_read_back() {
+    read_back_0_3_0(&[]);
+}
+
+#[test]
+fn coordinators_load_the_logs_of_0_3_0() {
+    read_back_0_3_0(&["data/shares", "second/groups", "second/schemas"]);
+}
+
+fn read_back_0_3_0(removed_views: &[&str]) {
+    let (directory, url) = unpack("0.3.0", removed_views);
+    let plan = plan_restore(CLUSTER_ID_0_3_0, &url);
+    assert_eq!(column(&plan["topics"], "/partitions/0/start_offset"), json!([0, 1]));
+    assert_eq!(plan["schemas"]["versions"], 3);
+
+    let log_dirs = format!("log.dirs={0}/data,{0}/second", directory.path().display());
+    let node = start(&[&url, &log_dirs, "ottla.registry.listener=127.0.0.1:0"]);
+    let cli = Cli::new(binary(), node.address());
+    for (arguments, expected) in [
+        ("tiered", "1 2 3 4 5"),
+        ("restored", "0 1 2 cut"),
+        ("restored --read-committed", "0 1 2"),
+        ("copied", "6 7"),
+        ("promoted", "0 1 2"),
+        ("orders --decode", r#"{"id":0} {"id":1}"#),
+    ] {
+        let values = cli.run(&format!("consume {arguments} --from-beginning --exit")).unwrap();
+        assert_eq!(values.trim_end().replace('\n', " "), expected, "{arguments}");
+    }
+    assert_eq!(column(&cli.json("schema list").unwrap(), "/id"), json!([3, 2]));
+    assert_eq!(cli.run("schema compatibility orders-value").unwrap(), "FULL\n");
+    cli.expect_refusal("produce orders", "no schema", "INVALID_RECORD").unwrap();
+    wait_until("the mirror shows its finding", || {
+        cli.json("mirror status old").is_ok_and(|it| it[0]["skipped_offsets"] == 3)
+    });
+    assert_eq!(cli.run("consume jobs --share-group workers --count 3").unwrap(), "2\n3\n4\n");
+    cli.run("cluster scrub").unwrap();
+    assert!(!node.log().contains("damaged"), "{}", node.log());
+}
+
+/// Returns the directory, and the setting for its bucket.
+fn unpack(release: &str, removed_views: &[&str]) -> (TempDir, String) {
+    let (directory, mut tar) = (tempfile::tempdir().unwrap(), Command::new("tar"));
+    tar.args(["-xzf", &format!("tests/fixtures/node-{release}.tar.gz"), "-C"]);
+    assert!(tar.arg(directory.path()).status().unwrap().success());
+    removed_views.iter().for_each(|view| fs::remove_dir_all(directory.path().join(view)).unwrap());
+    let url = format!("ottla.remote.storage.url=file://{}/bucket", directory.path().display());
+    (directory, url)
+}
+
+fn start(settings: &[&str]) -> Node {
+    Node::start_with(&[&SETTINGS, settings].concat())
 }
 
 /// Runs before the node starts, which writes a manifest and offsets of its own.
-fn assert_restorable(url: &str) {
+fn plan_restore(cluster_id: &str, url: &str) -> Value {
     let mut restore = ottla();
-    restore.args(["restore", "--dry-run", "-o", "json", "--from", CLUSTER_ID]);
+    restore.args(["restore", "--dry-run", "-o", "json", "--from", cluster_id]);
     let output = restore.args(["--set", TIERING, "--set", url]).output().unwrap();
-    let plan: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(column(&plan["topics"], "/partitions/0/end_offset"), json!([14]));
-    assert_eq!(column(&plan["groups"], "/offsets/0/offset"), json!([4]));
+    serde_json::from_slice(&output.stdout).unwrap()
 }
