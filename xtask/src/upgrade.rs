@@ -1,7 +1,7 @@
 //! A rolling upgrade from a release to this build, under the workloads of `ottla verify`. No
 //! acknowledged record may be lost, duplicated or reordered. The features that the release lacks
 //! must be refused until the upgrade is finalized, and work afterwards. One node is rolled back before
-//! that, and with 0.1.0 the whole cluster afterwards.
+//! that, and from 0.1.0 on the whole cluster afterwards.
 
 mod level_5_features;
 mod metadata_version;
@@ -12,6 +12,7 @@ mod transactions;
 use crate::{
     clients,
     cluster::NODES,
+    project::Missing,
     released::{self, Release},
     step::{Outcome, StepContext},
     verify::{self, Verify},
@@ -112,9 +113,12 @@ fn upgrade(
         cli.run("cluster upgrade")?;
         (1..=NODES).try_for_each(|id| restart_with(&mut nodes, id, &ottla, &mut load))?;
         metadata_version::check_no_damage(&nodes, &cli, &topic).context("at the latest level")?;
+        share_groups::start(&cli)?;
+        let missing =
+            rollback::run(context, &mut nodes, release, [released, &ottla], &cli, &mut load)?;
         level_5_features::check_bucket(&nodes, &cli)?;
         level_5_features::promote_mirror(&cli, &source)?;
-        return check_history(load).map(Outcome::Passed);
+        return check_history(load, missing);
     }
     if is_first_release {
         metadata_version::raise_to_3(&cli, &topic).context("raising metadata.version to 3")?;
@@ -134,23 +138,23 @@ fn upgrade(
     // The first release cannot read the user or the transactions, so it has no way back.
     let missing = match is_first_release {
         true => None,
-        false => rollback::run(context, &mut nodes, [released, &ottla], &cli, &mut load)?,
+        false => rollback::run(context, &mut nodes, release, [released, &ottla], &cli, &mut load)?,
     };
     level_5_features::use_tiered_storage(&mut nodes, &cli, &topic, &mut load)
         .context("with a bucket")?;
     level_5_features::promote_mirror(&cli, &mirror()?).context("with a mirror")?;
     context.log.note("the journal, tiered storage and a mirror of the release work")?;
     load.await_progress(RECORDS_PER_PHASE)?;
-    let summary = check_history(load)?;
+    check_history(load, missing)
+}
+
+/// Ends the load. `missing` is the reason why there was no rollback.
+fn check_history(load: Verify, missing: Option<Missing>) -> Result<Outcome> {
+    let summary = format!("{NODES} nodes, {} records", load.finish_valid()?["acknowledged"]);
     Ok(match missing {
         None => Outcome::Passed(summary),
         Some(missing) => Outcome::Skipped(format!("{summary}, but no rollback: {missing}")),
     })
-}
-
-/// Ends the load, and returns the step's summary.
-fn check_history(load: Verify) -> Result<String> {
-    Ok(format!("{NODES} nodes, {} records", load.finish_valid()?["acknowledged"]))
 }
 
 fn restart_with(nodes: &mut Cluster, id: u16, program: &Path, load: &mut Verify) -> Result<()> {

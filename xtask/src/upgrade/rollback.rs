@@ -1,19 +1,20 @@
-//! The manual's rollback of a finalized upgrade to 0.1.0, under load, and a second upgrade.
+//! The manual's rollback of a finalized upgrade, under load, and a second upgrade.
 
 use super::{restart_with, share_groups};
-use crate::{cluster::NODES, kafka::Kafka, project::Missing, step::StepContext, verify::Verify};
+use crate::{
+    cluster::NODES, kafka::Kafka, project::Missing, released::Release, step::StepContext,
+    verify::Verify,
+};
 use anyhow::{Context, Result};
 use std::path::Path;
 use testkit::{Cli, Cluster};
-
-/// The controller refuses to register a broker that lacks any enabled feature.
-const LEVELS: [&str; 3] = ["ottla.metadata.version=4", "share.version=0", "streams.version=0"];
 
 /// Lowers the features with `kafka-features.sh`, restarts every node with each program in turn, and
 /// raises the features again. Without a JDK or Maven, changes nothing and returns the reason.
 pub(super) fn run(
     context: &mut StepContext<'_>,
     nodes: &mut Cluster,
+    release: &Release,
     programs: [&Path; 2],
     cli: &Cli,
     load: &mut Verify,
@@ -24,7 +25,12 @@ pub(super) fn run(
     };
     let bootstrap = nodes.node(1).bootstrap().to_string();
     let mut arguments = vec!["--bootstrap-server", &bootstrap, "downgrade"];
-    arguments.extend(LEVELS.into_iter().flat_map(|level| ["--feature", level]));
+    let level = format!("ottla.metadata.version={}", release.metadata_version);
+    arguments.extend(["--feature", &level]);
+    // The controller refuses to register a broker that lacks any enabled feature.
+    if release.metadata_version < 5 {
+        arguments.extend(["--feature", "share.version=0", "--feature", "streams.version=0"]);
+    }
     kafka.tool(&mut context.log, "org.apache.kafka.tools.FeatureCommand", &arguments)?;
     for program in programs {
         for id in 1..=NODES {
