@@ -79,6 +79,14 @@ impl Files {
                 _ => {}
             }
         }
+        if let Some((offset, StartReason::Restarting)) = files.start {
+            // No segment is lost. The follower repeats the truncation.
+            let (offset, reason) =
+                (files.logs.first().copied().unwrap_or(offset), StartReason::Restart);
+            start::StartJob { dir: Arc::clone(dir), path: path.to_owned(), offset, reason }
+                .run()?;
+            files.start = Some((offset, reason));
+        }
         Ok(files)
     }
 

@@ -35,10 +35,12 @@ pub enum StartReason {
     MirrorSource = 5,
     /// The log was restarted where its leader's log starts, or where the remote log ends.
     Restart = 6,
+    /// A restart at this offset has begun, and may have left a later first segment. Only the file has this reason.
+    Restarting = 7,
 }
 
 /// By number.
-const REASONS: [(StartReason, &str); 7] = [
+const REASONS: [(StartReason, &str); 8] = [
     (StartReason::Missing, "missing"),
     (StartReason::Checkpoint, "checkpoint"),
     (StartReason::Retention, "retention"),
@@ -46,6 +48,7 @@ const REASONS: [(StartReason, &str); 7] = [
     (StartReason::Upload, "upload"),
     (StartReason::MirrorSource, "mirror-source"),
     (StartReason::Restart, "restart"),
+    (StartReason::Restarting, "restarting"),
 ];
 
 impl From<i8> for StartReason {

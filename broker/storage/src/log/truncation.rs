@@ -17,7 +17,7 @@ use std::sync::{
 
 use protocol::{LeaderEpoch, Offset, Timestamp, bug};
 
-use super::{Job, Log, copy::copy_range};
+use super::{Job, Log, StartReason, copy::copy_range};
 use crate::{
     Error, Hole, checksums, disk::replace_file_unsynced, error::is_resource_exhausted,
     leader_epoch_cache, segment::Segment, segment_file::SegmentFile,
@@ -153,6 +153,7 @@ impl Log {
         now: Timestamp,
     ) -> Result<(), Error> {
         self.lower_checkpoints(Offset(0), offset)?;
+        let is_backwards = offset < self.first_base_offset();
         let copy = self.copy_if_shared(self.first_base_offset(), 0)?;
         self.is_partially_truncated = true;
         // Its log start offset would make the new first segment look like the successor of a lost one.
@@ -170,7 +171,10 @@ impl Log {
         }
         self.remove_snapshots(|_, _| true)?;
         self.sync_dir_entries()?;
-        (self.log_start_offset, self.start_reason) = (offset, super::StartReason::Restart);
+        (self.log_start_offset, self.start_reason) = (offset, StartReason::Restart);
+        if is_backwards {
+            self.start_job(offset, StartReason::Restart).run()?;
+        }
         self.try_store_start()?;
         self.set_synced_before_acks(false);
         let segment = Segment::new(&self.dir, &self.path, offset, now);
@@ -275,7 +279,9 @@ impl Log {
         self.dir.lower_log_start_offset(&self.topic_partition, log_start_offset)?;
         if log_start_offset < self.log_start_offset {
             self.stored_start = self.stored_start.min(log_start_offset);
-            self.start_job(log_start_offset, self.start_reason).run()?;
+            let is_restart = log_start_offset < self.first_base_offset();
+            let reason = if is_restart { StartReason::Restarting } else { self.start_reason };
+            self.start_job(log_start_offset, reason).run()?;
         }
         // Records appended after the truncation may be uncommitted, so the old high watermark must
         // not cover them after a restart.

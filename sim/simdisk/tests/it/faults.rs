@@ -181,6 +181,27 @@ fn failed_full_truncation_keeps_the_log_start_offset() {
 }
 
 #[test]
+fn interrupted_restart_at_a_lower_offset_is_no_damage() {
+    let mut config = config();
+    config.recovery.is_protected = true;
+    for syncs in 0.. {
+        let disk = SimDisk::new(1);
+        let (mut log, _) = open_log(&disk, config.clone()).unwrap();
+        log.truncate_fully_and_start_at(Offset(22), Timestamp(1)).unwrap();
+        disk.fail_after(Call::Sync, syncs);
+        if log.truncate_fully_and_start_at(Offset(20), Timestamp(1)).is_ok() {
+            assert!(syncs > 0);
+            return;
+        }
+        drop(log);
+        disk.crash(Crash::Process);
+        let (log, _) = open_log(&disk.reopen(), config.clone()).unwrap();
+        assert_eq!(log.holes().count(), 0, "after {syncs} syncs");
+        assert!([20, 22].contains(&log.log_end_offset().0));
+    }
+}
+
+#[test]
 fn deletion_works_on_a_full_disk() {
     for free_bytes in (0..100).step_by(5) {
         let disk = SimDisk::new(1);
