@@ -127,8 +127,7 @@ fn marker_stays_while_a_snapshot_lists_its_transaction_as_open() {
 #[test]
 fn marker_stays_while_a_snapshot_cannot_be_read() {
     assert_snapshot_keeps_its_marker(|path| {
-        assert!(path.exists());
-        std::fs::write(path, "damaged").unwrap();
+        crate::disk::Disk::open_existing(&OsDisk, path).unwrap().truncate(3).unwrap();
     });
 }
 
