@@ -1,6 +1,6 @@
 //! The workloads of `cargo xtask soak`, and its standby.
 //!
-//! A history must fit in memory, so `ottla verify` runs anew in each period, on topics that it then deletes.
+//! A history must fit in memory, so each period has its own run of `ottla verify`, which deletes its topics.
 //! The `pipeline` and the `table` last for the whole run, and a mirror copies them. After each period both
 //! clusters must have their records, and the use of `resources` is sampled.
 
@@ -38,7 +38,7 @@ const VARIANTS: [&str; 4] = [
     "--group-protocol consumer",
 ];
 
-/// Longer than the timeout of a promotion, whose error names the obstacles.
+/// The limit for creating the mirror.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(360);
 
 #[derive(Debug)]
