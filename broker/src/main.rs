@@ -35,6 +35,10 @@ const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// them. The quorum blocks on its disk, so the heartbeats need a second thread.
 const QUORUM_THREADS: usize = 2;
 
+/// A blocking pool wakes its idle threads in turn, so it keeps one for each job within this time. With tokio's
+/// 10 s, a busy node would keep all threads of its worst disk stall, each with its stack and its heap.
+const IDLE_THREAD_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// A signal that follows the first within this time is the same request to stop: GNU `timeout` signals
 /// the command and then its process group, and `sudo` forwards a terminal's Ctrl-C.
 const REPEATED_SIGNAL_WINDOW: Duration = Duration::from_millis(200);
@@ -110,6 +114,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
     let runtime = Builder::new_multi_thread()
         .enable_all()
         .thread_name("ottla")
+        .thread_keep_alive(IDLE_THREAD_TIMEOUT)
         .build()
         .map_err(Error::Process)?;
     // The handlers come first: PID 1 loses a signal that it has no handler for.
@@ -119,6 +124,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
         .enable_all()
         .worker_threads(QUORUM_THREADS)
         .thread_name("ottla-quorum")
+        .thread_keep_alive(IDLE_THREAD_TIMEOUT)
         .build()
         .map_err(Error::Process)?;
     let log = logging.clone();
