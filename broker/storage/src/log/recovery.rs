@@ -84,7 +84,7 @@ impl Files {
             let (offset, reason) =
                 (files.logs.first().copied().unwrap_or(offset), StartReason::Restart);
             start::StartJob { dir: Arc::clone(dir), path: path.to_owned(), offset, reason }
-                .run()?;
+                .try_run()?;
             files.start = Some((offset, reason));
         }
         Ok(files)

@@ -88,6 +88,14 @@ impl StartJob {
         self.run_with(None)
     }
 
+    /// Like [`StartJob::run`], but returns false if the disk is full.
+    pub(super) fn try_run(&self) -> Result<bool, Error> {
+        match self.run() {
+            Err(error) if error.is_resource_exhausted() => self.dir.ensure_online().map(|()| false),
+            stored => stored.map(|()| true),
+        }
+    }
+
     /// `spare` is a file that is about to be deleted. It takes the name if the disk is too full for a new file.
     pub(super) fn run_with(&self, spare: Option<&Path>) -> Result<(), Error> {
         let Self { dir, path, offset, reason } = self;
@@ -130,11 +138,12 @@ impl Log {
 
     /// Stores the log start offset, unless the disk is full. The checkpoint has it too. Blocks.
     pub(super) fn try_store_start(&mut self) -> Result<(), Error> {
-        let Some(job) = self.begin_storing_start() else { return Ok(()) };
-        match job.run() {
-            Err(error) if error.is_resource_exhausted() => self.dir.ensure_online(),
-            stored => stored.map(|()| self.finish_storing_start(&job)),
+        if let Some(job) = self.begin_storing_start()
+            && job.try_run()?
+        {
+            self.finish_storing_start(&job);
         }
+        Ok(())
     }
 }
 

@@ -173,7 +173,7 @@ impl Log {
         self.sync_dir_entries()?;
         (self.log_start_offset, self.start_reason) = (offset, StartReason::Restart);
         if is_backwards {
-            self.start_job(offset, StartReason::Restart).run()?;
+            self.start_job(offset, StartReason::Restart).try_run()?;
         }
         self.try_store_start()?;
         self.set_synced_before_acks(false);
