@@ -144,8 +144,8 @@ pub struct Replica {
     /// Set while a reassignment adds this replica, and it is outside the ISR.
     initial_copy: Option<initial_copy::InitialCopy>,
     producers: ProducerStates,
-    /// Empty unless this replica is the leader.
-    verifications: Box<Verifications>,
+    /// `None` until the first transaction, and empty unless this replica is the leader.
+    verifications: Option<Box<Verifications>>,
     /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
     damage: Damage,
@@ -179,7 +179,7 @@ impl Replica {
             truncations: 0,
             initial_copy: None,
             producers: ProducerStates::new(),
-            verifications: Box::default(),
+            verifications: None,
             active: Arc::default(),
             damage: Damage::default(),
             tier: None,
@@ -323,7 +323,9 @@ impl Replica {
     /// at or after `active_from`. Also drops abandoned verifications.
     pub fn expire_producers(&mut self, now: Timestamp, expiration_ms: i64, active_from: Offset) {
         self.producers.expire(now, expiration_ms, active_from);
-        self.verifications.expire(now);
+        if let Some(verifications) = &mut self.verifications {
+            verifications.expire(now);
+        }
     }
 
     /// Records that a batch was written at the log end. For a control batch, `marker` is its
@@ -354,7 +356,9 @@ impl Replica {
         };
         if header.attributes.is_transactional() {
             // A marker voids the producer's guard, and an open transaction needs none.
-            self.verifications.end(header.producer_id);
+            if let Some(verifications) = &mut self.verifications {
+                verifications.end(header.producer_id);
+            }
         }
         if completed.is_some() && bug!(LastStableOffsetMovesOnAppend) {
             self.producers.on_high_watermark_updated(self.log.log_end_offset);

@@ -80,7 +80,7 @@ pub(crate) struct Segment {
     pub(crate) has_files: bool,
     /// When this process created or opened the segment.
     pub(crate) created: Timestamp,
-    bytes_since_index_entry: u64,
+    bytes_since_index_entry: u32,
     /// The meaning of a gap after the last batch. It is `Accepted` once the segment is known to be
     /// complete, because this process has written or checked it, or its checksums match.
     pub(crate) end_gap: EndGap,
@@ -335,7 +335,7 @@ impl Segment {
             max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
             self.max_timestamp = OnceLock::from(max);
         }
-        if self.bytes_since_index_entry > u64::from(index_interval_bytes) {
+        if self.bytes_since_index_entry > index_interval_bytes {
             let position = u32::try_from(position).expect("a segment has at most 2^32 bytes");
             let entry = OffsetEntry { offset: header.last_offset(), position };
             // After a truncation, the last entry comes from the file, and may be damaged.
@@ -347,7 +347,8 @@ impl Segment {
             self.append_time_entry(max)?;
             self.bytes_since_index_entry = 0;
         }
-        self.bytes_since_index_entry += header.size_in_bytes() as u64;
+        let size = u32::try_from(header.size_in_bytes()).unwrap_or(u32::MAX);
+        self.bytes_since_index_entry = self.bytes_since_index_entry.saturating_add(size);
         Ok(())
     }
 

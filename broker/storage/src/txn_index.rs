@@ -41,7 +41,7 @@ const ENTRIES_PER_READ: Limit<u64> = limit!(120, 1..=4);
 pub(crate) struct TxnIndex {
     /// A read-only handle, which is opened only if `written` is set.
     file: Arc<SegmentFile>,
-    written: Option<Summary>,
+    written: Option<Arc<Summary>>,
     /// The entries after the written ones.
     unwritten: Vec<AbortedTxn>,
     /// Whether the entries are known to match the log.
@@ -58,20 +58,21 @@ pub(crate) struct Summary {
     first_offset_min: Offset,
     last: AbortedTxn,
     /// For each block, the wrapping sum of its entries' checksums.
-    blocks: Arc<Vec<u32>>,
+    blocks: Vec<u32>,
 }
 
 impl Summary {
     /// The summary after one more entry.
-    fn add(summary: Option<Self>, last: &AbortedTxn) -> Option<Self> {
+    fn add(summary: Option<Arc<Self>>, last: &AbortedTxn) -> Option<Arc<Self>> {
         let empty = || Self {
             count: 0,
             first_offset_min: last.first_offset,
             last: *last,
-            blocks: Arc::default(),
+            blocks: Vec::new(),
         };
-        let mut summary = summary.unwrap_or_else(empty);
-        let (checksum, blocks) = (last.checksum(summary.count), Arc::make_mut(&mut summary.blocks));
+        let mut shared = summary.unwrap_or_else(|| Arc::new(empty()));
+        let summary = Arc::make_mut(&mut shared);
+        let (checksum, blocks) = (last.checksum(summary.count), &mut summary.blocks);
         match blocks.last_mut().filter(|_| !summary.count.is_multiple_of(ENTRIES_PER_READ.get())) {
             Some(block) => *block = block.wrapping_add(checksum),
             None => blocks.push(checksum),
@@ -79,7 +80,7 @@ impl Summary {
         summary.count += 1;
         summary.first_offset_min = summary.first_offset_min.min(last.first_offset);
         summary.last = *last;
-        Some(summary)
+        Some(shared)
     }
 }
 
@@ -138,12 +139,12 @@ impl TxnIndex {
     }
 
     /// The summary of the file's entries; `None` if it has none.
-    pub(crate) fn written(&self) -> Option<Summary> {
+    pub(crate) fn written(&self) -> Option<Arc<Summary>> {
         self.written.clone()
     }
 
     /// Takes over a file that was renamed into place.
-    pub(crate) fn adopt(&mut self, written: Option<Summary>) {
+    pub(crate) fn adopt(&mut self, written: Option<Arc<Summary>>) {
         self.written = written;
     }
 
@@ -253,7 +254,7 @@ fn summarize(
     file: &SegmentFile,
     count: u64,
     mut offsets: std::ops::Range<Offset>,
-) -> Result<Option<Summary>, Error> {
+) -> Result<Option<Arc<Summary>>, Error> {
     let (mut summary, mut at) = (None, 0);
     while at < count {
         let end = count.min(at + ENTRIES_PER_READ.get());

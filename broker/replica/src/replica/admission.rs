@@ -92,7 +92,8 @@ impl Replica {
             return Ok(None);
         }
         let last_marker = producer.coordinator_epoch;
-        Ok(Some(self.verifications.start(producer_id, epoch, first_sequence, last_marker, now)))
+        let verifications = self.verifications.get_or_insert_default();
+        Ok(Some(verifications.start(producer_id, epoch, first_sequence, last_marker, now)))
     }
 
     /// Checks that a transactional batch continues an open transaction, or starts a verified one.
@@ -115,7 +116,8 @@ impl Replica {
         let Some(guard) = verification.filter(|_| header.has_producer_id()) else {
             return Err(ErrorCode::InvalidTxnState);
         };
-        let is_voided = match self.verifications.status(header.producer_id, guard) {
+        let status = self.verifications.as_ref().map(|it| it.status(header.producer_id, guard));
+        let is_voided = match status.unwrap_or(GuardStatus::Voided) {
             // The retry verifies again.
             GuardStatus::Dropped => return Err(ErrorCode::NotLeaderOrFollower),
             GuardStatus::Voided => true,
@@ -145,9 +147,10 @@ impl Replica {
         }
         let is_out_of_order = match protocol.is_v2() {
             true => base_sequence != Sequence(0),
-            false => {
-                self.verifications.has_earlier_batch(producer_id, producer_epoch, base_sequence)
-            }
+            false => self
+                .verifications
+                .as_ref()
+                .is_some_and(|it| it.has_earlier_batch(producer_id, producer_epoch, base_sequence)),
         };
         if is_out_of_order { Err(ErrorCode::OutOfOrderSequenceNumber) } else { Ok(()) }
     }

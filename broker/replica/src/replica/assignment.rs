@@ -176,7 +176,9 @@ impl Replica {
             }
         };
         if !matches!(transition, Transition::None | Transition::ReplicasChanged) {
-            self.verifications.clear();
+            if let Some(verifications) = &mut self.verifications {
+                verifications.clear();
+            }
         }
         Assigned { transition, advance: self.maybe_increment_high_watermark(before) }
     }
@@ -205,6 +207,8 @@ impl Replica {
     /// Stops leading or following until the next assignment.
     pub(super) fn resign(&mut self) {
         self.role = Role::Follower { leader: None };
-        self.verifications.clear();
+        if let Some(verifications) = &mut self.verifications {
+            verifications.clear();
+        }
     }
 }

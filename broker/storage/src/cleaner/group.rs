@@ -44,7 +44,7 @@ pub struct CleanedSegment {
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
     pub(crate) size: u64,
-    pub(crate) txn_index: Option<Summary>,
+    pub(crate) txn_index: Option<Arc<Summary>>,
     pub(crate) truncation_watch: TruncationWatch,
     /// The log's new first dirty offset. Set only on the last segment of a round.
     pub(crate) clean_end: Option<Offset>,

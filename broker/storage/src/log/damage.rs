@@ -37,7 +37,20 @@ pub(super) struct Damage {
     pub(super) undecided_from: Option<Offset>,
     /// The base offset of a last batch whose leader epoch may be damaged.
     pub(super) unconfirmed_from: Option<Offset>,
-    pub(super) transactions: Box<AroundHoles>,
+    /// Few logs ever need it.
+    transactions: Option<Box<AroundHoles>>,
+}
+
+impl Damage {
+    pub(super) fn transactions(&self) -> &AroundHoles {
+        static NONE: AroundHoles =
+            AroundHoles { indexed: BTreeSet::new(), in_doubt: Vec::new(), is_due: false };
+        self.transactions.as_deref().unwrap_or(&NONE)
+    }
+
+    pub(super) fn transactions_mut(&mut self) -> &mut AroundHoles {
+        self.transactions.get_or_insert_default()
+    }
 }
 
 /// The transactions of a log whose indexes cannot be verified, because of its holes.
@@ -145,7 +158,7 @@ impl Log {
         let Some(segment) = self.segments.get_mut(&base_offset) else { return false };
         if extension == txn_index::EXTENSION {
             segment.txn_index.is_verified = false;
-            self.damage.transactions.indexed.remove(&base_offset);
+            self.damage.transactions_mut().indexed.remove(&base_offset);
         }
         if extension == LOG {
             self.damage.suspects.entry(base_offset).or_insert(Some(position));
@@ -165,7 +178,7 @@ impl Log {
     /// Schedules the check of the first transaction index that a lookup needs and cannot rely on.
     pub fn verify_for(&mut self, lookup: &AbortedLookup) {
         if let Some(base_offset) = lookup.unverified {
-            self.damage.transactions.is_due |= !self.verify_txn_index(base_offset);
+            self.damage.transactions_mut().is_due |= !self.verify_txn_index(base_offset);
         }
     }
 
@@ -236,7 +249,7 @@ impl Log {
             }
         });
         if damage.holes.len() < count {
-            *damage.transactions = AroundHoles::default();
+            damage.transactions = None;
         }
         damage.recorded.retain(|entry| {
             damage.holes.iter().any(|hole| hole.segment == Some(entry.base_offset))

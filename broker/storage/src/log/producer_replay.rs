@@ -50,7 +50,7 @@ impl Log {
     /// Whether a read waits for [`Log::reindex_around_holes`].
     #[must_use]
     pub fn awaits_reindex(&self) -> bool {
-        self.damage.transactions.is_due
+        self.damage.transactions().is_due
     }
 
     /// Rebuilds the transaction indexes that holes keep a check from verifying. The caller discards `replay`. Blocks.
@@ -62,7 +62,7 @@ impl Log {
         for segment in self.all_segments().filter(|it| !it.txn_index.is_verified) {
             reindex.add(segment.base_offset, segment.base_offset);
         }
-        self.damage.transactions.is_due = false;
+        self.damage.transactions_mut().is_due = false;
         self.reindex(replay, &reindex).map(drop)
     }
 
@@ -119,7 +119,7 @@ impl Log {
         let has_crossed_hole = self.reindex(replay, reindex)?;
         let active = self.active().base_offset;
         if has_crossed_hole && std::mem::take(&mut self.active_mut().txn_index.is_verified) {
-            self.damage.transactions.indexed.insert(active);
+            self.damage.transactions_mut().indexed.insert(active);
         }
         self.damage.has_incomplete_producer_state = has_crossed_hole;
         Ok(())
@@ -165,7 +165,7 @@ impl Log {
             index.replace(&self.dir, &aborted)?;
             index.is_verified = is_whole && !has_crossed_hole;
             if is_whole && has_crossed_hole {
-                self.damage.transactions.indexed.insert(base_offset);
+                self.damage.transactions_mut().indexed.insert(base_offset);
             }
             self.dir_changes.changed += 1;
             self.checksum_changes.changed += 1;
@@ -206,7 +206,7 @@ impl Log {
                     let in_doubt = open
                         .filter(|_| hole.may_hold_marker() && hole.offsets.end > from)
                         .map(|first| first..hole.offsets.start);
-                    let known = &mut self.damage.transactions.in_doubt;
+                    let known = &mut self.damage.transactions_mut().in_doubt;
                     known.extend(in_doubt.filter(|it| !known.contains(it)));
                     holes.push(hole);
                 }

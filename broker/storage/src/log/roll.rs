@@ -159,10 +159,9 @@ impl Log {
             }
             self.segments.insert(roll.next.base_offset, Box::new(roll.next));
             self.active_mut().txn_index.is_verified = !self.has_incomplete_producer_state();
-            let (active, indexed) =
-                (self.active().base_offset, &mut self.damage.transactions.indexed);
-            if !indexed.is_empty() {
-                indexed.insert(active);
+            if !self.damage.transactions().indexed.is_empty() {
+                let active = self.active().base_offset;
+                self.damage.transactions_mut().indexed.insert(active);
             }
             self.checksum_changes.changed += 1;
         }

@@ -52,7 +52,7 @@ pub(super) enum Progress {
 pub(super) struct Part {
     pub(super) base_offset: Offset,
     pub(super) size: u64,
-    pub(super) txn_index: Option<Summary>,
+    pub(super) txn_index: Option<Arc<Summary>>,
 }
 
 /// The further effects of a repair.

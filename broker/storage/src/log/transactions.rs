@@ -36,7 +36,7 @@ impl Log {
         let indexes = segments.map(|(base_offset, segment)| (*base_offset, &segment.txn_index));
         AbortedLookup::new(
             indexes,
-            &self.damage.transactions.indexed,
+            &self.damage.transactions().indexed,
             offsets,
             self.watch_truncations(),
         )
@@ -47,7 +47,8 @@ impl Log {
     /// # Errors
     /// [`Error::Corrupt`](crate::Error::Corrupt) if a hole may have held the marker of a transaction at its start.
     pub fn decided_end(&self, offsets: &Range<Offset>) -> Result<Offset, crate::Error> {
-        let in_doubt = self.damage.transactions.in_doubt.iter().filter(|it| it.end > offsets.start);
+        let in_doubt =
+            self.damage.transactions().in_doubt.iter().filter(|it| it.end > offsets.start);
         let end = in_doubt.map(|it| it.start).fold(offsets.end, Offset::min);
         match self.hole_after(offsets.start) {
             Some(hole) if end <= offsets.start && !offsets.is_empty() => Err(self.error_for(&hole)),

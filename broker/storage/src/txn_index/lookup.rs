@@ -22,7 +22,7 @@ const CACHED_READS_MAX: Limit = limit!(64, 1..=4);
 #[derive(Clone, Debug)]
 pub struct AbortedLookup {
     /// The files that may have a matching entry, oldest first.
-    files: Vec<(Arc<SegmentFile>, Summary)>,
+    files: Vec<(Arc<SegmentFile>, Arc<Summary>)>,
     unwritten: Vec<AbortedTxn>,
     truncation_watch: TruncationWatch,
     /// The base offset of the first segment whose index the search needs, and is not verified.
@@ -47,7 +47,7 @@ impl AbortedLookup {
             if let Some(written) =
                 index.written.as_ref().filter(|written| written.may_overlap(offsets))
             {
-                lookup.files.push((Arc::clone(&index.file), written.clone()));
+                lookup.files.push((Arc::clone(&index.file), Arc::clone(written)));
             }
             let start = index.unwritten.partition_point(|entry| entry.last_offset < offsets.start);
             let unwritten = index.unwritten[start..].iter();
