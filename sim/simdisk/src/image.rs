@@ -215,7 +215,8 @@ impl Image {
 fn write(image: &mut Vec<u8>, bytes: &[u8], position: usize) {
     let end = position + bytes.len();
     if image.len() < end {
-        image.resize(end, 0);
+        // In a debug build, `resize` writes one byte at a time.
+        image.append(&mut vec![0; end - image.len()]);
     }
     image[position..end].copy_from_slice(bytes);
 }

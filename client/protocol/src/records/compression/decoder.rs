@@ -24,7 +24,10 @@ pub(super) trait Codec {
 
 /// Implements [`Codec::next_chunk`] on top of an [`io::Read`].
 pub(super) fn read_chunk(source: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<usize> {
-    buffer.resize(CHUNK_BYTES, 0);
+    if buffer.len() != CHUNK_BYTES {
+        // Without full optimisation, `resize` writes one byte at a time.
+        *buffer = vec![0; CHUNK_BYTES];
+    }
     source.read(buffer)
 }
 

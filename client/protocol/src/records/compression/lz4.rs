@@ -124,7 +124,7 @@ impl Codec for Frame<'_> {
         let possible = self.block_bytes_max.min(size * GROWTH_MAX);
         let capacity = possible.min(limit);
         if buffer.len() < capacity {
-            buffer.resize(capacity, 0);
+            *buffer = vec![0; capacity];
         }
         decompress_into(block, &mut buffer[..capacity]).map_err(|error| match error {
             DecompressError::OutputTooSmall { .. } if limit < possible => OVER_LIMIT.into(),
