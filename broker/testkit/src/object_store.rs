@@ -90,6 +90,11 @@ impl Minio {
         self.properties().iter().map(|(key, value)| format!("{key}={value}")).collect()
     }
 
+    /// The directory in which the server keeps the objects.
+    pub fn objects_dir(&self) -> &Path {
+        &self.objects
+    }
+
     /// Delays each further request once, whatever its size.
     pub fn set_delay(&self, delay: Duration) {
         self.proxy.set_delay(delay);

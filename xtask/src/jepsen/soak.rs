@@ -139,12 +139,17 @@ impl<'a> Soak<'a> {
         }
         for (name, cli) in [("the cluster", &self.application), ("the standby", &self.standby_cli)]
         {
-            nemesis.retry(&format!("{name} lacks records, or has others"), |_| {
+            let wrong = nemesis.retry(&format!("{name} lacks records"), |_| {
                 self.standby.ensure_running()?;
                 self.pipeline.keep_running()?;
-                self.pipeline.check(cli)?;
-                self.table.check(cli)
+                match (self.pipeline.check(cli), self.table.check(cli)) {
+                    (Err(wrong), _) | (_, Err(wrong)) => Ok(Some(wrong)),
+                    (Ok(pipeline), Ok(table)) => pipeline.and(table).map(|()| None),
+                }
             })?;
+            if let Some(wrong) = wrong {
+                return Err(wrong.context(format!("{name} has returned wrong records")));
+            }
         }
         nemesis.retry("the mirror has a problem", |_| {
             self.standby_cli.run("mirror status standby --check")
@@ -152,13 +157,9 @@ impl<'a> Soak<'a> {
         nemesis.retry("the cluster has a problem", |it| {
             it.cluster().admin(&["cluster", "status", "--check"])
         })?;
+        // The first scrub may find the damage of a fault, which the brokers then repair.
         nemesis.retry("the replicas differ", |it| it.cluster().admin(&["cluster", "scrub"]))?;
-        let sample = self.resources.sample(
-            elapsed,
-            nemesis.cluster(),
-            &self.standby,
-            &self.plan.scratch().join("minio/drive/ottla"),
-        )?;
+        let sample = self.resources.sample(elapsed, nemesis.cluster(), &self.standby)?;
         Ok(format!("period {} is valid; {sample}\n", self.periods))
     }
 
@@ -166,8 +167,8 @@ impl<'a> Soak<'a> {
     pub(super) fn finish(mut self, time: Duration) -> Result<(String, Vec<String>)> {
         let restarts = self.pipeline.stop()?;
         self.standby_cli.run("mirror promote standby")?;
-        self.pipeline.check(&self.standby_cli)?;
-        self.table.check(&self.standby_cli)?;
+        self.pipeline.check(&self.standby_cli)??;
+        self.table.check(&self.standby_cli)??;
         ensure!(!views::acls(&self.standby_cli)?.is_empty(), "the standby has no ACLs");
         ensure!(!self.standby.log().contains("panicked"), "the standby has panicked");
         let (report, errors) = self.resources.judge(time);

@@ -82,21 +82,42 @@ impl Pipeline {
         Ok(())
     }
 
-    pub(super) fn check(&self, cli: &Cli) -> Result<()> {
-        let records = views::committed(cli, TOPICS[1])?;
-        (0..KEYS).map(|key| key.to_string()).try_for_each(|key| {
-            let values = records
-                .iter()
-                .filter(|it| it.key == key)
-                .map(|it| it.value.trim_start_matches('0'));
-            check_counts(&Vec::from_iter(values), self.counts).with_context(|| format!("key {key}"))
-        })
+    /// Lag can explain the inner error, but not the outer one.
+    pub(super) fn check(&self, cli: &Cli) -> Result<Result<()>> {
+        let records = match views::committed(cli, TOPICS[1]) {
+            Ok(records) => records,
+            Err(error) => return Ok(Err(error)),
+        };
+        let for_each_key = |check: fn(&[&str], (u64, u64)) -> Result<()>| {
+            (0..KEYS).map(|key| key.to_string()).try_for_each(|key| {
+                let values = records
+                    .iter()
+                    .filter(|it| it.key == key)
+                    .map(|it| it.value.trim_start_matches('0'));
+                check(&Vec::from_iter(values), self.counts).with_context(|| format!("key {key}"))
+            })
+        };
+        for_each_key(check_order).map(|()| for_each_key(check_counts))
     }
 
     /// Returns the number of restarts.
     pub(super) fn stop(&mut self) -> Result<u32> {
         self.jvm.kill().map(|_| self.restarts)
     }
+}
+
+/// In every read the counts of a key rise. Retention may overtake the reader only up to `before`.
+fn check_order(values: &[&str], (before, _): (u64, u64)) -> Result<()> {
+    let mut previous = 0;
+    for value in values {
+        let count =
+            value.split_once(':').filter(|it| it.0 == it.1).and_then(|it| it.0.parse().ok());
+        let possible = previous + 1..=previous.max(before) + 1;
+        previous = count
+            .filter(|it| possible.contains(it))
+            .with_context(|| format!("it has {value} after record {previous}"))?;
+    }
+    Ok(())
 }
 
 /// The retained output of a key must count up to `last`, and include all counts after `before`.
@@ -117,6 +138,14 @@ fn check_counts(values: &[&str], (before, last): (u64, u64)) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn lag_explains_no_duplicate_and_no_gap() {
+        let is_valid =
+            |line: &str| super::check_order(&Vec::from_iter(line.split(' ')), (2, 5)).is_ok();
+        assert_eq!(["1:1 2:2", "1:1 3:3 4:4"].map(is_valid), [true; 2]);
+        assert_eq!(["1:1 1:1", "2:2 4:4", "3:3 5:5", "3:4"].map(is_valid), [false; 4]);
+    }
+
     #[test]
     fn only_old_records_may_be_missing() {
         let is_valid =

@@ -48,7 +48,6 @@ impl Resources {
         elapsed: Duration,
         cluster: &mut Cluster,
         standby: &testkit::Node,
-        bucket: &Path,
     ) -> Result<String> {
         let mut values = vec![0; 4];
         for id in cluster.ids() {
@@ -57,8 +56,8 @@ impl Resources {
             values.iter_mut().zip(node).for_each(|(sum, value)| *sum += value);
         }
         values.extend(measure(standby.pid(), standby.data_dir()).context("the standby")?);
-        let objects = cluster.store.as_ref().context("no object store")?.object_keys()?;
-        values.extend([bytes_below(bucket) >> 10, objects.len() as u64]);
+        let store = cluster.store.as_ref().context("no object store")?;
+        values.extend([bytes_below(store.objects_dir()) >> 10, store.object_keys()?.len() as u64]);
         writeln!(
             self.file,
             "{},{}",

@@ -2,7 +2,7 @@
 //! overwrites most keys, and deletes the oldest.
 
 use crate::mirroring::views;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,17 +25,20 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(400);
 pub(super) struct Table {
     /// The number of the last transaction, which is also the version of its schema.
     version: u64,
+    /// Its value at the end of the period before.
+    checked: u64,
 }
 
 impl Table {
     pub(super) fn create(admin: &Cli) -> Result<Self> {
         register(admin, 1)?;
         admin.run(&format!("topic create {TOPIC} {TOPIC_FLAGS}"))?;
-        Ok(Self { version: 0 })
+        Ok(Self { version: 0, checked: 0 })
     }
 
     pub(super) fn write(&mut self, cli: &Cli, time: Duration) -> JoinHandle<Result<()>> {
         let (cli, first) = (cli.clone(), self.version + 1);
+        self.checked = self.version;
         self.version += (time.as_secs() * RECORDS_PER_SECOND / (KEYS + DELETED_KEYS)).max(1);
         let mut versions = first..=self.version;
         thread::spawn(move || {
@@ -45,20 +48,20 @@ impl Table {
         })
     }
 
-    pub(super) fn check(&self, cli: &Cli) -> Result<()> {
-        let records = views::committed(
-            cli,
-            &format!("{TOPIC} --decode --key-format raw --null-marker null"),
-        )?;
+    /// Lag can explain the inner error, but not the outer one.
+    pub(super) fn check(&self, cli: &Cli) -> Result<Result<()>> {
+        let topic = format!("{TOPIC} --decode --key-format raw --null-marker null");
+        let records = match views::committed(cli, &topic) {
+            Ok(records) => records,
+            Err(error) => return Ok(Err(error)),
+        };
         let mut found = BTreeMap::from_iter(records.into_iter().map(|it| (it.key, it.value)));
         found.retain(|_, value| value != "null");
+        let recent = Vec::from_iter((self.checked..=self.version).map(value));
+        let problem = format!("after transaction {} the table is {found:?}", self.version);
+        ensure!(found.values().all(|it| recent.contains(it)), "an old value is back: {problem}");
         let expected = keys(self.version).map(|key| (key.to_string(), value(self.version)));
-        ensure!(
-            found == expected.collect(),
-            "after transaction {} the table is {found:?}",
-            self.version
-        );
-        Ok(())
+        Ok((found == expected.collect()).then_some(()).context(problem))
     }
 }
 
