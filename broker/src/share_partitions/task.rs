@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::{SharePartitionHandle, SharePartitionManager, dead_letters};
+use crate::coordinators::share::has_state_changes;
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =
@@ -41,6 +42,8 @@ pub(super) async fn run(manager: Arc<SharePartitionManager>, handle: Arc<SharePa
         biased;
         () = manager.shutdown.requested() => RELOAD,
         () = task.leadership_ended() => RELOAD,
+        // The upgrade invalidates the handle, but changes no role.
+        () = manager.cluster.metadata.watch_until(has_state_changes), if !handle.has_state_changes => RELOAD,
         Err(error) = task.load_and_store() => error,
         () = task.fire_timers_until_idle() => RELOAD,
         Err(error) = dead_letters::copy_all(&task) => error,

@@ -18,6 +18,7 @@ use protocol::{
         produce::{
             PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
         },
+        update_features::{FeatureUpdate, UpdateFeaturesRequest},
     },
 };
 use tokio::{
@@ -138,6 +139,22 @@ impl Client {
     pub(crate) async fn assert_served(&mut self) {
         let request = MetadataRequest { topics: Some(vec![]), ..MetadataRequest::default() };
         assert_eq!(self.call(13, &request).await.brokers.len(), 1);
+    }
+
+    pub(crate) async fn set_feature(
+        &mut self,
+        name: &str,
+        max_version_level: i16,
+        upgrade_type: i8,
+    ) {
+        let update = FeatureUpdate {
+            feature: name.into(),
+            max_version_level,
+            upgrade_type,
+            ..Default::default()
+        };
+        let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+        assert_eq!(self.call(2, &request).await.error_code, ErrorCode::None);
     }
 
     pub(crate) async fn create_topic(

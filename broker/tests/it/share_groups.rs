@@ -1,6 +1,7 @@
 //! Share groups over the wire: sessions, durability, dead letters, offsets and bad input.
 
 use bytes::Bytes;
+use metadata::MetadataVersion;
 use protocol::{
     ErrorCode, MemberEpoch, Offset, PartitionIndex, Timestamp,
     api::{
@@ -22,7 +23,7 @@ use protocol::{
             FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse,
         },
         share_group_heartbeat::ShareGroupHeartbeatRequest,
-        update_features::{FeatureUpdate, SAFE_DOWNGRADE, UpdateFeaturesRequest},
+        update_features::{SAFE_DOWNGRADE, UPGRADE},
     },
     quota::QuotaKey::ConsumerByteRate,
     records::{BatchBuilder, BatchOptions},
@@ -376,13 +377,7 @@ async fn bad_sessions_and_acknowledgements_get_kafkas_errors() {
 #[tokio::test]
 async fn share_version_0_refuses_share_groups_and_names_the_remedy() {
     let (node, mut client, topic) = queue(&[], &[]).await;
-    let update = FeatureUpdate {
-        feature: "share.version".to_owned(),
-        upgrade_type: SAFE_DOWNGRADE,
-        ..Default::default()
-    };
-    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(client.call(2, &request).await.error_code, ErrorCode::None);
+    client.set_feature("share.version", 0, SAFE_DOWNGRADE).await;
     let refused = wait_for("share groups are disabled", async || {
         Some(client.call(1, &join()).await)
             .filter(|it| it.error_code == ErrorCode::UnsupportedVersion)
@@ -390,4 +385,18 @@ async fn share_version_0_refuses_share_groups_and_names_the_remedy() {
     assert!(refused.await.error_message.unwrap().contains("ottla cluster upgrade"));
     let fetched = Session::new(&node, &topic, "one").await.call(&[]).await;
     assert_eq!(fetched.error_code, ErrorCode::UnsupportedVersion);
+}
+
+#[tokio::test]
+async fn open_session_outlasts_an_upgrade_and_a_downgrade() {
+    let (node, mut client, topic) = queue(&[], &[EARLIEST]).await;
+    let mut session = Session::new(&node, &topic, "one").await;
+    for (offset, level, kind) in [(0, 5, SAFE_DOWNGRADE), (1, 6, UPGRADE), (2, 5, SAFE_DOWNGRADE)] {
+        client.set_feature(MetadataVersion::FEATURE, level, kind).await;
+        // The broker has the level once it knows a later topic.
+        client.create_topic(&format!("later-{offset}"), 1, &[]).await;
+        client.append(&topic, batch(&["job"])).await;
+        assert_eq!(session.wait_for_records().await, [(offset, offset, 1)]);
+        assert_eq!(session.fetch(&[(offset, offset, ACCEPT)]).await, []);
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use metadata::MetadataVersion;
 use protocol::api::{
     manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest},
-    update_features::{FeatureUpdate, SAFE_DOWNGRADE, UPGRADE, UpdateFeaturesRequest},
+    update_features::{SAFE_DOWNGRADE, UPGRADE},
 };
 use tiering::StoreIdentity;
 
@@ -30,17 +30,6 @@ async fn assert_outage(node: &TestNode, topic: &Topic, written: Range<i64>) {
     assert_ne!(client.fetch(topic, 0).await.error_code, ErrorCode::OffsetOutOfRange);
 }
 
-async fn set_level(client: &mut Client, max_version_level: i16, upgrade_type: i8) {
-    let update = FeatureUpdate {
-        feature: MetadataVersion::FEATURE.into(),
-        max_version_level,
-        upgrade_type,
-        ..Default::default()
-    };
-    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(client.call(2, &request).await.error_code, ErrorCode::None);
-}
-
 #[tokio::test]
 async fn empty_store_is_an_outage_for_a_running_and_for_a_new_leader() {
     let (node, mut client, store) = start().await;
@@ -58,10 +47,10 @@ async fn empty_store_is_an_outage_for_a_running_and_for_a_new_leader() {
 #[tokio::test]
 async fn only_the_store_with_the_manifests_of_level_5_gains_an_id() {
     let (node, mut client, store) = start().await;
-    set_level(&mut client, 5, SAFE_DOWNGRADE).await;
+    client.set_feature(MetadataVersion::FEATURE, 5, SAFE_DOWNGRADE).await;
     let topic = tier_later(&mut client).await;
     let right = store.swap(BTreeMap::new());
-    set_level(&mut client, 6, UPGRADE).await;
+    client.set_feature(MetadataVersion::FEATURE, 6, UPGRADE).await;
     let_tasks_run().await;
     let node = node.restart().await;
     let mut client = node.connect().await;
