@@ -23,9 +23,10 @@ pub(super) struct Writes {
 
 impl Writes {
     /// The time within which a running source would write again. The `latest` manifest stands in for the heartbeat of
-    /// a source below `metadata.version` 6, which writes none.
+    /// a source below `metadata.version` 6, which writes none, and after a downgrade has left an old one.
     pub(super) fn time_until_expiry(&self, latest: Option<Heartbeat>) -> Duration {
-        let latest = latest.filter(|_| self.heartbeats.is_empty());
+        let latest = latest
+            .filter(|latest| self.heartbeats.iter().all(|it| it.is_missed_at(latest.written_at)));
         self.heartbeats
             .iter()
             .chain(&latest)
@@ -94,5 +95,20 @@ impl Source<'_> {
         );
         Err(Error::Ended(message)
             .with_tip("run the command again once `ottla cluster status` shows a working store"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn heartbeat_from_before_a_downgrade_hides_no_recent_manifest() {
+        let at = |time| Heartbeat::new(time, Duration::from_secs(3600));
+        let writes = Writes { names: BTreeSet::new(), heartbeats: vec![at(Timestamp(0))] };
+        assert!(writes.time_until_expiry(None).is_zero());
+        assert!(!writes.time_until_expiry(Some(at(SystemClock.now()))).is_zero());
     }
 }
