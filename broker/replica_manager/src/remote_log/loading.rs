@@ -224,8 +224,10 @@ fn no_manifest(directory: Directory<'_>) -> Failure {
     ))
 }
 
+/// Other topics report this too, and their remote logs must stay.
 pub(super) fn no_store_id(lacking: &TopicPartition) -> Failure {
     Failure::Problem(format!(
-        "the object store has no id yet, and gets none without a manifest of {lacking}; {REMEDY}"
+        "the object store has no id yet, and gets none without a manifest of {lacking}; {REMEDY} on the topic {}, and on no other",
+        lacking.topic
     ))
 }
