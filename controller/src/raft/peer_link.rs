@@ -49,7 +49,11 @@ impl CallError {
     fn may_be_restart(&self) -> bool {
         match self {
             Self::Client(client::Error::Connect { source, .. }) => {
-                source.kind() == io::ErrorKind::ConnectionRefused
+                // A listener that closes resets the connections in its backlog.
+                matches!(
+                    source.kind(),
+                    io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset
+                )
             }
             Self::Client(error @ client::Error::Disconnected { .. }) => {
                 !error.is_security_failure()

@@ -96,8 +96,12 @@ impl ViewStores {
             batch.delete_range(keys.start, keys.end);
             store.write(batch, Durability::Buffered)
         });
-        if let Err(error) = removed {
-            warn!(%error, partition = %index, "failed to delete the view of a removed replica");
+        match removed {
+            // If its last user is still closing the store, the next opening deletes the view.
+            Ok(()) | Err(store::Error::InUse { .. }) => {}
+            Err(error) => {
+                warn!(%error, partition = %index, "failed to delete the view of a removed replica")
+            }
         }
         // The store's other shards may have ended meanwhile.
         self.destroy_if_unused(log_dir);
