@@ -37,7 +37,7 @@ async function logIn(admin, user) {
   await tab.visit('')
   await tab.shows(`User:${user} lacks Describe on the cluster`)
   const sections = tab.page.getByRole('navigation', { name: 'Sections' }).getByRole('link')
-  assert.deepEqual(await sections.allTextContents(), ['Overview', 'Topics', 'Groups', 'Transactions'])
+  assert.deepEqual(await sections.allTextContents(), ['Overview', 'Topics', 'Schemas', 'Groups', 'Transactions'])
   await tab.click('Transactions')
   await tab.shows('No transactions to show')
   return tab
