@@ -59,6 +59,8 @@ const COMMIT: &str = match option_env!("OTTLA_COMMIT") {
 fn main() -> ExitCode {
     build_info::set_commit(abbreviated(COMMIT));
     select_kerberos_file();
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    limit_malloc_arenas();
     let cli = parse_command_line();
     let logging = Logging::new(&cli);
     match logging.install().and_then(|()| run(cli, &logging)) {
@@ -83,6 +85,16 @@ fn select_kerberos_file() {
         // SAFETY: the process has no other thread yet.
         unsafe { env::set_var("KRB5_CONFIG", path) };
     }
+}
+
+/// RocksDB allocates its memtables from glibc, on any thread of the blocking pool. By default glibc has up to eight
+/// arenas for each core, and each would keep the freed blocks of its own peak.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[allow(unsafe_code, reason = "glibc reads its variables before `main`, and has no safe binding")]
+fn limit_malloc_arenas() {
+    const ARENAS_MAX: libc::c_int = 2;
+    // SAFETY: the call takes no pointer, and the process has no other thread yet.
+    unsafe { libc::mallopt(libc::M_ARENA_MAX, ARENAS_MAX) };
 }
 
 /// Shortens a full hash as git does above, so that all builds of a commit report the same text.
