@@ -277,9 +277,17 @@ impl Segment {
             return false;
         }
         let latest = headers.iter().map(|header| header.max_timestamp).max().unwrap_or(now);
+        let open_ms = now.0.saturating_sub(self.created.0);
         let age_ms = match self.rolling_timestamp {
+            // A marker from a broker with a wrong clock must not keep the segment open until that time.
+            Some(first)
+                if first.0.saturating_sub(now.max(latest).0) > config.segment_age_max_ms() =>
+            {
+                // It is negative if this broker had that clock.
+                open_ms.saturating_abs()
+            }
             Some(first) => latest.0.saturating_sub(first.0),
-            None => now.0.saturating_sub(self.created.0),
+            None => open_ms,
         };
         self.size + len as u64 > u64::from(config.segment_bytes)
             || age_ms > config.segment_age_max_ms()

@@ -151,6 +151,15 @@ fn rolls_by_record_timestamps() {
 }
 
 #[test]
+fn batch_from_the_future_does_not_stop_rolling() {
+    let mut fixture = Fixture::new(LogConfig { segment_ms: 1000, ..LogConfig::default() });
+    for timestamp in [5000, 9_000_000, 6500, 6600] {
+        fixture.append(timestamp, 10).unwrap();
+    }
+    assert_eq!(fixture.segments(), [0, 2, 4]);
+}
+
+#[test]
 fn rolls_when_the_index_is_full() {
     let config = LogConfig { segment_index_bytes: 24, index_interval_bytes: 1, ..small(1 << 20) };
     let mut fixture = Fixture::new(config);
