@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use base::runtime::blocking;
 use futures_util::future::BoxFuture;
-use metadata::config::{SubjectStrategy, TopicConfig};
+use metadata::{
+    MetadataVersion,
+    config::{SubjectStrategy, TopicConfig},
+};
 use protocol::{ErrorCode, TopicName};
 use registry::{Registry, Strategy};
 use replica_manager::partition::{RefusedBatch, SchemaCheck, SchemaIds};
@@ -21,6 +24,10 @@ impl SchemaCheck for SchemaRegistry {
     ) -> BoxFuture<'a, Result<(), RefusedBatch>> {
         let strategies = config.schema_validation;
         Box::pin(async move {
+            // After a downgrade no schema can be looked up, and the older release looks up none either.
+            if self.cluster.metadata.image().metadata_version() < MetadataVersion::SCHEMA_REGISTRY {
+                return Ok(());
+            }
             if self
                 .replayed()
                 .is_some_and(|it| look_up(&it.registry, topic, strategies, ids, false).is_ok())

@@ -175,6 +175,15 @@ impl ClusterImage {
                  information.",
             );
         }
+        if *name == MetadataVersion::FEATURE
+            && *level < current
+            && *upgrade_type == UpgradeType::SafeDowngrade
+            && let Some(reason) = self
+                .validation_downgrade_risk(*level)
+                .or_else(|| self.restore_downgrade_risk(*level))
+        {
+            return invalid(&format!("The downgrade is unsafe. {reason}"));
+        }
         if *level == 0
             && current > 0
             && *name == Feature::TRANSACTION_VERSION.name

@@ -204,6 +204,19 @@ impl ClusterImage {
         purged.into_iter().filter_map(complete).collect()
     }
 
+    /// Why a restore makes a downgrade of `metadata.version` to `level` unsafe: an older broker rewrites the
+    /// manifest without its `cut_transactions`.
+    pub(super) fn restore_downgrade_risk(&self, level: i16) -> Option<String> {
+        if level >= MetadataVersion::STORE_IDENTITY.level() {
+            return None;
+        }
+        let log = self.remote_logs().all_active().find(|it| it.source_partitions.is_some())?;
+        let name = &self.topics().by_id(log.topic_id)?.name;
+        Some(format!(
+            "Topic '{name}' was restored, and an older broker would show the transactions that the restore has aborted."
+        ))
+    }
+
     /// Why remote logs prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
     pub(super) fn remote_log_downgrade_blocker(&self, level: i16) -> Option<String> {
         if level >= MetadataVersion::TIERED_STORAGE.level() {

@@ -70,6 +70,16 @@ impl ClusterImage {
         }
     }
 
+    /// Why validation makes a downgrade of `metadata.version` to `level` unsafe.
+    pub(super) fn validation_downgrade_risk(&self, level: i16) -> Option<String> {
+        if level >= MetadataVersion::SCHEMA_REGISTRY.level() || !self.has_registry() {
+            return None;
+        }
+        let mut names = self.topics().iter().map(|it| it.name.as_str());
+        let name = names.find(|name| validates(self.configs().of(&ConfigResource::topic(name))))?;
+        Some(format!("Topic '{name}' validates schemas, and would take records with any schema."))
+    }
+
     /// Checks the new overrides of a topic, which have passed `validate_topic`.
     pub(super) fn check_schema_configs(
         &self,
@@ -80,7 +90,7 @@ impl ClusterImage {
             self.configs().of(&ConfigResource::topic(name.as_str())),
             name.as_str() == SCHEMAS_TOPIC,
         );
-        let validates = |overrides| resolve(overrides).schema_validation != [None; 2];
+
         let message = if is_schemas
             && self.has_registry()
             && keeps_records(current)
@@ -103,6 +113,10 @@ impl ClusterImage {
         };
         Err(Refusal::new(ErrorCode::InvalidConfig, message))
     }
+}
+
+fn validates(topic: &Overrides) -> bool {
+    resolve(topic).schema_validation != [None; 2]
 }
 
 fn resolve(topic: &Overrides) -> TopicConfig {

@@ -479,3 +479,17 @@ fn source_is_owned_only_after_the_restore_and_by_its_only_reader() {
     cluster.commit(own(&cluster).unwrap());
     assert_eq!(cluster.image.remote_logs().active(id).unwrap().owned, [OLD]);
 }
+
+#[test]
+fn downgrade_after_a_restore_is_unsafe() {
+    let (mut cluster, mut topic) = (cluster(), restored("t", OLD, &[]));
+    topic.restore.source_partitions = Some(Vec::new());
+    assert_eq!(cluster.create(topic).error_message, None);
+    let lower = |upgrade_type| {
+        let update =
+            FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 5, upgrade_type };
+        cluster.image.finalise_features(&[update], true).response.map_err(|it| it.message)
+    };
+    assert!(lower(UpgradeType::SafeDowngrade).unwrap_err().contains("'t' was restored"));
+    assert_eq!(lower(UpgradeType::UnsafeDowngrade), Ok(()));
+}
