@@ -175,10 +175,10 @@ impl Replica {
                 Transition::Following { leader, leader_epoch }
             }
         };
-        if !matches!(transition, Transition::None | Transition::ReplicasChanged) {
-            if let Some(verifications) = &mut self.verifications {
-                verifications.clear();
-            }
+        if !matches!(transition, Transition::None | Transition::ReplicasChanged)
+            && let Some(verifications) = &mut self.verifications
+        {
+            verifications.clear();
         }
         Assigned { transition, advance: self.maybe_increment_high_watermark(before) }
     }
