@@ -37,6 +37,10 @@ const PREFETCH_LOADS_MAX: Limit = limit!(16, 1..=4);
 /// The same under a fetch quota, where prefetches delay the reads of other consumers.
 const THROTTLED_PREFETCH_LOADS_MAX: usize = 2;
 
+/// Such a load takes several chunks up to this fraction of a second's quota. With one chunk for each
+/// request, the store's latency would keep a consumer far below a generous quota.
+const THROTTLED_LOAD_DIVISOR: u64 = 20;
+
 /// A remote log, as one manifest describes it.
 #[derive(Clone, Debug)]
 pub struct RemoteLogReader {
@@ -185,12 +189,13 @@ impl RemoteLogReader {
                 .saturating_mul(PREFETCH_CHUNKS.get())
                 .min(storage.config.cache_bytes / 2),
         ));
+        let load_bytes =
+            bytes / count(storage.settings().reader_threads).clamp(2, PARALLEL_LOADS_MIN);
         let (loads, load_bytes) = match storage.settings().fetch_bytes_per_second_max {
-            Some(_) => (THROTTLED_PREFETCH_LOADS_MAX, 0),
-            None => (
-                PREFETCH_LOADS_MAX.get(),
-                bytes / count(storage.settings().reader_threads).clamp(2, PARALLEL_LOADS_MIN),
-            ),
+            Some(quota) => {
+                (THROTTLED_PREFETCH_LOADS_MAX, load_bytes.min(quota / THROTTLED_LOAD_DIVISOR))
+            }
+            None => (PREFETCH_LOADS_MAX.get(), load_bytes),
         };
         let (mut offset, mut left) = (offsets.start, bytes);
         for _ in 0..loads {
