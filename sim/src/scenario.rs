@@ -64,9 +64,9 @@ mod zero_copy;
 use anyhow::{Context, Result};
 
 use self::conformance::{
-    classic_groups, consumer_groups, controller, group_migration, group_offsets, leader, log,
-    log_reports, repair, retention, share_partition, topic_settings, transaction_coordinator,
-    waiting_requests,
+    classic_groups, consumer_groups, controller, forwarding, group_migration, group_offsets,
+    leader, log, log_reports, repair, retention, share_partition, topic_settings,
+    transaction_coordinator, waiting_requests,
 };
 pub use self::swarm::{plan::allowed_pairs, presets::*};
 #[allow(deprecated)]
@@ -162,6 +162,7 @@ scenarios! {
         quorum::controller_without_quorum_loses_its_brokers,
         quorum::unreachable_controller_resigns,
         quorum::config_change_is_visible_on_all_brokers,
+        forwarding::forwarded_config_change_takes_effect_once,
         quorum::controller_exits_on_store_failure,
         quorum::healing_cancels_pending_store_failure,
         quorum::restarted_voter_respects_leader_lease,

@@ -54,6 +54,10 @@ impl Alteration for IncrementalAlterConfigsRequest {
         self.validate_only
     }
 
+    fn dry_run(&self) -> Self {
+        Self { validate_only: true, ..self.clone() }
+    }
+
     fn id(resource: &AlterConfigsResource) -> (i8, &str) {
         (resource.resource_type, &resource.resource_name)
     }

@@ -18,6 +18,7 @@ macro_rules! expect {
 pub(super) mod classic_groups;
 pub(super) mod consumer_groups;
 pub(super) mod controller;
+pub(super) mod forwarding;
 mod group_clients;
 pub(super) mod group_migration;
 pub(super) mod group_offsets;

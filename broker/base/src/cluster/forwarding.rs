@@ -78,11 +78,22 @@ impl Forwarder {
         request: &R,
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
-        let enclose = |connection: &Connection| {
-            let version = connection.version_within::<R>(*R::VERSIONS.start()..=version_max)?;
-            Ok((version, requester.envelope(request, version)))
-        };
+        let enclose = requester.enclose(request, version_max);
         let (version, response) = self.send_envelope(channel, R::KEY, &enclose).await?;
+        requester.enclosed_response::<R>(response, version)
+    }
+
+    /// One attempt of [`Forwarder::forward`], for use in [`Forwarder::with_retries`]. After
+    /// NOT_CONTROLLER, the request may have taken effect.
+    pub async fn try_forward<R: Request + Sync>(
+        &self,
+        requester: Requester<'_>,
+        request: &R,
+        version_max: i16,
+    ) -> Result<R::Response, ErrorCode> {
+        let enclose = requester.enclose(request, version_max);
+        let (version, response) =
+            Self::forward_once(&self.cluster.channel, R::KEY, &enclose).await?;
         requester.enclosed_response::<R>(response, version)
     }
 
@@ -93,7 +104,6 @@ impl Forwarder {
         api: ApiKey,
         enclose: &'a Enclose<'a>,
     ) -> BoxFuture<'a, Result<(i16, EnvelopeResponse), ErrorCode>> {
-        debug!(api = api.name(), "forwarding to the active controller");
         Box::pin(self.with_retries(move || Self::forward_once(channel, api, enclose)))
     }
 
@@ -112,9 +122,10 @@ impl Forwarder {
         self.with_retries(attempt).await
     }
 
-    async fn with_retries<T, Attempt: Future<Output = Result<T, ErrorCode>>>(
+    /// Repeats `attempt` while it fails with NOT_CONTROLLER, for up to `request.timeout.ms`.
+    pub async fn with_retries<T, Attempt: Future<Output = Result<T, ErrorCode>>>(
         &self,
-        attempt: impl Fn() -> Attempt,
+        mut attempt: impl FnMut() -> Attempt,
     ) -> Result<T, ErrorCode> {
         let with_retries = async {
             loop {
@@ -143,6 +154,7 @@ impl Forwarder {
         api: ApiKey,
         enclose: &Enclose<'_>,
     ) -> Result<(i16, EnvelopeResponse), ErrorCode> {
+        debug!(api = api.name(), "forwarding to the active controller");
         let exchange = async {
             let controller = channel.connection().await?;
             let (version, envelope) = enclose(&controller.connection)?;
@@ -169,6 +181,17 @@ impl Forwarder {
 }
 
 impl Requester<'_> {
+    fn enclose<R: Request + Sync>(
+        self,
+        request: &R,
+        version_max: i16,
+    ) -> impl Fn(&Connection) -> Result<(i16, EnvelopeRequest), client::Error> + Sync {
+        move |connection| {
+            let version = connection.version_within::<R>(*R::VERSIONS.start()..=version_max)?;
+            Ok((version, self.envelope(request, version)))
+        }
+    }
+
     /// Encloses a request of this client.
     pub fn envelope<R: Request>(self, request: &R, version: i16) -> EnvelopeRequest {
         let mut data = BytesMut::new();

@@ -141,13 +141,7 @@ impl RawClient {
         key: &str,
         value: &str,
     ) -> Result<()> {
-        let (name, value) = (key.to_owned(), Some(value.to_owned()));
-        let resources = vec![AlterConfigsResource {
-            resource_type: if topic.is_some() { RESOURCE_TOPIC } else { RESOURCE_BROKER },
-            resource_name: topic.unwrap_or_default().to_owned(),
-            configs: vec![AlterableConfig { name, config_operation: SET, value }],
-        }];
-        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let request = config_change(topic, key, value);
         expect!(self.call(&request, 1).await?.responses[0].error_code, ErrorCode::None);
         self.world.wait_for_metadata_propagation().await
     }
@@ -182,6 +176,21 @@ impl RawClient {
         sleep(SETTLE_TIME).await;
         Ok(created.topic_id)
     }
+}
+
+/// The request of [`RawClient::set_config`].
+pub(super) fn config_change(
+    topic: Option<&str>,
+    key: &str,
+    value: &str,
+) -> IncrementalAlterConfigsRequest {
+    let (name, value) = (key.to_owned(), Some(value.to_owned()));
+    let resources = vec![AlterConfigsResource {
+        resource_type: if topic.is_some() { RESOURCE_TOPIC } else { RESOURCE_BROKER },
+        resource_name: topic.unwrap_or_default().to_owned(),
+        configs: vec![AlterableConfig { name, config_operation: SET, value }],
+    }];
+    IncrementalAlterConfigsRequest { resources, validate_only: false }
 }
 
 pub(super) async fn sleep_ms(ms: u64) {
