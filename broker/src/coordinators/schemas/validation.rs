@@ -24,14 +24,14 @@ impl SchemaCheck for SchemaRegistry {
     ) -> BoxFuture<'a, Result<(), RefusedBatch>> {
         let strategies = config.schema_validation;
         Box::pin(async move {
-            // After a downgrade no schema can be looked up, and the older release looks up none either.
-            if self.cluster.metadata.image().metadata_version() < MetadataVersion::SCHEMA_REGISTRY {
-                return Ok(());
-            }
             if self
                 .replayed()
                 .is_some_and(|it| look_up(&it.registry, topic, strategies, ids, false).is_ok())
             {
+                return Ok(());
+            }
+            // After a downgrade no schema can be looked up, and the older release looks up none either.
+            if self.cluster.metadata.image().metadata_version() < MetadataVersion::SCHEMA_REGISTRY {
                 return Ok(());
             }
             if !self.cluster.metadata.image().has_registry() {
