@@ -9,7 +9,7 @@ use protocol::{
         },
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup},
-        update_features::{FeatureUpdate, SAFE_DOWNGRADE, UPGRADE, UpdateFeaturesRequest},
+        update_features::{SAFE_DOWNGRADE, UPGRADE},
     },
 };
 
@@ -150,14 +150,7 @@ async fn consumer_protocol_needs_the_feature_and_the_broker_config() {
     for (level, upgrade_type, expected) in
         [(0, SAFE_DOWNGRADE, ErrorCode::UnsupportedVersion), (1, UPGRADE, ErrorCode::None)]
     {
-        let update = FeatureUpdate {
-            feature: "group.version".to_owned(),
-            max_version_level: level,
-            upgrade_type,
-            ..Default::default()
-        };
-        let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        assert_eq!(client.call(2, &request).await.error_code, ErrorCode::None);
+        client.set_feature("group.version", level, upgrade_type).await;
         assert_eq!(client.call(1, &join_heartbeat("first")).await.error_code, expected);
     }
     let classic_only = [SINGLE_NODE, &["group.coordinator.rebalance.protocols=classic"]].concat();

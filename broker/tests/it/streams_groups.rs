@@ -13,7 +13,7 @@ use protocol::{
             StreamsGroupHeartbeatResponse, Subtopology, TopicInfo, Topology,
         },
         streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest,
-        update_features::{FeatureUpdate, SAFE_DOWNGRADE, UpdateFeaturesRequest},
+        update_features::SAFE_DOWNGRADE,
     },
 };
 use tokio::time::{Instant, sleep};
@@ -144,14 +144,7 @@ async fn topology_with_an_invalid_or_internal_topic_name_is_refused() {
 #[tokio::test]
 async fn streams_protocol_needs_the_feature_and_the_broker_config() {
     let (_node, mut client) = start(&[]).await;
-    let update = FeatureUpdate {
-        feature: "streams.version".to_owned(),
-        max_version_level: 0,
-        upgrade_type: SAFE_DOWNGRADE,
-        ..Default::default()
-    };
-    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(client.call(2, &request).await.error_code, ErrorCode::None);
+    client.set_feature("streams.version", 0, SAFE_DOWNGRADE).await;
     let (_other, unlisted) = start(&["group.coordinator.rebalance.protocols=classic"]).await;
     for (mut client, cause) in [(client, "streams.version"), (unlisted, "rebalance.protocols")] {
         let response = client.call(1, &join("g-store-changelog", 0)).await;

@@ -182,7 +182,16 @@ impl<'a> Nemesis<'a> {
         failure: &str,
         mut attempt: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let attempt = || self.ensure_running().map(|()| attempt(self));
+        self.retry_while(failure, |it| Ok(attempt(it)))
+    }
+
+    /// Like [`Self::retry`], but an outer error ends the attempts at once.
+    pub(super) fn retry_while<T>(
+        &mut self,
+        failure: &str,
+        mut attempt: impl FnMut(&mut Self) -> Result<Result<T>>,
+    ) -> Result<T> {
+        let attempt = || self.ensure_running().and_then(|()| attempt(self));
         wait::retry_while("an attempt succeeds", RECOVERY_TIMEOUT, attempt)
             .context(failure.to_owned())
     }

@@ -139,17 +139,11 @@ impl<'a> Soak<'a> {
         }
         for (name, cli) in [("the cluster", &self.application), ("the standby", &self.standby_cli)]
         {
-            let wrong = nemesis.retry(&format!("{name} lacks records"), |_| {
+            nemesis.retry_while(&format!("{name} has missing or wrong records"), |_| {
                 self.standby.ensure_running()?;
                 self.pipeline.keep_running()?;
-                match (self.pipeline.check(cli), self.table.check(cli)) {
-                    (Err(wrong), _) | (_, Err(wrong)) => Ok(Some(wrong)),
-                    (Ok(pipeline), Ok(table)) => pipeline.and(table).map(|()| None),
-                }
+                Ok(self.pipeline.check(cli)?.and(self.table.check(cli)?))
             })?;
-            if let Some(wrong) = wrong {
-                return Err(wrong.context(format!("{name} has returned wrong records")));
-            }
         }
         nemesis.retry("the mirror has a problem", |_| {
             self.standby_cli.run("mirror status standby --check")
