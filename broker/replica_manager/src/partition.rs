@@ -4,7 +4,7 @@
 //! The replica decides and the log stores. This module connects them: it orders appends and wakes
 //! waiting requests. The holder of the state lock touches only memory and the page cache, which
 //! builds with debug assertions check. Work that waits for the device is a job: see
-//! [`jobs`]. [`replica::Replica::admit`] decides whether any operation may run.
+//! `jobs`. [`replica::Replica::admit`] decides whether any operation may run.
 
 mod committed;
 mod dropping;
