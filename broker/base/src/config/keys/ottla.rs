@@ -4,8 +4,8 @@ metadata::config_keys! {
     /// Settings that Kafka has no key for.
     pub(crate) OTTLA;
 
-    /// The `host:port` of the admin port, which serves metrics, health checks and the console. It
-    /// asks for no login unless ACLs are on. The port is off unless this is set.
+    /// The `host:port` of the admin port, which serves metrics, health checks and the console.
+    /// Without ACLs, only the console may need a login. The port is off unless this is set.
     "ottla.admin.listener": String = null;
     /// The `host:port` of the schema registry, which has the admin port's TLS settings. The registry
     /// is off unless a broker has this key.

@@ -1,7 +1,7 @@
 //! The keys of share groups and their state.
 
 const NO_SUCH_SETTING: &str = "Ottla's share coordinator has no such setting";
-const COMPACTED: &str = "the share state topic is compacted, and each record is a snapshot";
+const COMPACTED: &str = "the share state topic is compacted, and snapshots are triggered by size";
 
 metadata::config_keys! {
     /// Share groups and their state.
