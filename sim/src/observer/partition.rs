@@ -36,6 +36,8 @@ pub(crate) struct Partition {
     pub(crate) batches: Batches,
     /// The committed log, which ends at the true high watermark.
     pub(crate) committed: Log,
+    /// The end of the committed records that the leader of each epoch has reached.
+    pub(super) committed_ends: BTreeMap<LeaderEpoch, Offset>,
     /// The end of the records acknowledged with acks=all.
     pub(crate) acked_end: Offset,
     /// The leader epochs of the batches acknowledged with acks=1, by end offset.
@@ -121,9 +123,18 @@ impl Partition {
         }
     }
 
+    /// The leader epoch in which a batch of the committed log was first committed.
+    pub(crate) fn commit_epoch(&self, batch: &BatchInfo) -> Option<LeaderEpoch> {
+        self.committed_ends.iter().find(|(_, end)| batch.end <= **end).map(|(epoch, _)| *epoch)
+    }
+
     /// Extends the committed log to a leader's new high watermark.
     pub(crate) fn commit(&mut self, leader: BrokerId, end: Offset) {
         let Some(replica) = self.replicas.get(&leader) else { return };
+        if let Some(leading) = replica.leading() {
+            let reached = self.committed_ends.entry(leading.leader_epoch).or_default();
+            *reached = end.max(*reached);
+        }
         let from = self.committed.end();
         for batch in replica.log.beyond(from).take_while(|batch| batch.end <= end) {
             self.committed.append(*batch);
@@ -158,6 +169,7 @@ impl Partition {
         }
         let kept = self.committed.common_end(&replica.log);
         self.committed.truncate(kept);
+        self.committed_ends.values_mut().for_each(|end| *end = kept.min(*end));
         self.acked_end = self.acked_end.min(kept);
         before.0 - kept.0
     }

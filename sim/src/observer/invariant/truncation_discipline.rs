@@ -5,14 +5,18 @@
 //! `CompactionDropsEpoch`. A follower may truncate in several steps, and `log-matching` detects an
 //! append before the last step. After an unclean election, the new leader's log defines the
 //! committed records. A replica of a compacted topic outside the ISR and the ELR may discard its
-//! whole log, and a damaged one outside them any part.
+//! whole log, and a damaged one outside them any part. As in Raft, a commit binds only the followers of
+//! its own and later leader epochs.
 
 use broker::observer::Event;
 use protocol::Offset;
 
 use super::EventContext;
 use crate::{
-    observer::{log::Log, replica::Role},
+    observer::{
+        log::{BatchInfo, Log},
+        replica::Role,
+    },
     property::{SAFE_TRUNCATION, Verdict, demand},
 };
 
@@ -23,6 +27,14 @@ pub(super) fn is_copied_again(context: &EventContext<'_>, role: &Role, end: Offs
     let Some(epoch_start) = context.partition.epoch_starts.get(&leader_epoch) else { return false };
     let mut removed = context.replica.log.beyond(end);
     removed.all(|it| context.is_mirrored(it) && (it.is_gap() || it.end > *epoch_start))
+}
+
+/// Whether a later leader than the follower's has committed the batch, without that follower. No follower
+/// can exclude this: its leader may be deposed while the response with the diverging epoch is in flight.
+fn is_committed_later(context: &EventContext<'_>, batch: &BatchInfo) -> bool {
+    let Role::Follower { leader_epoch, .. } = context.replica.role else { return false };
+    !context.partition.may_elect(context.broker)
+        && context.partition.commit_epoch(batch).is_some_and(|epoch| epoch > leader_epoch)
 }
 
 /// Checks a truncation.
@@ -49,7 +61,8 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     let deleted = leader.map_or(Offset(0), Log::start);
     let mut removed = replica.log.beyond(end).filter(|batch| batch.end > deleted);
     if !partition.losses.is_election_pending() {
-        let committed = removed.find(|batch| partition.committed.has(batch));
+        let committed = removed
+            .find(|batch| partition.committed.has(batch) && !is_committed_later(context, batch));
         demand!(
             committed.is_none(),
             SAFE_TRUNCATION,
@@ -96,6 +109,30 @@ mod tests {
         let mut fixture = deposed();
         fixture.truncate(1, 0);
         assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
+    }
+
+    /// Broker 1 follows broker 2, which lacks the last batch. Broker 3 has it, takes over, and commits it alone.
+    fn following_a_deposed_leader() -> Fixture {
+        let mut fixture = Fixture::with(&[("min.insync.replicas", "1")]);
+        fixture.append(1, 5).replicate_to_all().append(1, 2).replicate(3);
+        fixture.commit_isr(&[2, 3], Some(2)).assign(2).assign(1);
+        fixture.commit_isr(&[3], Some(3)).assign(3).claim_high_watermark(3, 7);
+        assert_eq!(fixture.violated(), None);
+        fixture
+    }
+
+    #[test]
+    fn follower_of_a_deposed_leader_may_truncate_only_later_commits() {
+        assert_eq!(following_a_deposed_leader().truncate(1, 5).violated(), None);
+        // No check of the leader's log applies while the leader is down.
+        let violated = following_a_deposed_leader().kill(2).truncate(1, 0).violated();
+        assert_eq!(violated, Some(SAFE_TRUNCATION));
+    }
+
+    #[test]
+    fn follower_of_the_committing_leader_may_not_truncate_its_commits() {
+        let violated = following_a_deposed_leader().assign(1).kill(3).truncate(1, 5).violated();
+        assert_eq!(violated, Some(SAFE_TRUNCATION));
     }
 
     #[test]
