@@ -1,7 +1,10 @@
 //! The transactions around a hole that a repair cannot copy. Without its marker, a transaction would take the
 //! outcome of its producer's next one.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::BTreeMap,
+    ops::{Range, RangeInclusive},
+};
 
 use bytes::Bytes;
 use protocol::{
@@ -72,16 +75,68 @@ impl OpenTransactions {
 }
 
 /// The transaction marker at `offset` that these bytes were before one bit flipped, if its CRC confirms one.
+///
+/// `epochs` are the cached leader epochs at the marker and after it. Recovery assigns no epoch in a hole, so the
+/// first may be too low. It therefore replaces the marker's own only if that is the damaged field, or is impossible.
 pub(super) fn corrected_marker(
     damaged: &[u8],
     offset: Offset,
-    epoch: LeaderEpoch,
+    epochs: &RangeInclusive<LeaderEpoch>,
 ) -> Option<Bytes> {
     (0..8 * damaged.len()).find_map(|bit| {
         let mut batch = damaged.to_vec();
         batch[bit / 8] ^= 1 << (bit % 8);
         set_base_offset(&mut batch, offset);
-        set_partition_leader_epoch(&mut batch, epoch);
-        validate(&batch).is_ok_and(|header| is_marker(&header)).then(|| batch.into())
+        let header = validate(&batch).ok().filter(is_marker)?;
+        if batch == damaged || !epochs.contains(&header.partition_leader_epoch) {
+            set_partition_leader_epoch(&mut batch, *epochs.start());
+        }
+        Some(batch.into())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The bits of a batch's leader epoch.
+    const EPOCH_BITS: Range<usize> = 96..128;
+
+    fn marker() -> Vec<u8> {
+        let abort = ControlRecord::EndTransaction(EndTransactionMarker {
+            committed: false,
+            coordinator_epoch: 0,
+        });
+        let options = BatchOptions {
+            base_offset: Offset(197),
+            producer_id: ProducerId(7),
+            producer_epoch: ProducerEpoch(1),
+            transactional: true,
+            ..BatchOptions::default()
+        };
+        let mut batch = abort.to_batch(Timestamp(1), options).to_vec();
+        set_partition_leader_epoch(&mut batch, LeaderEpoch(2));
+        batch
+    }
+
+    fn corrected(bit: usize, first: i32, last: i32) -> Vec<u8> {
+        let mut damaged = marker();
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        let epochs = LeaderEpoch(first)..=LeaderEpoch(last);
+        corrected_marker(&damaged, Offset(197), &epochs).unwrap().to_vec()
+    }
+
+    #[test]
+    fn marker_keeps_its_leader_epoch_if_the_cache_lacks_it() {
+        for bit in (0..8 * marker().len()).filter(|bit| !EPOCH_BITS.contains(bit)) {
+            assert_eq!(corrected(bit, 0, 3), marker(), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn damaged_leader_epoch_is_taken_from_the_cache() {
+        for bit in EPOCH_BITS {
+            assert_eq!(corrected(bit, 2, 3), marker(), "bit {bit}");
+        }
+    }
 }

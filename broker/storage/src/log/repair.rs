@@ -227,13 +227,14 @@ impl Repair {
                         && start.plus(1) == end
                         && self.guessed_from.is_none()
                         && let Some(damaged) = walk.damaged_bytes(&hole)?
-                        && let Some(marker) = self
-                            .epochs
-                            .epoch_for_offset(start)
-                            .and_then(|it| corrected_marker(&damaged, start, it))
+                        && let Some(first) = self.epochs.epoch_for_offset(start)
+                        && let Some(last) = self.epochs.epoch_for_offset(end)
+                        && let Some(marker) = corrected_marker(&damaged, start, &(first..=last))
+                        && let Ok(header) = BatchHeader::parse(&marker)
                     {
+                        self.has_other_epochs |= header.partition_leader_epoch != first;
                         bytes.extend_from_slice(&marker);
-                        headers.extend(BatchHeader::parse(&marker));
+                        headers.push(header);
                     } else {
                         (self.needed, self.may_lack_marker) =
                             (start.max(self.log_offsets.start)..end, hole.may_hold_marker());
