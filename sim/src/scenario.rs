@@ -125,6 +125,7 @@ scenarios! {
         damage::most_complete_log_leads_after_power_loss,
         damage::late_replica_sets_its_extra_records_aside,
         damage::shortened_log_does_not_lead_after_a_clean_stop,
+        damage::recovery_drops_an_empty_segment_after_a_gap,
         damage::slips_and_decay_on_stopped_brokers_lose_no_record,
         damage::damaged_records_are_served_and_repaired_from_other_replicas,
         damage::lagging_follower_copies_no_corrupt_batch,

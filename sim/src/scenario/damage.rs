@@ -5,6 +5,7 @@ use std::{path::PathBuf, slice, time::Duration};
 use anyhow::{Context, Result, ensure};
 use client::Admin;
 use protocol::{Offset, TopicPartition, TransactionProtocol::V2};
+use storage::disk::{Disk, Mode};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -120,6 +121,22 @@ pub(super) async fn late_replica_sets_its_extra_records_aside(world: World) -> R
         );
     }
     Ok(())
+}
+
+/// A crashed follower has the empty segment of a roll, but not the last writes before that roll.
+pub(super) async fn recovery_drops_an_empty_segment_after_a_gap(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(10).await?;
+    let follower = world.followers(&fixture.partition).await?.pop().context("no follower")?;
+    follower.kill();
+    fixture.write(5).await?;
+    let log = follower.log_of(&fixture.partition).context("no such log")?;
+    let rolled = log.join(format!("{:020}.log", fixture.end().0));
+    drop(follower.files().open(&rolled, Mode::Write)?);
+    follower.start();
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(20).await?;
+    fixture.expect_acked_records().await
 }
 
 /// The last leader loses the end of its log, or all of it, while all brokers are cleanly stopped.
