@@ -146,6 +146,11 @@ impl Partition {
         let closed = self.job(
             Operation::Close,
             |state| {
+                // The shutdown's checkpoint skips a log under truncation, but a clean log needs an entry.
+                let partition = state.partition;
+                partition
+                    .log_dir
+                    .ensure_high_watermark(&partition.name, state.replica.high_watermark());
                 state.retire(ErrorCode::NotLeaderOrFollower);
                 Ok((state.log.working_copy(), state.replica.producers().clone()))
             },
