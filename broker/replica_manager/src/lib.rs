@@ -206,9 +206,6 @@ impl ReplicaManager {
 
     /// Syncs and closes all logs, and writes the clean shutdown markers.
     pub fn close(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.log_dirs.checkpoint_high_watermarks(&self.partitions.all());
-            self.log_dirs.close(self.partitions.all(), self.cluster.broker_epoch()).await;
-        })
+        Box::pin(self.log_dirs.close(self.partitions.all(), self.cluster.broker_epoch()))
     }
 }

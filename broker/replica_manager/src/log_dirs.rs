@@ -387,14 +387,7 @@ impl LogManager {
         }));
     }
 
-    /// Writes the high watermark checkpoints: the current values for `hosted` partitions, and the
-    /// previous values for other logs. Blocks.
-    pub(crate) fn checkpoint_high_watermarks(&self, hosted: &[Arc<Partition>]) {
-        hosted.iter().for_each(|partition| partition.stage_high_watermark());
-        self.dirs.iter().for_each(|dir| dir.checkpoint_high_watermarks());
-    }
-
-    /// Closes all logs in parallel, then writes the clean shutdown marker of each directory that
+    /// Closes all logs in parallel, then writes the checkpoints, and the clean shutdown marker of each directory that
     /// needs no recovery: all its logs were opened and closed, or it was not written to since its
     /// last marker. A negative epoch writes no marker, because this process never registered as a
     /// broker.
@@ -413,6 +406,7 @@ impl LogManager {
         let handles = self.dirs.clone();
         let closed = blocking::spawn(move || {
             for (dir_index, dir) in handles.iter().enumerate() {
+                dir.checkpoint_high_watermarks();
                 let all_closed = !open.values().any(|log| *log == dir_index);
                 if epoch < BrokerEpoch(0) || !(all_closed || dir.is_marked_clean()) {
                     warn!(

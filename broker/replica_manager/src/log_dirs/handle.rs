@@ -441,13 +441,6 @@ impl LogDirHandle {
         self.dir.set_high_watermark(partition, offset);
     }
 
-    /// Sets it only if the checkpoint has no entry for the partition.
-    pub(crate) fn ensure_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
-        if self.dir.high_watermark(partition).is_none() {
-            self.dir.set_high_watermark(partition, offset);
-        }
-    }
-
     /// Writes the high watermark checkpoint. Blocks.
     pub fn checkpoint_high_watermarks(&self) {
         if let Err(error) = self.dir.checkpoint_high_watermarks() {
@@ -467,8 +460,6 @@ impl LogDirHandle {
 
     /// Writes the clean shutdown marker. All logs must be closed. Blocks.
     pub(crate) fn close(&self, epoch: BrokerEpoch) -> Result<(), storage::Error> {
-        // Closing a log may have added its entry.
-        self.checkpoint_high_watermarks();
         self.dir.close(epoch)
     }
 }

@@ -146,11 +146,9 @@ impl Partition {
         let closed = self.job(
             Operation::Close,
             |state| {
-                // The shutdown's checkpoint skips a log under truncation, but a clean log needs an entry.
-                let partition = state.partition;
-                partition
-                    .log_dir
-                    .ensure_high_watermark(&partition.name, state.replica.high_watermark());
+                // Any truncation has ended by now, so every closed log gets an entry.
+                let Self { log_dir, name, .. } = state.partition;
+                log_dir.set_high_watermark(name, state.replica.high_watermark());
                 state.retire(ErrorCode::NotLeaderOrFollower);
                 Ok((state.log.working_copy(), state.replica.producers().clone()))
             },

@@ -145,6 +145,23 @@ fn epoch_of_an_elected_follower_starts_at_its_log_end() {
     });
 }
 
+#[test]
+fn log_that_is_closed_during_a_truncation_has_a_checkpointed_high_watermark() {
+    explore(|| async {
+        let host = Host::start(FOLLOWERS[0]).await;
+        let partition = &host.partition;
+        let following = spawn(follow(Arc::clone(partition), FOLLOWERS[0]));
+        while !following.is_finished() && !partition.state().log.is_truncating() {
+            yield_now().await;
+        }
+        assert!(partition.close().await);
+        following.await.unwrap();
+        let dir = Arc::clone(partition.state().log.log_dir());
+        assert_eq!(dir.high_watermark(partition.name()), Some(Offset(0)));
+        host.stop().await;
+    });
+}
+
 /// Appends three batches of `leader` and truncates two, as a replica fetcher would.
 async fn follow(partition: Arc<Partition>, leader: BrokerId) {
     for step in 0..4 {
