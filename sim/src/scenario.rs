@@ -9,6 +9,7 @@ mod conformance;
 mod coordinators;
 mod credentials;
 mod damage;
+mod damaged_epochs;
 mod damaged_store;
 mod deleted_records;
 mod elections;
@@ -132,6 +133,8 @@ scenarios! {
         damage::log_that_was_never_created_is_no_damage,
         damage::log_deleted_before_a_crash_is_no_damage,
         damage::only_replica_leads_without_its_damaged_end,
+        damaged_epochs::lowered_epoch_of_a_last_batch_is_not_replicated,
+        damaged_epochs::only_copy_of_a_batch_gets_its_epoch_back,
         damage::hung_file_system_costs_its_isr_places_within_10_s,
     }
     STRANGERS on (strangers::three_controllers) {
@@ -353,6 +356,7 @@ scenarios! {
         transaction_failover::new_coordinator_sends_markers_to_a_topic_of_the_same_image,
         transaction_failover::pending_offset_waits_for_its_marker,
         damage::damaged_transaction_index_reveals_no_aborted_record,
+        damaged_epochs::corrected_marker_keeps_its_epoch,
     }
     SHARE_GROUPS on (share_fixture::three_brokers_with_shares) {
         share_groups::held_records_are_delivered_after_leader_crash,

@@ -28,6 +28,7 @@ impl ReplicaManager {
                     committed_end: end.as_ref().map(|end| end.committed_end).unwrap_or_default(),
                     is_undecided: end.as_ref().is_some_and(|end| end.is_undecided),
                     is_synced: end.as_ref().is_some_and(|end| end.is_synced),
+                    unconfirmed_from: end.as_ref().and_then(|end| end.unconfirmed_from),
                     log_start_offset: end
                         .as_ref()
                         .map(|end| end.extent.log_start_offset)

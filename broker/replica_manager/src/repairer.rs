@@ -100,7 +100,8 @@ enum Failure {
 #[derive(Clone, Copy, Debug)]
 enum Discard<'a> {
     Nothing,
-    /// Those that the operator has given up, and a hole that may be no damage.
+    /// Those that the operator has given up, and a hole that may be no damage. As this is the last attempt, it also
+    /// uses [`Repair::correct_epoch`].
     Allowed(Option<&'a Hole>),
 }
 
@@ -257,6 +258,12 @@ impl Repairer {
                 Err(Failure::NoCopy(_)) => {}
             }
         }
+        if hole.has_flipped_epoch() && failure != Failure::Transient {
+            self.attempt(partition, hole, &spliced, Offset(0), Discard::Allowed(None)).await?;
+            info!(partition = %partition.name(), from = %hole.offsets.start, to = %hole.offsets.end, "corrected the leader epoch of a batch that no other replica has");
+            self.metrics.repairs.increment();
+            return Ok(());
+        }
         let is_no_damage = !hole.is_certain
             && !partition.is_undecided(hole)
             && failure != Failure::Transient
@@ -394,6 +401,16 @@ impl Repairer {
                 partition.repair_step(repair, supply).await.ok_or(Failure::Transient)?;
             repair = supplied;
             if is_accepted {
+                return Ok(repair);
+            }
+        }
+        if matches!(discard, Discard::Allowed(_)) && failure != Failure::Transient {
+            let (corrected, is_corrected) = partition
+                .repair_step(repair, Repair::correct_epoch)
+                .await
+                .ok_or(Failure::Transient)?;
+            repair = corrected;
+            if is_corrected {
                 return Ok(repair);
             }
         }

@@ -180,6 +180,11 @@ impl LeaderEpochCache {
     }
 }
 
+/// Whether one flipped bit turns one epoch into the other.
+pub(crate) fn differ_in_one_bit(left: LeaderEpoch, right: LeaderEpoch) -> bool {
+    (left.0 ^ right.0).count_ones() == 1
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use protocol::{Offset, limit, records::BatchHeader, variation::Limit};
 
 use crate::{
     Error,
-    leader_epoch_cache::LeaderEpochCache,
+    leader_epoch_cache::{LeaderEpochCache, differ_in_one_bit},
     log::{OVERLAP, check_epoch},
     offset_index::{OffsetEntry, fits_relative_offset},
     scan::{Scan, Step},
@@ -46,6 +46,8 @@ pub struct Hole {
     pub(crate) batch_bytes: Option<u64>,
     /// Whether the sequence numbers around the hole show that one producer's records fill it.
     pub(crate) has_only_records: bool,
+    /// The size of the hole's only batch, if that is intact apart from one bit of its leader epoch.
+    pub(crate) flipped_epoch_bytes: Option<usize>,
 }
 
 impl Hole {
@@ -53,6 +55,12 @@ impl Hole {
     #[must_use]
     pub fn has_marker_size(&self) -> bool {
         self.batch_bytes == Some(MARKER_BYTES)
+    }
+
+    /// Whether the hole is one batch that is intact, apart from one bit of its leader epoch.
+    #[must_use]
+    pub fn has_flipped_epoch(&self) -> bool {
+        self.flipped_epoch_bytes.is_some()
     }
 
     pub(crate) fn may_hold_marker(&self) -> bool {
@@ -183,11 +191,16 @@ impl Walk {
 
     pub(crate) fn next(&mut self) -> Result<Found, Error> {
         let position = self.scan.position();
-        let (reason, is_certain, resume) = match self.check() {
+        let mut with_other_epoch = None;
+        let (reason, is_certain, resume) = match self.check_except_epoch() {
             Ok(Ok(Some(header))) => {
-                self.next_offset = header.next_offset();
-                self.previous = Some(header);
-                return Ok(Found::Batch(position, header));
+                let Err(reason) = check_epoch(&self.epochs, &header) else {
+                    self.next_offset = header.next_offset();
+                    self.previous = Some(header);
+                    return Ok(Found::Batch(position, header));
+                };
+                with_other_epoch = Some(header);
+                (reason, true, self.find_resume(position)?)
             }
             Ok(Ok(None))
                 if self.next_offset >= self.end_offset || self.end_gap == EndGap::Accepted =>
@@ -215,6 +228,11 @@ impl Walk {
         });
         let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
         let offsets = std::mem::replace(&mut self.next_offset, end)..end;
+        let with_flipped_epoch = with_other_epoch.filter(|it| {
+            let cached = self.epochs.epoch_for_offset(it.base_offset);
+            offsets == (it.base_offset..it.next_offset())
+                && cached.is_some_and(|epoch| differ_in_one_bit(epoch, it.partition_leader_epoch))
+        });
         self.scan.seek(resume.map_or(u64::MAX, |(position, _)| position));
         let resume = resume.and_then(|(position, header)| {
             Some(OffsetEntry { offset: header.last_offset(), position: position.try_into().ok()? })
@@ -229,6 +247,7 @@ impl Walk {
             resume,
             batch_bytes,
             has_only_records,
+            flipped_epoch_bytes: with_flipped_epoch.map(|it| it.size_in_bytes()),
         }))
     }
 
@@ -248,6 +267,14 @@ impl Walk {
         len.map_or(Ok(None), |len| self.scan.take_bytes(hole.position, len))
     }
 
+    /// The bytes of a hole that [`Hole::has_flipped_epoch`].
+    pub(crate) fn batch_with_flipped_epoch(
+        &mut self,
+        hole: &Hole,
+    ) -> Result<Option<bytes::Bytes>, Error> {
+        hole.flipped_epoch_bytes.map_or(Ok(None), |len| self.scan.take_bytes(hole.position, len))
+    }
+
     /// Whether a crash may have caused a hole. A sector that a write did not reach reads as zeros, so a bad batch
     /// without one was written whole, and damaged later.
     pub(crate) fn may_be_torn(&mut self, hole: &Hole) -> Result<bool, Error> {
@@ -265,6 +292,13 @@ impl Walk {
 
     /// Verifies the batch at the scan's position, and moves past it. `None` at the end.
     fn check(&mut self) -> Result<Result<Option<BatchHeader>, String>, Error> {
+        Ok(match self.check_except_epoch()? {
+            Ok(Some(header)) => check_epoch(&self.epochs, &header).map(|()| Some(header)),
+            other => other,
+        })
+    }
+
+    fn check_except_epoch(&mut self) -> Result<Result<Option<BatchHeader>, String>, Error> {
         let (position, header) = match self.scan.next()? {
             Step::Batch(position, header) => (position, header),
             Step::End => return Ok(Ok(None)),
@@ -292,7 +326,7 @@ impl Walk {
         {
             return Ok(Err(OVERLAP.to_owned()));
         }
-        Ok(check_epoch(&self.epochs, &header).map(|()| Some(header)))
+        Ok(Ok(Some(header)))
     }
 
     /// The first good batch after the damaged one at `position`.

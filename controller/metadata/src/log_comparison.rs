@@ -18,7 +18,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use protocol::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, bug};
+use protocol::{
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, api::describe_replicas::EpochStart, bug,
+};
 
 use crate::{
     ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, MetadataVersion, Partition,
@@ -54,7 +56,17 @@ pub struct ReplicaLog<'a> {
     /// The end of its log.
     pub position: LogPosition,
     /// The latest epochs that have records, oldest first.
-    pub epochs: &'a [protocol::api::describe_replicas::EpochStart],
+    pub epochs: &'a [EpochStart],
+    /// The base offset of the last batch, if its leader epoch may be damaged.
+    pub unconfirmed_from: Option<Offset>,
+}
+
+/// A log has uncommitted records of a later epoch where a former ELR member has other records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Conflict {
+    Certain,
+    /// The two may have the same batch, one of them with a damaged leader epoch. A third log may tell which.
+    InDoubt,
 }
 
 impl ReplicaLog<'_> {
@@ -68,16 +80,19 @@ impl ReplicaLog<'_> {
                 && epoch(self).is_some_and(|it| Some(it) == epoch(other)))
     }
 
-    /// Whether this log continues with uncommitted records of a later epoch where `complete` has other
-    /// records. A stale high watermark cannot reveal those, and they may rank highest.
-    fn conflicts_with(&self, complete: &Self) -> bool {
+    /// The later epoch with which this log continues, uncommitted, where `complete` has other records.
+    /// A stale high watermark cannot reveal those, and they may rank highest.
+    fn conflicting_epoch(&self, complete: &Self) -> Option<&EpochStart> {
         let LogPosition { last_epoch, log_end_offset, .. } = complete.position;
-        let later = self.epochs.iter().find(|it| it.epoch > last_epoch);
         // If those records are committed, `complete` was restored from before they were written.
-        last_epoch >= LeaderEpoch(0)
-            && later.is_some_and(|later| {
-                (self.position.high_watermark..log_end_offset).contains(&later.start_offset)
-            })
+        self.epochs.iter().find(|it| it.epoch > last_epoch).filter(|later| {
+            last_epoch >= LeaderEpoch(0)
+                && (self.position.high_watermark..log_end_offset).contains(&later.start_offset)
+        })
+    }
+
+    fn confirms_epoch_at(&self, offset: Offset) -> bool {
+        self.unconfirmed_from.is_none_or(|from| offset < from)
     }
 }
 
@@ -91,15 +106,33 @@ impl Partition {
 
     /// The replicas with the most complete log, in the order of preference.
     fn best_logs(&self, logs: &[ReplicaLog<'_>]) -> Vec<BrokerId> {
-        let complete = || logs.iter().filter(|log| self.former_elr.contains(&log.broker));
         // The log with the lowest last epoch conflicts with none, so there is a candidate.
         let candidates: Vec<_> =
-            logs.iter().filter(|log| !complete().any(|other| log.conflicts_with(other))).collect();
+            logs.iter().filter(|log| self.conflicts(log, logs).next().is_none()).collect();
         let rank = best_rank(&candidates.iter().map(|log| log.position).collect::<Vec<_>>());
         let best = candidates.iter().filter(|log| Some(log.position.rank()) == rank);
         let mut best: Vec<_> = best.map(|log| log.broker).collect();
         best.sort_by_key(|id| (self.is_damaged(*id), self.replicas.iter().position(|it| it == id)));
         best
+    }
+
+    /// The conflicts of `log` with the former ELR members among `logs`. Either of two members may lead, so an epoch
+    /// that may be damaged yields to a confirmed one. Any other log may really lack a committed batch.
+    fn conflicts(
+        &self,
+        log: &ReplicaLog<'_>,
+        logs: &[ReplicaLog<'_>],
+    ) -> impl Iterator<Item = Conflict> {
+        let was_complete = |it: &ReplicaLog<'_>| self.former_elr.contains(&it.broker);
+        logs.iter().filter(move |it| was_complete(it)).filter_map(move |complete| {
+            let later = log.conflicting_epoch(complete)?;
+            if complete.confirms_epoch_at(later.start_offset) || !was_complete(log) {
+                return Some(Conflict::Certain);
+            }
+            let is_confirmed = log.confirms_epoch_at(later.start_offset)
+                || logs.iter().any(|it| it.broker != log.broker && it.epochs.contains(later));
+            (!is_confirmed).then_some(Conflict::InDoubt)
+        })
     }
 }
 
@@ -122,7 +155,8 @@ impl<'a> Reports<'a> {
         let current =
             || survey.logs.get(&key).into_iter().flatten().filter(|(id, log)| is_current(id, log));
         let logs = current().filter_map(|(broker, log)| {
-            Some(ReplicaLog { broker: *broker, position: log.position?, epochs: &log.epochs })
+            let ReportedLog { position, ref epochs, unconfirmed_from, .. } = **log;
+            Some(ReplicaLog { broker: *broker, position: position?, epochs, unconfirmed_from })
         });
         let committed_end = current().map(|(_, log)| log.committed_end).max().unwrap_or_default();
         Self { logs: logs.collect(), reported: current().copied().collect(), committed_end }
@@ -174,11 +208,13 @@ impl<'a> Reports<'a> {
             self.reported.get(id).is_some_and(|it| it.is_synced && !it.is_undecided)
                 && !partition.is_damaged(*id)
         };
+        let mut conflicts = self.logs.iter().flat_map(|it| partition.conflicts(it, &self.logs));
         let missing = partition.replicas.len() - self.logs.len();
         let is_certain = partition.is_protected()
             && (1..partition.effective_min_insync_replicas(config)).contains(&missing)
             && self.covers_available(image, partition)
-            && partition.former_elr.iter().any(is_complete);
+            && partition.former_elr.iter().any(is_complete)
+            && conflicts.all(|it| it != Conflict::InDoubt);
         self.best(image, partition).filter(|id| {
             is_certain && !partition.is_electable(*id) && self.has_all_committed(partition, *id)
         })

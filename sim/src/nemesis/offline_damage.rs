@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The bits of a batch's leader epoch, which its CRC does not cover.
-const EPOCH_BITS: std::ops::Range<usize> = 96..128;
+pub(crate) const EPOCH_BITS: std::ops::Range<usize> = 96..128;
 
 type Files = Vec<(PathBuf, Vec<u8>)>;
 
@@ -187,7 +187,7 @@ async fn restart(world: &World, machines: &[&Machine]) {
 }
 
 /// The base offset, the file and the bytes of each batch.
-fn batches(
+pub(crate) fn batches(
     machine: &Machine,
     partition: &TopicPartition,
 ) -> Vec<(protocol::Offset, PathBuf, std::ops::Range<usize>)> {

@@ -55,7 +55,7 @@ pub(super) fn files(
     Ok(file_damage::files_in(machine, &log, |name| name.ends_with(extension)))
 }
 
-async fn start_in_any_order(world: &World) -> Result<()> {
+pub(super) async fn start_in_any_order(world: &World) -> Result<()> {
     let mut machines: Vec<_> = world.brokers().filter(|machine| !machine.is_running()).collect();
     machines.shuffle(&mut task_rng());
     for machine in machines {

@@ -68,6 +68,8 @@ pub(crate) struct LogEnd {
     pub(crate) is_undecided: bool,
     /// See [`Log::is_synced_before_acks`].
     pub(crate) is_synced: bool,
+    /// See [`Log::unconfirmed_from`].
+    pub(crate) unconfirmed_from: Option<Offset>,
 }
 
 impl Partition {
@@ -168,6 +170,7 @@ impl Partition {
         Some(LogEnd {
             is_undecided: state.replica.damage().is_undecided(),
             is_synced: state.log.is_synced_before_acks() && state.config.flush_messages == Some(1),
+            unconfirmed_from: state.log.unconfirmed_from(),
             extent: log_extent(&state.log, state.replica.high_watermark()),
             epochs: latest_epochs(&state.log, REPORTED_EPOCHS_MAX),
             committed_end: state.replica.damage().committed_end(state.replica.high_watermark()),

@@ -35,8 +35,8 @@ pub(super) struct Damage {
     /// Whether a protected log was opened without the checksums, which list the gaps that compaction has left.
     pub(super) lacks_checksums: bool,
     pub(super) undecided_from: Option<Offset>,
-    /// The base offset of a last batch whose leader epoch may be damaged.
-    pub(super) unconfirmed_from: Option<Offset>,
+    /// The batch that was the last when the log was opened, if its leader epoch may be damaged.
+    pub(super) unconfirmed_batch: Option<Range<Offset>>,
     /// Few logs ever need it.
     transactions: Option<Box<AroundHoles>>,
 }
@@ -112,10 +112,20 @@ impl Log {
         self.checkpoint_recovery_point();
     }
 
+    /// The base offset of the last batch, if recovery has found nothing that confirms its leader epoch.
+    #[must_use]
+    pub fn unconfirmed_from(&self) -> Option<Offset> {
+        let batch = self.damage.unconfirmed_batch.as_ref()?;
+        (batch.end == self.log_end_offset).then_some(batch.start)
+    }
+
     /// The offset up to which a log that was just opened certainly has the records that it had.
     #[must_use]
     pub fn confirmed_end(&self) -> Offset {
-        self.damage.undecided_from.or(self.damage.unconfirmed_from).unwrap_or(self.log_end_offset)
+        self.damage
+            .undecided_from
+            .or_else(|| self.unconfirmed_from())
+            .unwrap_or(self.log_end_offset)
     }
 
     /// Whether the producer state lacks the batches of a hole. It has to be replayed after the repair.
@@ -255,6 +265,7 @@ impl Log {
             damage.holes.iter().any(|hole| hole.segment == Some(entry.base_offset))
         });
         damage.suspects.retain(|base, _| stays(*base));
+        damage.unconfirmed_batch.take_if(|batch| batch.end > *log_end_offset);
     }
 
     /// The file that has or lacks a hole's records.

@@ -1,12 +1,14 @@
 //! Loading the leader epoch checkpoint, and checking it against the batches if no checksum confirms it.
 
+use std::ops::Range;
+
 use protocol::{LeaderEpoch, Offset, records::BatchHeader, records::crc32c};
 
 use super::Log;
 use crate::{
     Error,
     checksums::{self, Checksums},
-    leader_epoch_cache::{self, EpochEntry, LeaderEpochCache},
+    leader_epoch_cache::{self, EpochEntry, LeaderEpochCache, differ_in_one_bit},
     scan::Step,
     walk::{EndGap, Found, Walk},
 };
@@ -55,19 +57,24 @@ impl EpochValidator {
 }
 
 impl Log {
-    /// The base offset of the last batch, if nothing confirms its epoch, and one flipped bit would explain it.
-    pub(super) fn unconfirmed_last_batch(&self) -> Result<Option<Offset>, Error> {
+    /// The offsets of the last batch, if its leader epoch may be damaged. No later batch confirms that epoch, so it
+    /// is in doubt if the checkpoint is lost, or if the checkpoint lacks it and one flipped bit would explain it.
+    pub(super) fn unconfirmed_last_batch(
+        &self,
+        checksums: Option<&Checksums>,
+    ) -> Result<Option<Range<Offset>>, Error> {
         let Some(last) = self.epochs.latest() else { return Ok(None) };
         let previous = self.epochs.epoch_for_offset(last.start_offset.plus(-1));
-        let is_in_doubt = previous.is_some_and(|it| (it.0 ^ last.epoch.0).count_ones() == 1)
-            && self
-                .checkpointed_epochs
-                .as_ref()
-                .is_none_or(|known| known.iter().all(|it| it != last))
-            && self
-                .header_from(last.start_offset)?
-                .is_some_and(|it| it.next_offset() == self.log_end_offset);
-        Ok(is_in_doubt.then_some(last.start_offset))
+        let in_doubt = match &self.checkpointed_epochs {
+            Some(known) => (known.iter().all(|it| it != last)
+                && previous.is_some_and(|it| differ_in_one_bit(it, last.epoch)))
+            .then_some(last.start_offset),
+            None => (!confirms(checksums, self.epochs.format().as_bytes()))
+                .then(|| self.log_end_offset.plus(-1)),
+        };
+        let Some(offset) = in_doubt.filter(|it| self.is_readable(*it)) else { return Ok(None) };
+        let batch = self.header_from(offset)?.map(|it| it.base_offset..it.next_offset());
+        Ok(batch.filter(|it| it.end == self.log_end_offset))
     }
 
     /// Loads the leader epoch cache, or rebuilds it from the batches if the checkpoint is missing or
@@ -81,9 +88,7 @@ impl Log {
         if let Ok(epochs) = LeaderEpochCache::parse(&path, &bytes) {
             self.epochs = epochs.clone();
             self.checkpointed_epochs = Some(epochs);
-            return Ok(
-                checksums.and_then(|it| checksums::decode(it.epochs_crc)) == Some(crc32c(&bytes))
-            );
+            return Ok(confirms(checksums, &bytes));
         }
         self.checkpointed_epochs = None;
         // This reads the headers of a torn tail too, which recovery has yet to remove.
@@ -97,10 +102,7 @@ impl Log {
         let boundaries =
             self.epochs.iter().flat_map(|it| [it.start_offset.plus(-1), it.start_offset]);
         let mut is_right = true;
-        let is_readable = |at: &Offset| {
-            (start..end).contains(at) && self.holes().all(|it| !it.offsets.contains(at))
-        };
-        for offset in boundaries.chain([start, end.plus(-1)]).filter(is_readable) {
+        for offset in boundaries.chain([start, end.plus(-1)]).filter(|it| self.is_readable(*it)) {
             is_right &= self.header_from(offset)?.is_none_or(|header| {
                 let (offset, epoch) = (header.last_offset(), header.partition_leader_epoch);
                 epoch < LeaderEpoch(0) || self.epochs.epoch_for_offset(offset) == Some(epoch)
@@ -136,6 +138,11 @@ impl Log {
             }
         }
         Ok(true)
+    }
+
+    fn is_readable(&self, offset: Offset) -> bool {
+        (self.log_start_offset..self.log_end_offset).contains(&offset)
+            && self.holes().all(|it| !it.offsets.contains(&offset))
     }
 
     /// The first batch that ends at or after `offset`, in its segment.
@@ -177,4 +184,9 @@ impl Log {
         }
         Ok(())
     }
+}
+
+/// Whether the checksums are those of this leader epoch checkpoint.
+fn confirms(checksums: Option<&Checksums>, checkpoint: &[u8]) -> bool {
+    checksums.and_then(|it| checksums::decode(it.epochs_crc)) == Some(crc32c(checkpoint))
 }

@@ -170,7 +170,6 @@ impl Log {
             epoch.map_or(Ok(()), |epoch| log.assign_epoch_if_emptied(epoch))?;
         }
         if !clean {
-            log.damage.unconfirmed_from = log.unconfirmed_last_batch()?;
             dir.lower_high_watermark(&log.topic_partition, log.log_end_offset)?;
         }
         if log.log_start_offset == stored_start {
@@ -182,6 +181,11 @@ impl Log {
         }
         log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
+        log.damage.unconfirmed_batch = log.unconfirmed_last_batch(checksums)?;
+        // After a crash the logs are compared anyway.
+        log.damage.is_end_unconfirmed |= log.damage.unconfirmed_batch.is_some()
+            && dir.was_closed_cleanly()
+            && log.config.recovery.is_protected;
         log.remove_snapshots(|log, at| at > log.log_end_offset)?;
         // The transaction indexes must be complete before the sync advances the recovery point.
         let recovered_from = (!clean).then(|| recovery_point.min(log.log_end_offset));

@@ -9,9 +9,13 @@
 
 use std::{collections::BTreeSet, ops::Range, path::PathBuf, sync::Arc};
 
+use bytes::Bytes;
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, limit,
-    records::{Attributes, BatchHeader, Batches, HEADER_SIZE, Retained, validate},
+    records::{
+        Attributes, BatchHeader, Batches, HEADER_SIZE, Retained, set_partition_leader_epoch,
+        validate,
+    },
     variation::Limit,
 };
 
@@ -91,6 +95,8 @@ pub struct Repair {
     /// The producers whose transaction was open after supplied batches, and has no marker since.
     unended: BTreeSet<ProducerId>,
     may_lack_marker: bool,
+    /// The batch of the needed range, if it is intact apart from one bit of its leader epoch.
+    with_flipped_epoch: Option<Bytes>,
 }
 
 impl Log {
@@ -164,6 +170,7 @@ impl Log {
             open: None,
             unended: BTreeSet::new(),
             may_lack_marker: true,
+            with_flipped_epoch: None,
             unsynced_bytes: 0,
         })))
     }
@@ -238,6 +245,7 @@ impl Repair {
                     } else {
                         (self.needed, self.may_lack_marker) =
                             (start.max(self.log_offsets.start)..end, hole.may_hold_marker());
+                        self.with_flipped_epoch = walk.batch_with_flipped_epoch(&hole)?;
                     }
                 }
                 Found::End => self.walk = None,
@@ -312,6 +320,21 @@ impl Repair {
         self.needed.start = next_offset;
         self.unended.extend(self.open.iter().flat_map(OpenTransactions::producers));
         Ok(true)
+    }
+
+    /// Fills the needed range with the log's own batch and the cached leader epoch, if one bit of that epoch is the
+    /// only damage. This is a last resort, because a batch of another history may look the same.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn correct_epoch(&mut self) -> Result<bool, Error> {
+        let epoch = self.epochs.epoch_for_offset(self.needed.start);
+        let Some((batch, epoch)) = self.with_flipped_epoch.take().zip(epoch) else {
+            return Ok(false);
+        };
+        let mut batch = batch.to_vec();
+        set_partition_leader_epoch(&mut batch, epoch);
+        self.supply(&batch, self.needed.end, LeaderEpoch::default(), false)
     }
 
     /// Gives up the needed records below `offset`. If they may include a marker, the open transactions are given up

@@ -87,6 +87,7 @@ impl Log {
                 resume: None,
                 batch_bytes: None,
                 has_only_records: false,
+                flipped_epoch_bytes: None,
             }]);
         }
         self.active_mut().end_gap = EndGap::Accepted;
@@ -134,6 +135,7 @@ impl Log {
                     resume: None,
                     batch_bytes: None,
                     has_only_records: false,
+                    flipped_epoch_bytes: None,
                 });
             }
             if holes.is_empty() {

@@ -51,6 +51,8 @@ protocol::wire_struct! {
         /// Whether the replica has synced each record before acknowledging it, and knows of no loss since.
         is_synced: bool { 0.., tag 4 },
         log_start_offset: Offset { 0.., tag 5 },
+        /// The base offset of the last batch, if its leader epoch may be damaged.
+        unconfirmed_from: Option<Offset> { 0.., tag 6 },
     }
 }
 

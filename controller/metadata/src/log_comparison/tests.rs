@@ -1,4 +1,4 @@
-use protocol::{BrokerEpoch, ErrorCode, api::describe_replicas::EpochStart};
+use protocol::{BrokerEpoch, ErrorCode};
 
 use super::*;
 use crate::{
@@ -14,6 +14,8 @@ struct Case {
     topic_id: TopicId,
     reports: LogReports,
     is_synced: bool,
+    /// The brokers that report a last batch of one record, whose leader epoch may be damaged.
+    unconfirmed: &'static [i32],
 }
 
 impl Case {
@@ -21,7 +23,13 @@ impl Case {
         let mut cluster = TestCluster::with_brokers(3);
         let configs = [("min.insync.replicas", "2"), ("unclean.leader.election.enable", unclean)];
         let topic_id = cluster.create_with("t", &[&[1, 2, 3]], &configs);
-        Self { cluster, topic_id, reports: LogReports::default(), is_synced: false }
+        Self {
+            cluster,
+            topic_id,
+            reports: LogReports::default(),
+            is_synced: false,
+            unconfirmed: &[],
+        }
     }
 
     /// All brokers crash, broker 1 last. They register again, and those in `returning` are unfenced.
@@ -66,6 +74,7 @@ impl Case {
             epochs: epochs.iter().map(start).collect(),
             committed_end: Offset(high_watermark),
             is_synced: self.is_synced,
+            unconfirmed_from: self.unconfirmed.contains(&id).then(|| Offset(end - 1)),
             ..ReportedLog::default()
         };
         self.reports.insert(BrokerId(id), self.cluster.epoch(id), vec![log]);
@@ -162,6 +171,34 @@ fn uncommitted_records_of_a_later_epoch_do_not_beat_a_former_isr_member() {
 }
 
 #[test]
+fn unconfirmed_epoch_yields_only_to_a_confirmed_one_of_a_former_isr_member() {
+    let (same, later, short) =
+        ((&[(0, 0)][..], 10), (&[(0, 0), (1, 9)][..], 10), (&[(0, 0)][..], 9));
+    for (unconfirmed, logs, leader) in [
+        (&[][..], [same, later, later], 1),
+        (&[1], [same, later, short], 2),
+        (&[1], [same, short, later], 1),
+        (&[1, 2], [same, later, short], 1),
+        (&[1, 2, 3], [same, later, later], 2),
+    ] {
+        let mut case = Case { unconfirmed, ..Case::after_power_loss("false", &[1, 2, 3]) };
+        (1..).zip(logs).for_each(|(id, (epochs, end))| case.report(id, epochs, end, 5));
+        assert_eq!(case.elect(false), Some((leader, ElectionKind::MostComplete)), "{logs:?}");
+    }
+}
+
+#[test]
+fn synced_replicas_await_the_third_log_if_both_epochs_are_unconfirmed() {
+    for (unconfirmed, leader) in [(&[1][..], Some(2)), (&[2], Some(1)), (&[1, 2], None)] {
+        let mut case = Case::after_power_loss("false", &[1, 2]);
+        (case.is_synced, case.unconfirmed) = (true, unconfirmed);
+        case.report(1, &[(0, 0)], 10, 5);
+        case.report(2, &[(0, 0), (1, 9)], 10, 5);
+        assert_eq!(case.elect(false), leader.map(|id| (id, ElectionKind::Eligible)));
+    }
+}
+
+#[test]
 fn election_is_reported_as_lossy_if_no_log_reaches_a_known_high_watermark() {
     let mut case = Case::after_power_loss("false", &[1, 2, 3]);
     (1..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 15));
@@ -225,7 +262,13 @@ fn restored_partition_stays_recovering_although_all_logs_were_compared() {
     let mut cluster = TestCluster::with_brokers(2);
     cluster.enable_tiering();
     let topic_id = cluster.create(restored("t", "old/yMjIyMjIyMjIyMjIyMjIyA", &[])).topic_id;
-    let mut case = Case { cluster, topic_id, reports: LogReports::default(), is_synced: false };
+    let mut case = Case {
+        cluster,
+        topic_id,
+        reports: LogReports::default(),
+        is_synced: false,
+        unconfirmed: &[],
+    };
     case.cluster.fence(1);
     case.cluster.join(1);
     (1..=2).for_each(|id| case.report(id, &[], 0, 0));

@@ -138,7 +138,7 @@ fn most_complete(partition: &Partition, may_lead: &dyn Fn(BrokerId) -> bool) -> 
             log_end_offset: Offset(log.end),
             high_watermark: Offset(log.high_watermark.unwrap_or(0)),
         };
-        ReplicaLog { broker: *broker, position, epochs }
+        ReplicaLog { broker: *broker, position, epochs, unconfirmed_from: None }
     });
     partition.state.most_complete(&Vec::from_iter(reports))
 }
