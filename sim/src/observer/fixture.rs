@@ -408,6 +408,11 @@ impl Fixture {
         self
     }
 
+    pub(crate) fn start_repair(&mut self, broker: i32) -> &mut Self {
+        self.model.set_under_repair(BrokerId(broker), true);
+        self
+    }
+
     // Replica events.
 
     fn emit(&mut self, broker: i32, event: &Event<'_>) -> &mut Self {

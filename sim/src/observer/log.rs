@@ -174,6 +174,14 @@ impl Log {
         self.start = self.start.min(end);
     }
 
+    /// Lowers the log start offset. `deleted` has the batches that directly precede the log.
+    pub(crate) fn restore_start(&mut self, start: Offset, deleted: &Self) {
+        for batch in deleted.batches().rev().take_while(|batch| batch.end > start) {
+            self.batches.push_front(*batch);
+        }
+        self.start = self.start.min(start);
+    }
+
     /// Advances the log start offset.
     pub(crate) fn move_start(&mut self, start: Offset) {
         let gone = self.batches.partition_point(|batch| batch.end <= start);

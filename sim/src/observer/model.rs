@@ -3,7 +3,7 @@
 
 mod generations;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
@@ -779,7 +779,7 @@ impl Model {
             Event::Opened { log_start_offset, log_end_offset, high_watermark } => {
                 partition.batches.mark_deleted(&replica.log, log_start_offset);
                 partition.local_start_max = partition.local_start_max.max(log_start_offset);
-                let mut log = log_of(replica, found, log_end_offset);
+                let mut log = log_of(replica, found, log_start_offset..log_end_offset);
                 log.move_start(log_start_offset);
                 let died_in_an_append = register_unseen(partition, &log);
                 coverage.reach_if(died_in_an_append, point::DIED_IN_AN_APPEND);
@@ -928,12 +928,14 @@ fn replicas_on(
 }
 
 /// The log of an opened replica: from the disk if it was read, otherwise from the model.
-fn log_of(replica: &Replica, found: Option<&DiskLog>, end: Offset) -> Log {
+fn log_of(replica: &Replica, found: Option<&DiskLog>, offsets: Range<Offset>) -> Log {
     match found.map(|found| found.log.clone()) {
         Some(Ok(log)) => log,
         _ => {
             let mut log = replica.log.clone();
-            log.truncate(end);
+            // Damage may have removed every file that recorded the log start offset.
+            log.restore_start(offsets.start, &replica.deleted);
+            log.truncate(offsets.end);
             log
         }
     }

@@ -66,6 +66,14 @@ mod tests {
     }
 
     #[test]
+    fn damaged_replica_that_opens_with_a_lower_start_may_advance_from_there() {
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 5).append(1, 5).replicate_to_all().delete_before(2, 10);
+        fixture.kill(2).damage(2).start_repair(2).opens(2).delete_before(2, 5);
+        assert_eq!(fixture.violated(), None);
+    }
+
+    #[test]
     fn deletion_above_the_high_watermark_is_detected() {
         let mut fixture = Fixture::new();
         fixture.append(1, 5).append(1, 2).delete_before(1, 5);
