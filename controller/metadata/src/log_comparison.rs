@@ -117,16 +117,18 @@ impl Partition {
     }
 
     /// The conflicts of `log` with the former ELR members among `logs`. Either of two members may lead, so an epoch
-    /// that may be damaged yields to a confirmed one. Any other log may really lack a committed batch.
+    /// that may be damaged yields to a confirmed one. A stale log may really lack a committed batch.
     fn conflicts(
         &self,
         log: &ReplicaLog<'_>,
         logs: &[ReplicaLog<'_>],
     ) -> impl Iterator<Item = Conflict> {
         let was_complete = |it: &ReplicaLog<'_>| self.former_elr.contains(&it.broker);
+        // A log that has lost its end may be an older copy.
+        let may_be_stale = !was_complete(log) || self.has_damage(log.broker, DamageKind::LostTail);
         logs.iter().filter(move |it| was_complete(it)).filter_map(move |complete| {
             let later = log.conflicting_epoch(complete)?;
-            if complete.confirms_epoch_at(later.start_offset) || !was_complete(log) {
+            if complete.confirms_epoch_at(later.start_offset) || may_be_stale {
                 return Some(Conflict::Certain);
             }
             let is_confirmed = log.confirms_epoch_at(later.start_offset)

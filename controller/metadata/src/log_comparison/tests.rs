@@ -188,6 +188,15 @@ fn unconfirmed_epoch_yields_only_to_a_confirmed_one_of_a_former_isr_member() {
 }
 
 #[test]
+fn unconfirmed_epoch_does_not_yield_to_a_log_that_has_lost_its_end() {
+    let mut case = Case { unconfirmed: &[1], ..Case::after_power_loss("false", &[1, 2, 3]) };
+    case.damage(2, Some(DamageKind::LostTail));
+    case.report(1, &[(0, 0)], 10, 5);
+    (2..=3).for_each(|id| case.report(id, &[(0, 0), (1, 9)], 10, 5));
+    assert_eq!(case.elect(false), Some((1, ElectionKind::MostComplete)));
+}
+
+#[test]
 fn synced_replicas_await_the_third_log_if_both_epochs_are_unconfirmed() {
     for (unconfirmed, leader) in [(&[1][..], Some(2)), (&[2], Some(1)), (&[1, 2], None)] {
         let mut case = Case::after_power_loss("false", &[1, 2]);
