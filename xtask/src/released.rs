@@ -39,8 +39,15 @@ pub(crate) const V0_2_0: Release = Release {
     binary_variable: "OTTLA_RELEASED_0_2_0",
 };
 
+pub(crate) const V0_3_0: Release = Release {
+    name: "0.3.0",
+    commit: "dc2805565b16a970c74b92fa99ee2417565273be",
+    metadata_version: 6,
+    binary_variable: "OTTLA_RELEASED_0_3_0",
+};
+
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 3] = [FIRST, V0_1_0, V0_2_0];
+pub(crate) const RELEASES: [Release; 4] = [FIRST, V0_1_0, V0_2_0, V0_3_0];
 
 /// The released binary, or the reason why this checkout cannot build it.
 pub(crate) fn binary(

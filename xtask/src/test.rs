@@ -113,6 +113,7 @@ const STEPS: &[Step] = &[
     Step { name: "rolling upgrade from 69bfdfb", level: Full, run: upgrade::from_69bfdfb },
     Step { name: "rolling upgrade from 0.1.0", level: Full, run: upgrade::from_0_1_0 },
     Step { name: "rolling upgrade from 0.2.0", level: Full, run: upgrade::from_0_2_0 },
+    Step { name: "rolling upgrade from 0.3.0", level: Full, run: upgrade::from_0_3_0 },
     Step { name: "rolling restart with probes", level: Full, run: crate::rolling_restart::check },
     Step { name: "balancing runbooks", level: Full, run: crate::balancing::runbooks },
     Step { name: "security: real clients", level: Full, run: clients::security::real_clients },

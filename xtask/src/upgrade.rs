@@ -39,6 +39,10 @@ pub(crate) fn from_0_2_0(context: &mut StepContext<'_>) -> Result<Outcome> {
     rolling_upgrade(context, &released::V0_2_0)
 }
 
+pub(crate) fn from_0_3_0(context: &mut StepContext<'_>) -> Result<Outcome> {
+    rolling_upgrade(context, &released::V0_3_0)
+}
+
 fn rolling_upgrade(context: &mut StepContext<'_>, release: &Release) -> Result<Outcome> {
     let released = match released::binary(context, release)? {
         Ok(binary) => binary,

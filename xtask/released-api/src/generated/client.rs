@@ -1161,3 +1161,31 @@ const _: () = { async fn delivery(a: client::producer::Sent) -> Result<client::D
 const _: () = { fn implements() where client::producer::Sent: Send + Sync + std::fmt::Debug {} };
 const _: () = { fn same(v: *mut client::serialization::Reason) -> *mut Box<dyn std::error::Error + Send + Sync> { v } };
 const _: () = { fn not_null(a: Option<&bytes::Bytes>) -> Result<&bytes::Bytes, client::serialization::Reason> { client::serialization::not_null(a) } };
+const _: () = {
+  async fn manage_mirror<'this>(a: &'this client::Admin, b: &protocol::api::manage_mirror::ManageMirrorRequest) -> Result<protocol::api::manage_mirror::ManageMirrorResponse, client::Error> { <client::Admin>::manage_mirror(a, b).await }
+  async fn describe_mirrors<'this>(a: &'this client::Admin, b: Option<&str>) -> Result<Vec<protocol::api::describe_mirrors::DescribedMirror>, client::Error> { <client::Admin>::describe_mirrors(a, b).await }
+  async fn check_mirror_promotion<'this>(a: &'this client::Admin, b: &str, c: &str, d: &[String]) -> Result<protocol::api::describe_mirrors::DescribedMirror, client::Error> { <client::Admin>::check_mirror_promotion(a, b, c, d).await }
+};
+const _: () = {
+  fn plain(a: impl std::convert::AsRef<str>, b: impl std::convert::AsRef<str>) -> client::Sasl { <client::Sasl>::plain(a, b) }
+  fn scram_sha_256(a: impl std::convert::AsRef<str>, b: impl std::convert::AsRef<str>) -> client::Sasl { <client::Sasl>::scram_sha_256(a, b) }
+  fn scram_sha_512(a: impl std::convert::AsRef<str>, b: impl std::convert::AsRef<str>) -> client::Sasl { <client::Sasl>::scram_sha_512(a, b) }
+  fn delegation_token(a: client::Scram, b: impl std::convert::AsRef<str>, c: impl std::convert::AsRef<str>) -> client::Sasl { <client::Sasl>::delegation_token(a, b, c) }
+  fn oauth_token(a: impl Into<String>) -> client::Sasl { <client::Sasl>::oauth_token(a) }
+  fn oauth_token_file(a: impl Into<std::path::PathBuf>) -> client::Sasl { <client::Sasl>::oauth_token_file(a) }
+  fn oauth_callback<F, E>(a: impl Fn() -> F + Send + Sync + 'static) -> client::Sasl where F: Future<Output = Result<String, E>> + Send + 'static, E: Into<Box<dyn std::error::Error + Send + Sync>> + 'static { <client::Sasl>::oauth_callback::<F, E>(a) }
+  fn oauth_client_credentials(a: client::ClientCredentials) -> client::Sasl { <client::Sasl>::oauth_client_credentials(a) }
+  fn kerberos_keytab(a: impl Into<String>, b: impl Into<String>, c: impl Into<String>) -> client::Sasl { <client::Sasl>::kerberos_keytab(a, b, c) }
+  fn kerberos_ticket_cache(a: impl Into<String>) -> client::Sasl { <client::Sasl>::kerberos_ticket_cache(a) }
+  fn with_extension(a: client::Sasl, b: impl Into<String>, c: impl Into<String>) -> client::Sasl { <client::Sasl>::with_extension(a, b, c) }
+  fn mechanism<'this>(a: &'this client::Sasl) -> &'static str { <client::Sasl>::mechanism(a) }
+};
+const _: () = { fn shape(v: &mut client::admin::SharePartitionOffset) { fields!(v, client::admin::SharePartitionOffset { start_offset: Option<protocol::Offset>, lag: Option<i64>, pending_dead_letters: i64, is_stopped: bool }); } };
+const _: () = {
+  fn after<'this>(a: &'this client::backoff::Backoff, b: u32, c: &(dyn client::door::Entropy)) -> std::time::Duration { <client::backoff::Backoff>::after(a, b, c) }
+  fn without_jitter<'this>(a: &'this client::backoff::Backoff, b: u32) -> std::time::Duration { <client::backoff::Backoff>::without_jitter(a, b) }
+};
+const _: () = {
+  fn new<R>(a: R) -> client::frame::ReadAhead<R> { <client::frame::ReadAhead<R>>::new(a) }
+  fn take_if_exactly<'this, R>(a: &'this mut client::frame::ReadAhead<R>, b: usize) -> Option<bytes::Bytes> { <client::frame::ReadAhead<R>>::take_if_exactly(a, b) }
+};

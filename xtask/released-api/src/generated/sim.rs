@@ -1610,3 +1610,58 @@ const _: () = {
   async fn of<'this>(a: &'this sim::workload::witness::Witness, b: impl Future<Output = Result<Vec<client::ConsumerRecord>, client::Error>>) -> Result<Vec<client::ConsumerRecord>, client::Error> { <sim::workload::witness::Witness>::of(a, b).await }
 };
 const _: () = { fn implements() where sim::workload::witness::Witness: Clone + Send + Sync + std::fmt::Debug {} };
+const _: () = { fn faults(a: sim::harness::Simulation, b: &[sim::nemesis::Chaos]) -> sim::harness::Simulation { <sim::harness::Simulation>::faults(a, b) } };
+const _: () = {
+  fn new(a: sim::cluster_spec::ClusterSpec) -> sim::harness::Simulation { <sim::harness::Simulation>::new(a) }
+  fn with_faults(a: sim::harness::Simulation, b: &[sim::nemesis::Fault]) -> sim::harness::Simulation { <sim::harness::Simulation>::with_faults(a, b) }
+  fn seeds(a: sim::harness::Simulation, b: std::ops::RangeInclusive<u64>) -> sim::harness::Simulation { <sim::harness::Simulation>::seeds(a, b) }
+  fn run<'this>(a: &'this sim::harness::Simulation, b: impl std::ops::AsyncFn(sim::harness::TestCluster) -> anyhow::Result<()> + Sync) -> anyhow::Result<()> { <sim::harness::Simulation>::run(a, b) }
+};
+const _: () = { fn shape(v: &mut sim::nemesis::Fault) { *v = sim::nemesis::Fault::Kill;
+    *v = sim::nemesis::Fault::KillWhileStarting;
+    *v = sim::nemesis::Fault::KillWithinChange;
+    *v = sim::nemesis::Fault::KillWhileJoining;
+    *v = sim::nemesis::Fault::PowerLoss;
+    *v = sim::nemesis::Fault::PowerLossWhileStarting;
+    *v = sim::nemesis::Fault::PowerLossWithinChange;
+    *v = sim::nemesis::Fault::PowerLossAfterVote;
+    *v = sim::nemesis::Fault::WidePowerLoss;
+    *v = sim::nemesis::Fault::Wipe;
+    *v = sim::nemesis::Fault::Restart;
+    *v = sim::nemesis::Fault::Election;
+    *v = sim::nemesis::Fault::Pause;
+    *v = sim::nemesis::Fault::Cut;
+    *v = sim::nemesis::Fault::QuorumLoss;
+    *v = sim::nemesis::Fault::DoubleFailover;
+    *v = sim::nemesis::Fault::Reset;
+    *v = sim::nemesis::Fault::Silence;
+    *v = sim::nemesis::Fault::SlowLink;
+    *v = sim::nemesis::Fault::SlowDisk;
+    *v = sim::nemesis::Fault::ColdCache;
+    *v = sim::nemesis::Fault::LateDuplicates;
+    *v = sim::nemesis::Fault::ClockJump;
+    *v = sim::nemesis::Fault::BitRot;
+    *v = sim::nemesis::Fault::FileDamage;
+    *v = sim::nemesis::Fault::IoError;
+    *v = sim::nemesis::Fault::FullDisk;
+    *v = sim::nemesis::Fault::StoreError;
+    *v = sim::nemesis::Fault::StopAll;
+    *v = sim::nemesis::Fault::UnregisterLiveBroker;
+    *v = sim::nemesis::Fault::MistypedRequest;
+    *v = sim::nemesis::Fault::FileSlip;
+    *v = sim::nemesis::Fault::DecayEverywhere;
+    *v = sim::nemesis::Fault::ForgottenDisk;
+    match *v { sim::nemesis::Fault::Kill | sim::nemesis::Fault::KillWhileStarting | sim::nemesis::Fault::KillWithinChange | sim::nemesis::Fault::KillWhileJoining | sim::nemesis::Fault::PowerLoss | sim::nemesis::Fault::PowerLossWhileStarting | sim::nemesis::Fault::PowerLossWithinChange | sim::nemesis::Fault::PowerLossAfterVote | sim::nemesis::Fault::WidePowerLoss | sim::nemesis::Fault::Wipe | sim::nemesis::Fault::Restart | sim::nemesis::Fault::Election | sim::nemesis::Fault::Pause | sim::nemesis::Fault::Cut | sim::nemesis::Fault::QuorumLoss | sim::nemesis::Fault::DoubleFailover | sim::nemesis::Fault::Reset | sim::nemesis::Fault::Silence | sim::nemesis::Fault::SlowLink | sim::nemesis::Fault::SlowDisk | sim::nemesis::Fault::ColdCache | sim::nemesis::Fault::LateDuplicates | sim::nemesis::Fault::ClockJump | sim::nemesis::Fault::BitRot | sim::nemesis::Fault::FileDamage | sim::nemesis::Fault::IoError | sim::nemesis::Fault::FullDisk | sim::nemesis::Fault::StoreError | sim::nemesis::Fault::StopAll | sim::nemesis::Fault::UnregisterLiveBroker | sim::nemesis::Fault::MistypedRequest | sim::nemesis::Fault::FileSlip | sim::nemesis::Fault::DecayEverywhere | sim::nemesis::Fault::ForgottenDisk | _ => {} } } };
+const _: () = { fn ALL() -> &'static [sim::nemesis::Fault] { const { <sim::nemesis::Fault>::ALL } } };
+const _: () = { async fn inject(a: sim::nemesis::Fault, b: &sim::world::World, c: &sim::machine::Machine) -> anyhow::Result<()> { <sim::nemesis::Fault>::inject(a, b, c).await } };
+const _: () = { fn implements() where sim::nemesis::Fault: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + std::fmt::Debug {} };
+const _: () = { fn BOUNDED_COSTS() -> &'static str { const { sim::property::BOUNDED_COSTS } } };
+const _: () = { fn NO_FALSE_HEALTH() -> &'static str { const { sim::property::NO_FALSE_HEALTH } } };
+const _: () = { fn REPORTS_MATCH() -> &'static str { const { sim::property::REPORTS_MATCH } } };
+const _: () = { fn SCHEMAS_KEPT() -> &'static str { const { sim::property::SCHEMAS_KEPT } } };
+const _: () = { fn CHANGING_QUEUE_SWARMS() -> &'static [sim::run::Scenario] { const { sim::scenario::CHANGING_QUEUE_SWARMS } } };
+const _: () = { fn PROBED_CONTROLLERS() -> &'static [sim::run::Scenario] { const { sim::scenario::PROBED_CONTROLLERS } } };
+const _: () = { fn REGISTRY_SWARMS() -> &'static [sim::run::Scenario] { const { sim::scenario::REGISTRY_SWARMS } } };
+const _: () = { fn SWARM() -> &'static [sim::run::Scenario] { const { sim::scenario::SWARM } } };
+const _: () = { fn allowed_pairs() -> Vec<[String; 2]> { sim::scenario::allowed_pairs() } };
+const _: () = { fn shape(v: &mut sim::schedule::Schedule) { fields!(v, sim::schedule::Schedule { scenario: String, seed: u64, task_order: u64, bug: Option<String>, blind: bool, clients: Vec<String>, choices: Vec<String>, periods: Vec<sim::schedule::Period> }); } };
