@@ -40,7 +40,6 @@ impl ReplicaManager {
             self.partitions.missing().retain(|key, _| !is_unknown(*key));
             for partition in self.unhost(|partition| is_unknown(partition.key())) {
                 self.log_dirs.cancel_move(partition.key());
-                partition.stage_high_watermark();
                 partition.log_dir().cancel_sync(partition.name());
                 partition.close().await;
             }
