@@ -126,11 +126,8 @@ fn epoch_of_an_elected_follower_starts_at_its_log_end() {
         let following = spawn(follow(Arc::clone(partition), FOLLOWERS[0]));
         let awaits_truncation = choose(&[false, true]);
         wait_for_log_end(partition, 1).await;
-        while awaits_truncation
-            && !following.is_finished()
-            && !partition.state().log.is_truncating()
-        {
-            yield_now().await;
+        if awaits_truncation {
+            wait_for_truncation(partition, &following).await;
         }
         assign(partition, LOCAL, 1);
         following.await.unwrap();
@@ -151,9 +148,7 @@ fn log_that_is_closed_during_a_truncation_has_a_checkpointed_high_watermark() {
         let host = Host::start(FOLLOWERS[0]).await;
         let partition = &host.partition;
         let following = spawn(follow(Arc::clone(partition), FOLLOWERS[0]));
-        while !following.is_finished() && !partition.state().log.is_truncating() {
-            yield_now().await;
-        }
+        wait_for_truncation(partition, &following).await;
         assert!(partition.close().await);
         following.await.unwrap();
         let dir = Arc::clone(partition.state().log.log_dir());
@@ -183,6 +178,13 @@ async fn follow(partition: Arc<Partition>, leader: BrokerId) {
         if partition.maybe_request_sync() {
             partition.wait_for_sync().await;
         }
+    }
+}
+
+/// Returns during the truncation of [`follow`], or after it.
+async fn wait_for_truncation(partition: &Partition, following: &JoinHandle<()>) {
+    while !following.is_finished() && !partition.state().log.is_truncating() {
+        yield_now().await;
     }
 }
 
