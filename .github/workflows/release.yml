@@ -67,11 +67,11 @@ jobs:
         run: |
           image="ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
           echo "IMAGE=$image" >> "$GITHUB_ENV"
-          docker build --file xtask/deploy/Dockerfile --build-arg "OTTLA_COMMIT=$GITHUB_SHA" --build-arg PROFILE=pgo \
+          docker build --file broker/deploy/Dockerfile --build-arg "OTTLA_COMMIT=$GITHUB_SHA" --build-arg PROFILE=pgo \
             --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --tag "$image" .
       - name: Export its symbols
         run: |
-          docker build --file xtask/deploy/Dockerfile --build-arg "OTTLA_COMMIT=$GITHUB_SHA" --build-arg PROFILE=pgo \
+          docker build --file broker/deploy/Dockerfile --build-arg "OTTLA_COMMIT=$GITHUB_SHA" --build-arg PROFILE=pgo \
             --target symbols --output "$RUNNER_TEMP/symbols" .
       - uses: actions/upload-artifact@v4
         with:

@@ -1,7 +1,7 @@
 # The Ottla image. Build it in the repository's root, from source or from an existing binary:
 #
-#   docker build -f xtask/deploy/Dockerfile --build-arg OTTLA_COMMIT="$(git rev-parse HEAD)" -t ottla .
-#   docker build -f xtask/deploy/Dockerfile --target prebuilt --build-context binary=DIRECTORY -t ottla .
+#   docker build -f broker/deploy/Dockerfile --build-arg OTTLA_COMMIT="$(git rev-parse HEAD)" -t ottla .
+#   docker build -f broker/deploy/Dockerfile --target prebuilt --build-context binary=DIRECTORY -t ottla .
 
 # Another base needs bash, and the packages of the stage `packages`.
 ARG BASE=packages
@@ -51,7 +51,7 @@ RUN apt-get update \
 # hadolint ignore=DL3006
 FROM $BASE AS runtime
 
-COPY xtask/deploy/image/ /usr/local/lib/ottla/
+COPY broker/deploy/image/ /usr/local/lib/ottla/
 COPY LICENSE /usr/share/doc/ottla/
 RUN ["bash", "/usr/local/lib/ottla/install.sh"]
 

@@ -81,7 +81,8 @@ fn with_engine(context: &mut StepContext<'_>, file: &str) -> Result<Command> {
 
 /// The Dockerfile's stage `packages`, from Debian's packages instead of a registry.
 fn base_image(context: &mut StepContext<'_>) -> Result<PathBuf> {
-    let dockerfile = std::fs::read_to_string(context.project.root.join("xtask/deploy/Dockerfile"))?;
+    let dockerfile =
+        std::fs::read_to_string(context.project.root.join("broker/deploy/Dockerfile"))?;
     let packages = dockerfile.lines().find_map(|line| line.strip_prefix("ARG PACKAGES="));
     let packages =
         packages.context("the Dockerfile lists no PACKAGES")?.trim_matches('"').replace(' ', ",");

@@ -28,7 +28,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
         Ok(promtool) => promtool,
         Err(error) => return Outcome::skip_if_missing(error),
     };
-    let deploy = context.project.root.join("xtask/deploy");
+    let deploy = context.project.root.join("broker/deploy");
     let scratch = context.project.target.join("prometheus");
     std::fs::create_dir_all(&scratch).context("creating a scratch directory")?;
 

@@ -45,7 +45,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
         Err(error) => return Outcome::skip_if_missing(error),
     };
     let ottla = clients::ottla(context)?;
-    let deploy = context.project.root.join("xtask/deploy");
+    let deploy = context.project.root.join("broker/deploy");
     let directory = context.project.target.join("clusters/rolling-restart");
     let log = &mut context.log;
     log.note(&format!("the logs of the nodes and of Prometheus are in {}", directory.display()))?;

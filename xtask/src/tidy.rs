@@ -35,12 +35,19 @@ const EXTERNAL_DOCUMENTS: [&str; 3] =
 /// Generated code is exempt from the line limit and needs no module comment.
 const GENERATED: &str = "xtask/released-api/src/generated/";
 
+/// The Dockerfile, and its copy at the released path. BuildKit would not follow a link.
+const DOCKERFILE: &str = "broker/deploy/Dockerfile";
+const DOCKERFILE_COPY: &str = "xtask/deploy/Dockerfile";
+
 pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let files = tracked_files(&context.project.root)?;
+    let root = &context.project.root;
+    let read =
+        |file: &str| std::fs::read(root.join(file)).with_context(|| format!("reading {file}"));
+
+    let files = tracked_files(root)?;
     let mut count = 0_usize;
     for file in &files {
-        let text = std::fs::read(context.project.root.join(file))
-            .with_context(|| format!("reading {file}"))?;
+        let text = read(file)?;
         for violation in violations(file, &String::from_utf8_lossy(&text)) {
             context.log.note(&format!("{file}: {violation}"))?;
             count += 1;
@@ -49,10 +56,14 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     if count > 0 {
         bail!("{count} violations");
     }
+
+    if read(DOCKERFILE)? != read(DOCKERFILE_COPY)? {
+        bail!("the copy of the Dockerfile is outdated: run `cp {DOCKERFILE} {DOCKERFILE_COPY}`");
+    }
     Ok(Outcome::Passed(format!("{} files", files.len())))
 }
 
-/// The files that git tracks, and the new files that it does not ignore.
+/// The files that git tracks, and the new files that it does not ignore. Links are left out.
 pub(crate) fn tracked_files(root: &Path) -> Result<Vec<String>> {
     let listed = Command::new("git")
         .current_dir(root)
@@ -65,7 +76,9 @@ pub(crate) fn tracked_files(root: &Path) -> Result<Vec<String>> {
         bail!("git ls-files: {}", String::from_utf8_lossy(&listed.stderr).trim_end());
     }
     let text = String::from_utf8(listed.stdout).context("a file name is not UTF-8")?;
-    Ok(text.lines().map(str::to_owned).filter(|file| root.join(file).is_file()).collect())
+    let is_regular =
+        |file: &&str| root.join(file).symlink_metadata().is_ok_and(|entry| entry.is_file());
+    Ok(text.lines().filter(is_regular).map(str::to_owned).collect())
 }
 
 fn violations(file: &str, text: &str) -> Vec<String> {

@@ -125,7 +125,7 @@ fn unknown_metrics_labels_and_values_are_found() {
 
 #[test]
 fn the_dashboard_uses_only_exported_metrics() {
-    let dashboard: Value = serde_json::from_str(&read("xtask/deploy/grafana/ottla.json")).unwrap();
+    let dashboard: Value = serde_json::from_str(&read("broker/deploy/grafana/ottla.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
     assert!(!panels.is_empty());
     for panel in panels {
@@ -158,9 +158,9 @@ fn the_dashboard_uses_only_exported_metrics() {
 
 #[test]
 fn the_alerts_use_only_exported_metrics_and_are_tested_and_documented() {
-    let rules = read("xtask/deploy/prometheus/alerts.yml");
+    let rules = read("broker/deploy/prometheus/alerts.yml");
     let (tests, page) =
-        (read("xtask/deploy/prometheus/alerts_test.yml"), read("docs/reference/metrics.md"));
+        (read("broker/deploy/prometheus/alerts_test.yml"), read("docs/reference/metrics.md"));
     let alerts: Vec<_> = rules.split("- alert: ").skip(1).collect();
     assert!(!alerts.is_empty());
     for alert in alerts {

@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn every_packaged_link_is_a_script() {
         Script::command().debug_assert();
-        for name in include_str!("../../../xtask/deploy/image/commands.txt").lines() {
+        for name in include_str!("../../deploy/image/commands.txt").lines() {
             assert!(parse(&format!("/bin/{name}.sh --help")).unwrap().unwrap_err().contains(name));
         }
         assert!(parse("/bin/ottla start").is_none());

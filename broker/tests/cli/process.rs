@@ -131,7 +131,7 @@ fn sighup_ends_a_client_command() {
 fn packaged_configurations_load_without_warnings() {
     for name in ["server.properties", "cluster.properties"] {
         let directory = tempfile::tempdir().unwrap();
-        let file = format!("{}/../xtask/deploy/{name}", env!("CARGO_MANIFEST_DIR"));
+        let file = format!("{}/deploy/{name}", env!("CARGO_MANIFEST_DIR"));
         let mut format = ottla();
         format.args(["format", "--strict", "-t", "test", "-c", &file, "--set", "log.dirs=data"]);
         let output = format.current_dir(directory.path()).output().unwrap();

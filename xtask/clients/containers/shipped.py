@@ -9,11 +9,11 @@ import yaml
 from checks import output_of
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-DOCKERFILE = REPOSITORY / "xtask/deploy/Dockerfile"
-COMPOSE_FILE = REPOSITORY / "xtask/deploy/compose.yaml"
-SECURE_COMPOSE_FILE = REPOSITORY / "xtask/deploy/compose.secure.yaml"
-ISSUE_CERTIFICATE = REPOSITORY / "xtask/deploy/issue-certificate.sh"
-CHART = REPOSITORY / "xtask/deploy/helm/ottla"
+DOCKERFILE = REPOSITORY / "broker/deploy/Dockerfile"
+COMPOSE_FILE = REPOSITORY / "broker/deploy/compose.yaml"
+SECURE_COMPOSE_FILE = REPOSITORY / "broker/deploy/compose.secure.yaml"
+ISSUE_CERTIFICATE = REPOSITORY / "broker/deploy/issue-certificate.sh"
+CHART = REPOSITORY / "broker/deploy/helm/ottla"
 NAMESPACE = "streaming"
 
 Object = dict[str, Any]

@@ -1,4 +1,4 @@
-//! The Debian package. Its control files and maintainer scripts are in `xtask/deploy/debian`.
+//! The Debian package. Its control files and maintainer scripts are in `broker/deploy/debian`.
 
 use super::files::{self, Layout, copy, read, write};
 use super::{Release, output};
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The files whose local changes dpkg keeps, each with its source in `xtask/deploy`.
+/// The files whose local changes dpkg keeps, each with its source in `broker/deploy`.
 const CONFFILES: [(&str, &str); 2] = [
     ("etc/needrestart/conf.d/ottla.conf", "debian/needrestart.conf"),
     ("etc/ottla/server.properties", "server.properties"),
@@ -21,7 +21,7 @@ pub(super) fn build(
     staging: &Path,
     directory: &Path,
 ) -> Result<PathBuf> {
-    let (deploy, root) = (project.root.join("xtask/deploy"), staging.join("debian/ottla"));
+    let (deploy, root) = (project.root.join("broker/deploy"), staging.join("debian/ottla"));
     let (version, maintainer) = (debian_version(&release.version), maintainer());
     files::install(project, release, notices, &root.join("usr"), Layout::Debian)?;
     for (target, source) in CONFFILES {

@@ -36,7 +36,7 @@ pub(super) fn install(
     let binary = prefix.join("bin/ottla");
     copy(&release.binary, &binary)?;
 
-    let deploy = project.root.join("xtask/deploy");
+    let deploy = project.root.join("broker/deploy");
     // In a directory of their own, so that they don't replace those of an installed Kafka.
     for name in read(&deploy.join("image/commands.txt"))?.lines() {
         for suffix in ["", ".sh"] {

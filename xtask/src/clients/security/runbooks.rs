@@ -136,7 +136,7 @@ impl Site {
             cluster,
             secure_controller_ports: ports,
             page,
-            deploy: root.join("xtask/deploy"),
+            deploy: root.join("broker/deploy"),
         };
         let [issue_certificates, _] = site.page.blocks(NEW_CLUSTER, "sh")?;
         site.shell(&issue_certificates)?;
