@@ -1,4 +1,4 @@
-//! Log cleaner tests on a real file system. Crashes during cleaning are tested in `simdisk`.
+//! Log cleaner tests on a real file system. Crashes during cleaning are tested in `tests/it`.
 
 mod transactions;
 

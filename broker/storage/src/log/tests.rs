@@ -1,5 +1,5 @@
 //! Log tests on a real file system: file layout, rolling, retention and reads. Crash recovery is
-//! tested in `simdisk`.
+//! tested in `tests/it`.
 
 use std::{path::PathBuf, sync::Arc};
 

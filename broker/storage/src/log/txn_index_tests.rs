@@ -1,4 +1,4 @@
-//! Transaction index tests on a real file system. Crashes are tested in `simdisk`.
+//! Transaction index tests on a real file system. Crashes are tested in `tests/it`.
 
 use std::{
     ops::Range,

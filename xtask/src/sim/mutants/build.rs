@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-/// The crates with mutants, and `simdisk`, which has the tests of `storage` under disk faults.
-const TESTED_DIRECTORIES: [&str; 10] = [
+/// The crates with mutants.
+const TESTED_DIRECTORIES: [&str; 9] = [
     "broker",
     "broker/base",
     "broker/coordinator",
@@ -22,7 +22,6 @@ const TESTED_DIRECTORIES: [&str; 10] = [
     "broker/tiering",
     "controller",
     "controller/metadata",
-    "sim/simdisk",
 ];
 
 /// The scratch copy, with every mutant behind its switch.

@@ -1,5 +1,7 @@
 //! Tests of the simulated disk's own crash semantics.
 
+#![allow(clippy::unwrap_used)] // This crate contains only tests.
+
 use std::path::Path;
 
 use simdisk::{Crash, SimDisk};

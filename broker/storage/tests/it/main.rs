@@ -6,7 +6,6 @@ mod bit_flips;
 mod bulk_creation;
 mod cleaning;
 mod crashes;
-mod disk;
 mod faults;
 mod journal;
 mod model;
