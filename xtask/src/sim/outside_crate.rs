@@ -26,7 +26,7 @@ pub(crate) fn check(stage: &mut StepContext<'_>) -> Result<Outcome> {
     for file in ["src/lib.rs", "tests/simulation.rs"] {
         let copy = directory.join(file);
         copy.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        std::fs::copy(root.join("sim/billing").join(file), copy).context(file)?;
+        std::fs::copy(root.join("sim/examples/billing").join(file), copy).context(file)?;
     }
     let package = "[package]\nname = \"billing\"\nedition = \"2024\"\n";
     std::fs::write(directory.join("Cargo.toml"), format!("{package}\n{settings}"))?;

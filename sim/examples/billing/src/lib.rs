@@ -1,5 +1,6 @@
-//! A billing service that charges the orders of a topic, in a version that loses orders and in one
-//! that does not. `tests/simulation.rs` tells them apart.
+//! An example of an application that tests itself in the simulator: a billing service that charges
+//! the orders of a topic. One version loses orders and the other does not, and
+//! `tests/simulation.rs` tells them apart.
 
 use std::{
     collections::BTreeSet,
