@@ -1,6 +1,4 @@
-//! The broker's layers below the replica manager. `broker` re-exports the released items; all others
-//! are internal to this workspace.
-
+#![doc = include_str!("../README.md")]
 #![allow(
     missing_debug_implementations,
     clippy::len_without_is_empty,

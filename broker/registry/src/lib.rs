@@ -1,14 +1,4 @@
-//! The rules of a schema registry with Confluent's REST API and topic format. This crate performs no I/O.
-//!
-//! [`Registry::replay`] builds the state from the records of `_schemas`. [`Registry::decide`] turns a [`Request`]
-//! into a response and records. The response holds only if the records are appended right after the replayed ones.
-//!
-//! | module | contents |
-//! |---|---|
-//! | `state`, `record`, `subject` | versions and their indexes; the topic's dialects; contexts |
-//! | `api` | the routes and their rules |
-//! | `schema`, `avro`, `json_schema`, `protobuf` | identity; each language's stored text and compatibility |
-//! | `validation` | whether a produced record's schema belongs to its topic |
+#![doc = include_str!("../README.md")]
 #![allow(clippy::missing_errors_doc, missing_docs, reason = "the crate is internal to the broker")]
 
 mod api;

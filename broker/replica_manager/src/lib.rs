@@ -1,9 +1,4 @@
-//! The replicas on this broker: partitions, log directories, the log cleaner, the scrub and repairs,
-//! replica fetchers, fetch sessions and remote logs.
-//!
-//! This crate performs the I/O. The `replica` crate decides what may be appended, acknowledged or
-//! proposed to the controller, and the `storage` crate holds the logs.
-
+#![doc = include_str!("../README.md")]
 #![allow(missing_debug_implementations, reason = "the public types are internal to the broker")]
 
 mod alter_partition;
