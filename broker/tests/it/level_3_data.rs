@@ -2,12 +2,8 @@
 //!
 //! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
-use std::{collections::BTreeMap, io, process::Command, sync::Arc};
-
-use client::net::{Listener, Net, Stream, Tcp};
-use futures_util::future::BoxFuture;
 use protocol::{
-    BrokerId, ErrorCode,
+    BrokerId, ErrorCode, Timestamp,
     api::{
         create_topics::{CreatableTopic, CreateTopicsRequest},
         describe_configs::{RESOURCE_CLIENT_METRICS, RESOURCE_GROUP},
@@ -21,35 +17,22 @@ use crate::{
     client::Topic,
     cluster::{self, leader_and_isr, produce_until_acknowledged, wait_for, wait_for_isr},
     configs::describe,
-    node::{Host, TestNode},
-    records::values,
+    data_set::DataSet,
+    level_5_data::read_from,
+    node::TestNode,
 };
 
-const ARCHIVE: &str = "tests/fixtures/cluster-level-3.tar.gz";
-
-/// Node N of a data set had this port plus N, and its controller ten more.
-const STORED_PORTS: u16 = 32_100;
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-level-3.tar.gz",
+    ended_at: Timestamp(1_798_388_961_000),
+};
 
 /// The leader epochs of the second quorum generation start here.
 const GENERATION_EPOCH: i32 = 1_000_000;
 
-/// A network that leads the stored addresses of the nodes to their ports in this test.
-#[derive(Debug)]
-struct MovedPorts(BTreeMap<u16, u16>);
-
-impl Net for MovedPorts {
-    fn listen(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
-        Tcp.listen(host, port)
-    }
-
-    fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
-        Tcp.connect(host, self.0.get(&port).copied().unwrap_or(port))
-    }
-}
-
 #[tokio::test]
 async fn level_3_data_is_read_back_and_its_reassignment_completes() {
-    let mut hosts = restored_hosts(ARCHIVE);
+    let mut hosts = DATA_SET.unpack(&[]);
     // The reassignment waits for broker 3, and the quorum does not.
     let third = hosts.pop().unwrap();
     let mut nodes = cluster::start(hosts).await;
@@ -73,24 +56,6 @@ async fn level_3_data_is_read_back_and_its_reassignment_completes() {
     let nodes = cluster::start(hosts).await;
     assert_records(&nodes, &["new"]).await;
     assert_metadata(&nodes[2]).await;
-}
-
-/// Three hosts with the directories of a data set.
-pub(crate) fn restored_hosts(archive: &str) -> Vec<Host> {
-    let mut hosts = cluster::three_hosts(&[]);
-    let ports = (STORED_PORTS + 1..).zip(&hosts).flat_map(|(stored, host)| {
-        [(stored, host.broker_port()), (stored + 10, host.controller_port())]
-    });
-    let net = Arc::new(MovedPorts(ports.collect()));
-    for (id, host) in (1..).zip(&mut hosts) {
-        let mut tar = Command::new("tar");
-        tar.args(["-xzf", archive, "--strip-components=1", "-C"]);
-        tar.arg(host.log_dir().parent().unwrap()).arg(format!("node-{id}"));
-        assert!(tar.status().unwrap().success(), "{tar:?}");
-        let net = Arc::clone(&net);
-        host.override_env(move |env| env.net = net.clone());
-    }
-    hosts
 }
 
 fn ids(brokers: impl IntoIterator<Item = BrokerId>) -> Vec<i32> {
@@ -165,10 +130,10 @@ async fn assert_records(nodes: &[TestNode], added: &[&str]) {
         let expected: Vec<_> = stored.chain(added.iter().map(|&value| value.to_owned())).collect();
         let fetched = wait_for("all records are served", async || {
             let (topic, leader) = topic_and_leader(nodes, name).await;
-            let fetched = values(leader.connect().await.fetch(&topic, 0).await.records.as_ref());
+            let (fetched, _) = read_from(leader, &topic, 0).await;
             (fetched.len() >= expected.len()).then_some(fetched)
         })
         .await;
-        assert_eq!(Vec::from_iter(fetched.into_iter().map(|(_, value)| value)), expected);
+        assert_eq!(fetched, expected);
     }
 }

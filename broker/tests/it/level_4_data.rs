@@ -6,20 +6,24 @@ use client::{Admin, Sasl, Scram, admin::NewScramCredential};
 use protocol::{
     ErrorCode,
     ScramMechanism::{Sha256, Sha512},
+    Timestamp,
     acl::{Acl, AclFilter, Operation, ResourceType},
     quota::{EntityName, QuotaEntity, QuotaKey},
 };
 
 use crate::{
     cluster::{self, wait_for},
-    level_3_data::restored_hosts,
+    data_set::DataSet,
     node::TestNode,
     records::values,
     scram_users::accepts,
     security_fixture::{ADMIN, AUTHORIZER, password_of, secure},
 };
 
-const ARCHIVE: &str = "tests/fixtures/cluster-level-4.tar.gz";
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-level-4.tar.gz",
+    ended_at: Timestamp(1_798_422_826_000),
+};
 
 const SETTINGS: &[&str] = &[
     AUTHORIZER,
@@ -50,7 +54,7 @@ const TOKENS: [(&str, &str, &str); 3] = [
 
 #[tokio::test]
 async fn level_4_data_is_read_back_with_its_revocations() {
-    let mut hosts = restored_hosts(ARCHIVE);
+    let mut hosts = DATA_SET.unpack(&[]);
     for host in &mut hosts {
         secure(host, SETTINGS);
     }

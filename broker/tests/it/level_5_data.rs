@@ -2,17 +2,20 @@
 //!
 //! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
-use protocol::{ErrorCode, Offset, api::discard_damage::DiscardDamageRequest};
+use protocol::{ErrorCode, Offset, Timestamp, api::discard_damage::DiscardDamageRequest};
 
 use crate::{
     client::Topic,
     cluster::{self, find_topic, leader_and_isr, wait_for, wait_for_isr},
-    level_3_data::restored_hosts,
+    data_set::DataSet,
     node::TestNode,
     records::values,
 };
 
-const ARCHIVE: &str = "tests/fixtures/cluster-level-5.tar.gz";
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-level-5.tar.gz",
+    ended_at: Timestamp(1_798_566_488_000),
+};
 
 /// The values from `offset` up to the end of the log or to the first error, and that error.
 pub(crate) async fn read_from(
@@ -55,7 +58,7 @@ pub(crate) async fn wait_for_values(
 
 #[tokio::test]
 async fn level_5_data_is_read_back_and_its_damage_can_be_given_up() {
-    let nodes = cluster::start(restored_hosts(ARCHIVE)).await;
+    let nodes = cluster::start(DATA_SET.unpack(&[])).await;
     let steady = find_topic(&nodes[0], "steady").await.unwrap();
     let records: Vec<_> = (0..40).map(|number| format!("record-{number}")).collect();
     wait_for_values(

@@ -2,17 +2,22 @@
 //!
 //! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
-use protocol::ErrorCode;
+use protocol::{ErrorCode, Timestamp};
 
 use crate::{
     cluster::{self, find_topic, wait_for},
-    level_3_data::restored_hosts,
+    data_set::DataSet,
     level_5_data::{read, wait_for_values},
+};
+
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-level-6.tar.gz",
+    ended_at: Timestamp(1_798_826_914_000),
 };
 
 #[tokio::test]
 async fn level_6_data_is_read_back_and_its_synced_topic_needs_no_third_node() {
-    let mut hosts = restored_hosts("tests/fixtures/cluster-level-6.tar.gz");
+    let mut hosts = DATA_SET.unpack(&[]);
     let last_leader = hosts.pop().unwrap();
     let mut nodes = cluster::start(hosts).await;
     let synced = find_topic(&nodes[0], "synced").await.unwrap();

@@ -7,6 +7,7 @@
 
 mod client;
 mod cluster;
+mod data_set;
 mod delegation_tokens;
 mod gated_disk;
 mod links;

@@ -1,13 +1,14 @@
 //! Builds valid and malformed record batches, and decodes fetched ones.
 
 use bytes::{Bytes, BytesMut};
-use client::env::{Clock, SystemClock};
 use protocol::{
     Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
     records::{
         Batch, BatchBuilder, BatchHeader, BatchOptions, Batches, Compression, Record, crc32c,
     },
 };
+
+pub(crate) use crate::data_set::now;
 
 /// Byte positions of fields in the batch header.
 pub(crate) const LENGTH: usize = 8;
@@ -16,10 +17,6 @@ pub(crate) const CRC: usize = 17;
 pub(crate) const ATTRIBUTES: usize = 21;
 pub(crate) const LAST_OFFSET_DELTA: usize = 23;
 pub(crate) const RECORD_COUNT: usize = 57;
-
-pub(crate) fn now() -> Timestamp {
-    SystemClock.now()
-}
 
 /// A batch with one keyed record per value.
 pub(crate) fn batch(values: &[&str]) -> Bytes {

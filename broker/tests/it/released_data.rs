@@ -2,10 +2,9 @@
 //!
 //! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
-use std::{ops::Range, process::Command, sync::Arc};
+use std::ops::Range;
 
 use bytes::Bytes;
-use client::env::{Clock, SystemClock};
 use protocol::{
     ErrorCode, GroupId, Offset, PartitionIndex, ProducerId, Sequence, Timestamp,
     api::{
@@ -28,17 +27,18 @@ use protocol::{
 use crate::{
     client::{Client, Topic, fetch_request, only_partition, produce_request},
     cluster::{self, leader_and_isr, wait_for, wait_for_brokers, wait_for_isr},
-    node::{Host, TestNode},
+    data_set::DataSet,
+    node::TestNode,
     records::{headers, records},
 };
 
-const ARCHIVE: &str = "tests/fixtures/cluster-69bfdfb.tar.gz";
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-69bfdfb.tar.gz",
+    ended_at: Timestamp(1_798_326_452_000),
+};
 
 /// The timestamp of offset 0 in every partition. Each later record is one millisecond newer.
 const FIRST_TIMESTAMP_MS: i64 = 1_798_322_400_000;
-
-/// The time at which the last two nodes of the data set were killed.
-const KILLED_AT_MS: i64 = 1_798_326_452_000;
 
 const SETTINGS: &[&str] = &[
     "min.insync.replicas=2",
@@ -56,29 +56,6 @@ const CODECS: [(&str, Compression); 5] = [
     ("lz4", Compression::Lz4),
     ("zstd", Compression::Zstd),
 ];
-
-/// A wall clock that resumes where the data set ends, so that no producer or offset ever expires.
-#[derive(Debug)]
-pub(crate) struct ResumedClock {
-    offset_ms: i64,
-}
-
-impl ResumedClock {
-    /// Gives all hosts one clock, which starts at this time.
-    pub(crate) fn install(hosts: &mut [Host], at_ms: i64) {
-        let clock = Arc::new(Self { offset_ms: at_ms - SystemClock.now().0 });
-        for host in hosts {
-            let clock = Arc::clone(&clock);
-            host.override_env(move |env| env.clock = clock.clone());
-        }
-    }
-}
-
-impl Clock for ResumedClock {
-    fn now(&self) -> Timestamp {
-        Timestamp(SystemClock.now().0 + self.offset_ms)
-    }
-}
 
 #[tokio::test]
 async fn released_data_is_read_back_and_accepts_more_writes() {
@@ -144,14 +121,7 @@ struct Restored {
 
 impl Restored {
     async fn start() -> Self {
-        let mut hosts = cluster::three_hosts(SETTINGS);
-        for (id, host) in (1..).zip(&hosts) {
-            let mut tar = Command::new("tar");
-            tar.args(["-xzf", ARCHIVE, "--strip-components=1", "-C"]);
-            tar.arg(host.log_dir().parent().unwrap()).arg(format!("node-{id}"));
-            assert!(tar.status().unwrap().success(), "{tar:?}");
-        }
-        ResumedClock::install(&mut hosts, KILLED_AT_MS);
+        let hosts = DATA_SET.unpack(SETTINGS);
         Self::once_registered(cluster::start(hosts).await).await
     }
 

@@ -3,7 +3,7 @@
 //! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
 use protocol::{
-    ErrorCode, TransactionProtocol,
+    ErrorCode, Timestamp, TransactionProtocol,
     api::{describe_transactions::DescribeTransactionsRequest, find_coordinator::KEY_TRANSACTION},
 };
 
@@ -15,15 +15,14 @@ use super::{
 use crate::{
     client::Topic,
     cluster::{self, find_topic, leader_and_isr, wait_for, wait_for_brokers, wait_for_isr},
-    level_3_data::restored_hosts,
+    data_set::DataSet,
     node::{Host, TestNode},
-    released_data::ResumedClock,
 };
 
-const ARCHIVE: &str = "tests/fixtures/cluster-0.1.0-transactions.tar.gz";
-
-/// The time at which the last two nodes of the data set were killed.
-const KILLED_AT_MS: i64 = 1_798_549_405_405;
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-0.1.0-transactions.tar.gz",
+    ended_at: Timestamp(1_798_549_405_405),
+};
 
 /// The start of each protocol's transactional ids, and the next sequence of its `-open` producer in
 /// `orders`. Protocol 2 starts every transaction with a new epoch.
@@ -35,17 +34,14 @@ const COMPACTED: &str = "v1-only-0 v2-only-0 v1-only-1 v2-only-1 v1-committed-2 
 
 #[tokio::test]
 async fn transactions_of_0_1_0_are_read_back_and_completed() {
-    let mut hosts = restored_hosts(ARCHIVE);
+    let mut hosts = DATA_SET.unpack(&[]);
     for host in &mut hosts {
         // A broker with a new port can register only when its stored session has expired.
         host.set("broker.session.timeout.ms=2000");
         host.set("broker.heartbeat.interval.ms=200");
         // The committed values would otherwise replace the compacted ones during the test.
         host.set("log.cleaner.backoff.ms=3600000");
-        // New records have today's time, and the nodes' clock resumes at the data set's.
-        host.set(&format!("log.message.timestamp.after.max.ms={}", i64::MAX));
     }
-    ResumedClock::install(&mut hosts, KILLED_AT_MS);
     let nodes = start(hosts).await;
     let orders = find_topic(&nodes[0], "orders").await.unwrap();
     assert_committed(&nodes, "orders", "v1-committed v2-committed", false).await;
