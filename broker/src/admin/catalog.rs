@@ -420,7 +420,7 @@ metrics! {
     }
 
     "Controllers: elections and fencing" {
-        /// Unclean leader elections by this controller. Each may have lost acknowledged records.
+        /// Leader elections by this controller that may have lost acknowledged records.
         UNCLEAN_ELECTIONS: Counter = "kafka_controller_controllerstats_uncleanleaderelections";
         /// Partition leaders elected by this controller. `kind` is `in_sync` (from the ISR),
         /// `eligible` (from the ELR), `most_complete` (by the logs of all replicas), or one that may

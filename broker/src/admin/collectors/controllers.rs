@@ -3,7 +3,7 @@
 //! A standby controller reports 0 for the cluster-wide counts, so that their sum over all nodes is
 //! correct.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use base::metrics::count;
 use controller::Controller;
@@ -77,19 +77,27 @@ fn write_quorum(controller: &Controller, page: &mut Exposition) {
 /// Writes the elections and fencings that this node decided while it was the active controller.
 fn write_decisions(controller: &Controller, page: &mut Exposition) {
     let counts = controller.decision_counts();
-    let unclean = counts.elections.get(&ElectionKind::Unclean).copied().unwrap_or(0);
-    page.family(&catalog::UNCLEAN_ELECTIONS).value(unclean);
+
+    page.family(&catalog::UNCLEAN_ELECTIONS).value(lossy_elections(&counts.elections));
     let mut family = page.family(&catalog::LEADER_ELECTIONS);
     for (kind, elected) in &counts.elections {
         family.sample(&[election_label(*kind)], *elected);
     }
     page.family(&catalog::LEADERLESS_PARTITIONS).value(counts.leaderless);
+
     let mut family = page.family(&catalog::BROKER_FENCINGS);
     for (reason, fenced) in &counts.fencings {
         family.sample(&[fence_label(*reason)], *fenced);
     }
     page.family(&catalog::BROKER_UNFENCINGS).value(counts.unfencings);
     page.family(&catalog::SLOW_LOG_DIR_DEMOTIONS).value(counts.slow_log_dirs);
+}
+
+/// Kafka's metric of unclean elections raises the alert for lost records. So it counts every election
+/// that may lose some, also those that need no `unclean.leader.election.enable`.
+fn lossy_elections(elections: &BTreeMap<ElectionKind, u64>) -> u64 {
+    let lossy = elections.iter().filter(|(kind, _)| kind.may_lose_records());
+    lossy.map(|(_, elected)| elected).sum()
 }
 
 fn election_label(kind: ElectionKind) -> &'static str {
@@ -112,5 +120,23 @@ fn fence_label(reason: FenceReason) -> &'static str {
         FenceReason::Wish => "wish",
         FenceReason::ShutDown => "shut_down",
         FenceReason::Unresponsive => "unresponsive",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_election_that_may_lose_records_counts_as_unclean() {
+        let elections = BTreeMap::from([
+            (ElectionKind::InSync, 1),
+            (ElectionKind::Eligible, 2),
+            (ElectionKind::MostComplete, 4),
+            (ElectionKind::BestAvailable, 8),
+            (ElectionKind::LastKnownLeader, 16),
+            (ElectionKind::Unclean, 32),
+        ]);
+        assert_eq!(lossy_elections(&elections), 8 + 16 + 32);
     }
 }
