@@ -22,6 +22,7 @@ mod logging;
 mod man_pages;
 mod recover;
 mod restore;
+mod slow_build;
 mod start;
 mod systemd;
 mod unwritable;
@@ -111,6 +112,7 @@ impl Process {
         let mut context = tools::Context::new(self.stop, self.output, self.warnings);
         context.output_is_terminal = self.output_is_terminal;
         context.broker_keys = broker_keys().collect();
+        context.slow_build_notice = slow_build::notice();
         context
     }
 }

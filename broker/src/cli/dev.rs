@@ -28,6 +28,7 @@ use self::{credentials::Credentials, printer::Printer};
 use super::{
     Error, Process,
     logging::LogFormat,
+    slow_build,
     start::{console_url, example_commands},
 };
 use crate::node::identity;
@@ -288,7 +289,7 @@ fn print_welcome(
         output,
         "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
          Their process ids are {}: kill -9 one to see a failover.\n\
-         Their metrics are on {}.\n{}{}{}{examples}{}",
+         Their metrics are on {}.\n{}{}{}{}{examples}{}",
         nodes.len(),
         dir.display(),
         list("pid", ""),
@@ -296,6 +297,7 @@ fn print_welcome(
         console.unwrap_or_default(),
         registry.unwrap_or_default(),
         control.unwrap_or_default(),
+        slow_build::notice_line(),
         tiering.unwrap_or_default(),
     )?;
     Ok(output.flush()?)

@@ -13,7 +13,7 @@ use crate::{Node, node::advertised_check};
 
 use super::{
     Error, Process, attached, configuration::Configuration, fallback::Fallback, kafka_data,
-    logging::LogFormat, systemd::Systemd, unwritable,
+    logging::LogFormat, slow_build, systemd::Systemd, unwritable,
 };
 
 const EXAMPLES: &str = "\
@@ -78,6 +78,11 @@ impl Start {
 
         let (version, commit) = (build_info::VERSION, build_info::commit());
         info!(node_id = config.node_id.0, %version, %commit, "starting");
+        // A welcome message has the notice: this node's own, or that of `ottla dev`.
+        if let Some(notice) = slow_build::notice().filter(|_| !self.attached && !shows_welcome) {
+            info!("{notice}");
+        }
+
         systemd.starting();
         let env = Env::production(process.quorum_runtime.clone());
         let net = Arc::clone(&env.net);
@@ -157,9 +162,10 @@ fn welcome(
         protocol => format!("Clients need security.protocol={protocol}: see --command-config.\n"),
     };
     Some(format!(
-        "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}{examples}",
+        "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}{}{examples}",
         data.join(", "),
         console.unwrap_or_default(),
+        slow_build::notice_line(),
     ))
 }
 
@@ -211,6 +217,13 @@ mod tests {
         assert!(!text(&config, None).contains("console"));
         config.console.is_enabled = false;
         assert!(!text(&config, admin).contains("console"));
+    }
+
+    #[test]
+    fn welcome_warns_against_measuring_a_slow_build() {
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let text = welcome(&config, &[], None, "ottla").unwrap();
+        assert_eq!(text.contains("not the one to measure"), env!("OTTLA_OPT_LEVEL") != "3");
     }
 
     #[test]

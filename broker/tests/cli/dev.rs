@@ -125,6 +125,8 @@ fn directory_is_resumed_with_its_nodes_and_has_their_properties() {
         text.contains("4 nodes are ready") && text.contains("Their process ids are "),
         "{text}"
     );
+    let notices = text.matches("not the one to measure").count();
+    assert_eq!(notices, usize::from(!crate::node::IS_FULLY_OPTIMISED), "{text}");
     let properties = fs::read_to_string(directory.path().join("node-4.properties")).unwrap();
     assert!(properties.contains("node.id=4\n") && properties.contains("num.partitions=7\n"));
 

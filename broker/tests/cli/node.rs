@@ -11,6 +11,9 @@ use std::{
 use tempfile::TempDir;
 use testkit::{Cli, Listener, Signal, send_signal};
 
+/// The tests are built in the profile of the binary.
+pub(crate) const IS_FULLY_OPTIMISED: bool = matches!(env!("OTTLA_OPT_LEVEL").as_bytes(), b"3");
+
 pub(crate) fn binary() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_ottla"))
 }

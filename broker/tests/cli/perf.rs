@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::{
-    node::{Node, ottla},
+    node::{IS_FULLY_OPTIMISED, Node, ottla},
     session::{Session, assert_golden},
 };
 
@@ -101,6 +101,9 @@ fn codecs_are_compared_without_a_broker() {
     fs::write(&file, "{\"truck\":7,\"at\":\"48.2,16.4\"}\n".repeat(2000)).unwrap();
     let output = ottla().args(["perf", "codecs", "-o", "json"]).arg(&file).output().unwrap();
     assert!(output.status.success(), "{output:?}");
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(notes.contains("not the one to measure"), !IS_FULLY_OPTIMISED, "{notes}");
+
     let found: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((&found["records"], &found["interrupted"]), (&2000.into(), &false.into()));
     let codecs = found["codecs"].as_array().unwrap();

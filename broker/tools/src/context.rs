@@ -22,6 +22,8 @@ pub struct Context {
     pub broker_keys: Vec<&'static ConfigDef>,
     /// For Kafka's commands: the login in the JAAS file of `KAFKA_OPTS`, or the reason why that is unreadable.
     pub client_jaas: Result<Option<String>, String>,
+    /// The note that precedes a benchmark, if this build is not fully optimised.
+    pub slow_build_notice: Option<&'static str>,
 }
 
 impl Context {
@@ -39,6 +41,7 @@ impl Context {
             warnings,
             broker_keys: Vec::new(),
             client_jaas: Ok(None),
+            slow_build_notice: None,
         }
     }
 

@@ -24,11 +24,16 @@ pub(super) async fn watch<T>(
     mut line: impl FnMut() -> String,
     load: impl Future<Output = T>,
 ) -> Option<T> {
+    if let Some(notice) = context.slow_build_notice {
+        context.note(notice);
+    }
+
     let mut load = std::pin::pin!(load);
     let start = Instant::now();
     let spinner = Progress::spinner("starting");
     let mut seconds = interval_at(start + LINE_INTERVAL, LINE_INTERVAL);
     let mut give_up_at = None;
+
     loop {
         select! {
             biased;
