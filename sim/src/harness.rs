@@ -74,7 +74,9 @@ impl Simulation {
             Err(_) => self.seeds.clone(),
         };
         ensure!(!seeds.is_empty(), "the range of seeds is empty");
-        let (test, spec) = (&test, || self.spec.clone());
+
+        let test = &test;
+        let spec = || self.spec.clone();
         let body = |world: World| {
             let started = async move {
                 world.start().await?;
@@ -82,6 +84,7 @@ impl Simulation {
             };
             started.boxed_local()
         };
+
         // The test runner names each thread after its test.
         let name = thread::current().name().unwrap_or("test").to_owned();
         for seed in seeds {
@@ -90,7 +93,7 @@ impl Simulation {
             let scheduler = Scheduler::drawing(header);
             let recording = Setup { spec: &spec, body: &body, bug: None, scheduler }.record();
             if let Err(failure) = &recording.result {
-                let command = format!("{SEEDS_VARIABLE}={seed} cargo test {name}");
+                let command = reproduce_command(&name, seed);
                 let stem = reports().join(format!("{}-{seed}", name.replace("::", "-")));
                 let timeline = report::write(&recording, &stem, &command).map(|it| it.timeline);
                 return Err(FailedSeed {
@@ -104,6 +107,42 @@ impl Simulation {
         }
         Ok(())
     }
+}
+
+/// The shell command that repeats one seed of the running test, on the same build. Without the
+/// build's flags, cargo would compile the test out and report success.
+fn reproduce_command(test: &str, seed: u64) -> String {
+    let mut command = format!("{SEEDS_VARIABLE}={seed}");
+
+    // Flags from cargo's configuration are not in the variable, and apply again by themselves.
+    if let Some(flags) = option_env!("RUSTFLAGS") {
+        command += &format!(" RUSTFLAGS={}", shell_word(flags));
+    }
+    if let Ok(directory) = std::env::var("CARGO_TARGET_DIR") {
+        command += &format!(" CARGO_TARGET_DIR={}", shell_word(&directory));
+    }
+
+    command += " cargo test";
+    if let Some(profile) = cargo_profile() {
+        command += &format!(" --profile {profile}");
+    }
+    if let Ok(package) = std::env::var("CARGO_PKG_NAME") {
+        command += &format!(" --package {package}");
+    }
+    format!("{command} {test}")
+}
+
+/// The profile of the running test, unless it is the default. Cargo puts a test program into
+/// `PROFILE/deps`.
+fn cargo_profile() -> Option<String> {
+    let program = std::env::current_exe().ok()?;
+    let deps = program.parent().filter(|directory| directory.ends_with("deps"))?;
+    let profile = deps.parent()?.file_name()?.to_str()?;
+    (profile != "debug").then(|| profile.to_owned())
+}
+
+fn shell_word(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 fn reports() -> PathBuf {

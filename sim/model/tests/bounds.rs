@@ -1,7 +1,7 @@
 //! The bounds that are checked, and the planted bugs that the check must find.
 
 // The simulator's build is optimised, and has the planted bugs.
-#![cfg(planted_bugs)]
+#![cfg(madsim)]
 #![allow(clippy::print_stdout, reason = "the tests report their states")]
 
 use model::{Bounds, check, walk};

@@ -44,5 +44,10 @@ fn committing_first_loses_orders_and_the_seed_reproduces_it() {
     let (first, again) = (failure().unwrap(), failure().unwrap());
     assert!(first.message.ends_with("of 300 orders are charged"), "{first}");
     assert_eq!((first.seed, &first.message), (again.seed, &again.message));
+
+    // Without the flags, the command would compile this test out.
+    let printed = first.to_string();
+    assert!(printed.contains("RUSTFLAGS='") && printed.contains("--cfg madsim"), "{printed}");
+    assert!(printed.contains(" cargo test --profile sim --package billing committing_first"));
     assert!(first.timeline.unwrap().is_file());
 }
