@@ -1,6 +1,7 @@
 //! Control measurements of the machine without a broker. They reveal interference from other
 //! programs, and the cost of memory that the hypervisor has not backed yet.
 
+use crate::linux;
 use crate::load::Latencies;
 use crate::usage::{self, kilobytes_in};
 use anyhow::{Context, Result};
@@ -74,7 +75,7 @@ pub(crate) fn touch_memory(directory: &Path, bytes: u64) -> Result<u64> {
 
 pub(crate) fn sync_file_system(directory: &Path) -> Result<()> {
     let directory = File::open(directory).context("opening a directory")?;
-    rustix::fs::syncfs(directory).context("syncing the data")
+    linux::sync_file_system(&directory).context("syncing the data")
 }
 
 /// Writes the files below `directory` to the disk, and evicts them from the page cache.
@@ -86,8 +87,7 @@ pub(crate) fn evict(directory: &Path) -> Result<()> {
         // The broker may have removed the file since the listing.
         } else if let Ok(file) = File::open(&path) {
             file.sync_data().context("syncing a data file")?;
-            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)
-                .context("evicting a file from the page cache")?;
+            linux::evict_from_page_cache(&file).context("evicting a file from the page cache")?;
         }
     }
     Ok(())
@@ -158,6 +158,7 @@ pub(crate) fn load_average() -> Result<f64> {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::Control;
 

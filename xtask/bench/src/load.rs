@@ -250,7 +250,7 @@ impl Latencies {
 /// Minimizes this thread's timer slack, which is 50 microseconds by default.
 pub(crate) fn sleep_precisely() {
     // If this fails, the slack adds equally to the latencies of every broker.
-    let _ = rustix::thread::set_current_timer_slack(1.try_into().ok());
+    let _ = crate::linux::minimize_timer_slack();
 }
 
 pub(crate) fn sleep_until(instant: Instant) {

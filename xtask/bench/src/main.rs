@@ -16,6 +16,7 @@ mod fetcher;
 mod frame;
 mod franz_go;
 mod kafka;
+mod linux;
 mod load;
 mod machine;
 mod measure;
@@ -32,7 +33,7 @@ mod stub;
 mod topics;
 mod usage;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::Parser;
 use load::commands;
 use std::path::PathBuf;
@@ -81,6 +82,7 @@ fn main() -> ExitCode {
 
 fn dispatch(command: Command) -> Result<ExitCode> {
     match command {
+        Command::Run(_) if !cfg!(target_os = "linux") => bail!("the benchmarks need Linux"),
         Command::Run(options) => return bench::run(options),
         Command::List => cells::all().iter().for_each(|it| println!("{}: {}", it.table, it.name)),
         Command::Publish { results, root } => publish::run(&results, &root)?,

@@ -1,5 +1,6 @@
 //! CPU and memory use of processes and of the machine, from `/proc`.
 
+use crate::linux;
 use anyhow::{Context, Result};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,9 +43,9 @@ pub(crate) fn thread_cpu_between(
 /// The number of cores that this process may run on, and their total idle time.
 pub(crate) fn idle_cores() -> Result<(u32, Duration)> {
     let text = std::fs::read_to_string("/proc/stat").context("reading /proc/stat")?;
-    let allowed = rustix::thread::sched_getaffinity(None).context("reading the CPU affinity")?;
-    let idle = idle_ticks_in(&text).filter(|(core, _)| allowed.is_set(*core));
-    Ok((allowed.count(), ticks_to_duration(idle.map(|(_, ticks)| ticks).sum())))
+    let allowed = linux::allowed_cores().context("reading the CPU affinity")?;
+    let idle = idle_ticks_in(&text).filter(|(core, _)| allowed.contains(core));
+    Ok((allowed.len().try_into()?, ticks_to_duration(idle.map(|(_, ticks)| ticks).sum())))
 }
 
 /// Each core's number, with the sum of its `idle` and `iowait` fields.

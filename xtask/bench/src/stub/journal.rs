@@ -4,8 +4,8 @@
 //! A connection keeps reading and forwarding requests while its responder waits for a sync.
 
 use super::followers::Followers;
+use crate::linux;
 use anyhow::{Context, Result};
-use rustix::fs::{OFlags, fcntl_setfl};
 use std::fs::File;
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};
@@ -78,7 +78,7 @@ impl Journal {
     pub(super) fn create(directory: &Path) -> Result<Arc<Self>> {
         let file = File::create(directory.join("journal")).context("creating the journal")?;
         // A file system without direct I/O gets buffered writes.
-        let _ = fcntl_setfl(&file, OFlags::DIRECT);
+        let _ = linux::use_direct_io(&file);
         let buffer = vec![0; WRITE_BYTES_MAX + BLOCK_BYTES];
         let mut ring = Ring { file, position: 0, group: vec![1; RING_BYTES], buffer };
         ring.sync_group().context("preallocating the journal")?;
