@@ -21,14 +21,21 @@ const INSTALLED: &str = "share/doc/ottla/";
 /// The first page, which is the index of the packaged copy too.
 const INDEX: &str = "README.md";
 
+/// The page whose links to source files are labelled with the names of functions.
+const WALKTHROUGH: &str = "docs/internals/walkthrough.md";
+
 /// The contents of files, by their paths.
 type Files = BTreeMap<String, Vec<u8>>;
 
 pub(crate) fn check_links(context: &mut StepContext<'_>) -> Result<Outcome> {
     let root = &context.project.root;
-    let (files, packaged) = (read(root, |_| true)?, packaged(root)?);
+    let files = read(root, |_| true)?;
+    let packaged = packaged(root)?;
+
     let mut dangling = dangling_links(&files);
-    dangling.extend(dangling_links(&packaged).into_iter().map(|it| format!("packaged {it}")));
+    dangling.extend(dangling_links(&packaged).into_iter().map(|link| format!("packaged {link}")));
+    dangling.extend(missing_functions(&files));
+
     for (file, contents) in &files {
         let text = String::from_utf8_lossy(contents);
         for (prefix, directory, pages) in [(DOCS, DOCS, &files), (INSTALLED, "", &packaged)] {
@@ -37,6 +44,7 @@ pub(crate) fn check_links(context: &mut StepContext<'_>) -> Result<Outcome> {
             dangling.extend(missing.map(|it| format!("{file}: {prefix}{it}")));
         }
     }
+
     dangling.iter().try_for_each(|line| context.log.note(line))?;
     ensure!(dangling.is_empty(), "{} references lead nowhere", dangling.len());
     Ok(Outcome::Passed(format!("{} pages", pages(&files).count())))
@@ -95,6 +103,29 @@ fn dangling_links(files: &Files) -> Vec<String> {
         Vec::from_iter(missing.map(|target| format!("{file}: {target}")))
     };
     pages(files).flat_map(of_page).collect()
+}
+
+/// The functions that [`WALKTHROUGH`] names, and that are no longer in the linked file.
+fn missing_functions(files: &Files) -> Vec<String> {
+    let text_of = |file: &str| String::from_utf8_lossy(files.get(file).map_or(&[], Vec::as_slice));
+    let page = text_of(WALKTHROUGH);
+
+    let mut missing = Vec::new();
+    for (range, target) in links(&page).into_iter().filter(|(_, target)| target.ends_with(".rs")) {
+        let Some(function) = function_in_label(&page[range]) else { continue };
+        let source = text_of(&resolve(WALKTHROUGH, &target));
+        if !['(', '<'].iter().any(|next| source.contains(&format!("fn {function}{next}"))) {
+            missing.push(format!("{WALKTHROUGH}: {target} has no function `{function}`"));
+        }
+    }
+    missing
+}
+
+/// The function that a link's label names as code, alone or after its type.
+fn function_in_label(link: &str) -> Option<&str> {
+    let (path, _) = link.strip_prefix("[`")?.split_once("`]")?;
+    let name = path.rsplit("::").next()?;
+    name.starts_with(char::is_lowercase).then_some(name)
 }
 
 /// The position and the target of each link and image, except for URLs and the Rust paths of rustdoc.
@@ -171,6 +202,16 @@ fn anchors(text: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn walkthrough_must_name_functions_that_exist() {
+        let page = "[`Log::read`](../../a.rs) [`roll`](../../a.rs) [`Log`](../../a.rs)";
+        let files = [(WALKTHROUGH, page), ("a.rs", "fn read<T>() {} fn roll_if_due() {}")];
+        let files = Files::from(files.map(|(file, text)| (file.to_owned(), text.into())));
+
+        let expected = format!("{WALKTHROUGH}: ../../a.rs has no function `roll`");
+        assert_eq!(missing_functions(&files), [expected]);
+    }
 
     #[test]
     fn missing_page_and_missing_heading_are_found() {
