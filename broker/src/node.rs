@@ -37,6 +37,7 @@ use futures_util::future::BoxFuture;
 use replica_manager::log_dirs::LogManager;
 use tiering::ObjectStore;
 use tokio::{
+    sync::Notify,
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
@@ -110,22 +111,29 @@ impl Node {
         Box::pin(Self::start_with_admin_port(config, env, object_store))
     }
 
+    /// Opens the admin port and starts the node. The port stays open if startup has to be repeated.
     async fn start_with_admin_port(
         config: BrokerConfig,
         env: Env,
         object_store: Option<Arc<dyn ObjectStore>>,
     ) -> Result<Self, Error> {
+        // Only a broker uses tiered storage.
         let remote = config.remote_storage.as_ref().filter(|_| config.roles.broker);
-        let object_store = remote
-            .map(|remote| object_store.map_or_else(|| remote_storage::open(remote), Ok))
-            .transpose()?;
+        let object_store = match (remote, object_store) {
+            (None, _) => None,
+            (Some(_), Some(injected)) => Some(injected),
+            (Some(remote), None) => Some(remote_storage::open(remote)?),
+        };
+
         let audit = Arc::<Audit>::default();
         let tls = NodeTls::load(&config, &audit).await?;
+
         // The admin port comes next, so that the probes respond during every step of startup.
         let phase = NodePhase::new(config.node_id);
         let admin = bind_http("ottla.admin.listener", config.admin_listener.as_ref(), &env).await?;
         let admin =
             admin.map(|listener| AdminPort::serve(listener, tls.admin().cloned(), phase.clone()));
+
         let start = || {
             Self::start_once(
                 config.clone(),
@@ -138,14 +146,15 @@ impl Node {
             )
         };
         let mut started = Box::pin(start()).await;
-        // The store now has a new voter key, and a running Raft node cannot change its key.
         if matches!(started, Err(Error::Controller(controller::Error::Rejoining))) {
+            // The store now has a new voter key, and a running Raft node cannot change its key.
             info!(
                 "the quorum already has a voter with this node id; restarting the controller to \
                  rejoin it with an empty store"
             );
             started = Box::pin(start()).await;
         }
+
         match started {
             Ok(node) => {
                 phase.set(Phase::Serving);
@@ -160,6 +169,8 @@ impl Node {
         }
     }
 
+    /// One attempt to start the node: opens its directories, assembles its components, and starts
+    /// its roles.
     fn start_once<'a>(
         config: BrokerConfig,
         env: Env,
@@ -170,42 +181,51 @@ impl Node {
         admin: Option<&'a AdminPort>,
     ) -> BoxFuture<'a, Result<Self, Error>> {
         Box::pin(async move {
+            // Load the credentials and key stores that the configuration names.
             let authenticator = Authenticator::load(&config).await?;
             let peers = PeerNets::load(&config, &env.for_client(), tls).await?;
             #[cfg(feature = "cli")]
             let schema_registry = {
                 let console = config.console.clone();
-                let opened = blocking::spawn(move || console.open_registry());
-                opened.await.expect("reading stores doesn't panic")?
+                let opening = blocking::spawn(move || console.open_registry());
+                opening.await.expect("reading stores doesn't panic")?
             };
+
             phase.set(Phase::Starting("opening its directories"));
             let identity = {
-                let (config, env) = (config.clone(), env.clone());
-                let established = blocking::spawn(move || Identity::load_or_format(&config, &env));
-                established.await.expect("opening directories doesn't panic")?
+                let config = config.clone();
+                let env = env.clone();
+                let loading = blocking::spawn(move || Identity::load_or_format(&config, &env));
+                loading.await.expect("opening directories doesn't panic")?
             };
+
+            // The ports are bound now, but each is served only once its role is ready.
             let bound = Listeners::bind(&config, &env, tls).await?;
-            let registry =
+            let registry_listener =
                 bind_http("ottla.registry.listener", config.registry_listener.as_ref(), &env)
                     .await?;
-            let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
+
+            let config = Arc::new(config);
+            let metrics = Arc::<Metrics>::default();
             let log_dirs = {
-                let (found, has_missing_dirs) = (identity.log_dirs, identity.has_failed_log_dirs);
-                let (config, env, metrics) =
-                    (Arc::clone(&config), env.clone(), Arc::clone(&metrics));
-                blocking::spawn(move || {
+                let found = identity.log_dirs;
+                let has_missing_dirs = identity.has_failed_log_dirs;
+                let config = Arc::clone(&config);
+                let env = env.clone();
+                let metrics = Arc::clone(&metrics);
+                let listing = blocking::spawn(move || {
                     LogManager::new(found, has_missing_dirs, config, env, metrics)
-                })
-                .await
+                });
+                listing.await.expect("listing directories doesn't panic")?
             };
-            let log_dirs = log_dirs.expect("listing directories doesn't panic")?;
-            let controller = match config.roles.controller {
-                true => {
-                    phase.set(Phase::Starting("opening or repairing the controller's store"));
-                    Some(start_controller(&config, &env, &peers, &identity.cluster_id).await?)
-                }
-                false => None,
+
+            let controller = if config.roles.controller {
+                phase.set(Phase::Starting("opening or repairing the controller's store"));
+                Some(start_controller(&config, &env, &peers, &identity.cluster_id).await?)
+            } else {
+                None
             };
+
             let broker = assemble(
                 config,
                 env,
@@ -223,6 +243,7 @@ impl Node {
             );
             let broker = Arc::new(broker);
 
+            // From here on, `node` owns the tasks, so that a failed start can shut them down.
             let mut node = Self {
                 addresses: bound.addresses(),
                 acceptors: Acceptors::default(),
@@ -235,31 +256,42 @@ impl Node {
                 broker,
                 controller,
             };
-            node.background_tasks.extend(admin.map(|admin| admin.attach(Arc::clone(&node.broker))));
+
+            if let Some(admin) = admin {
+                node.background_tasks.push(admin.attach(Arc::clone(&node.broker)));
+            }
             node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
             let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
             node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
             node.background_tasks.extend(tls.start(&supervisor));
+
+            // The controller listeners come first: the quorum forms over them, and a broker cannot
+            // register before it has.
             for acceptor in bound.controllers {
                 let running = serve(acceptor, &node.broker);
-                node.acceptors
-                    .controller_listeners
-                    .push(node.broker.env.quorum_runtime.spawn(running));
+                let task = node.broker.env.quorum_runtime.spawn(running);
+                node.acceptors.controller_listeners.push(task);
             }
-            let (controller, critical_tasks) =
-                (node.controller.clone(), node.critical_tasks.clone());
+
+            // Cloned, because `starting` borrows the node.
+            let controller = node.controller.clone();
+            let critical_tasks = node.critical_tasks.clone();
             let starting = async {
                 if node.broker.config.roles.broker {
-                    return Box::pin(node.start_broker(bound.brokers, registry)).await;
+                    return Box::pin(node.start_broker(bound.brokers, registry_listener)).await;
                 }
-                if let Some(controller) =
-                    node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
+
+                // A controller that formatted itself may stop with `Rejoining` until the quorum is
+                // bootstrapped. Waiting here lets the caller start it again.
+                if let Some(controller) = &node.controller
+                    && controller.may_have_to_rejoin()
                 {
                     phase.set(WAITING_FOR_VOTERS);
                     controller.wait_for_bootstrap().await;
                 }
                 Ok(())
             };
+
             let started = tokio::select! {
                 biased;
                 // The local controller may fail while startup waits for it.
@@ -275,29 +307,34 @@ impl Node {
         })
     }
 
+    /// Starts the broker role: follows the metadata, registers, waits to be unfenced, and only then
+    /// accepts clients.
     async fn start_broker(
         &mut self,
         acceptors: Vec<Acceptor>,
-        registry: Option<Box<dyn client::net::Listener>>,
+        registry_listener: Option<Box<dyn client::net::Listener>>,
     ) -> Result<(), Error> {
         let broker = &self.broker;
         let incarnation_id = broker.env.entropy.uuid();
-        let paths = broker.replicas.log_dirs.all().iter().map(|dir| dir.path().to_owned());
-        let paths: Vec<_> = paths.collect();
+
+        // The log directories record the metadata that this broker last applied, and its quorum.
+        // With these, it can refuse metadata that is older, or comes from another quorum.
+        let paths: Vec<_> =
+            broker.replicas.log_dirs.all().iter().map(|dir| dir.path().to_owned()).collect();
         broker.cluster.position.load(Arc::clone(&broker.env.disk), paths.clone()).await;
         broker.cluster.generation.load(Arc::clone(&broker.env.disk), paths).await?;
         let log_dirs = broker.replicas.log_dirs.all().iter().map(|dir| dir.path());
-        let (mut known_voters, quorum) = (
-            KnownVoters::new(&broker.config, &broker.env.disk, log_dirs),
-            &broker.cluster.generation.quorum,
-        );
+        let mut known_voters = KnownVoters::new(&broker.config, &broker.env.disk, log_dirs);
+        let quorum = &broker.cluster.generation.quorum;
         known_voters.load(quorum).await?;
+
         // A node that has not stored its quorum yet belongs to that of its own controller.
-        if let Some(own) =
-            self.controller.as_ref().filter(|it| !it.image().generation().is_recovered())
+        if let Some(controller) = &self.controller
+            && !controller.image().generation().is_recovered()
         {
-            quorum.adopt(&own.quorum_identity());
+            quorum.adopt(&controller.quorum_identity());
         }
+
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
             broker.controller.clone(),
@@ -307,10 +344,12 @@ impl Node {
         );
         let publisher = Arc::new(BrokerMetadataPublisher::new(Arc::clone(broker)));
         let following = {
-            let (publisher, shutdown) = (Arc::clone(&publisher), broker.shutdown.draining.clone());
+            let publisher = Arc::clone(&publisher);
+            let shutdown = broker.shutdown.draining.clone();
             async move { follower.run(&*publisher, &shutdown).await }
         };
         self.background_tasks.push(self.critical_tasks.spawn("the metadata follower", following));
+
         let supervisor = supervisor(&broker.config, &broker.shutdown);
         self.background_tasks.extend(background_tasks::start(broker, publisher, &supervisor));
 
@@ -329,47 +368,45 @@ impl Node {
             self.replaced.clone(),
         );
         let unfenced = lifecycle.unfenced();
+
         if let Some(controller) = &self.controller {
             // Wait without a timeout: the other initial voters may start much later.
             self.phase.set(WAITING_FOR_VOTERS);
             controller.wait_for_bootstrap().await;
         }
+
+        // Registration and heartbeats run on the quorum's runtime, so that a stalled log disk does
+        // not get the broker fenced.
         self.phase.set(Phase::Starting("registering with the active controller"));
-        let registered = broker.env.quorum_runtime.spawn(async move {
+        let registering = broker.env.quorum_runtime.spawn(async move {
             let registered = lifecycle.register().await;
             (lifecycle, registered)
         });
-        let (lifecycle, registered) = registered.await.expect("registering doesn't panic");
+        let (lifecycle, registered) = registering.await.expect("registering doesn't panic");
         registered?;
         self.lifecycle = Some(broker.env.quorum_runtime.spawn(lifecycle.run()));
 
         self.phase.set(Phase::Starting("catching up with the metadata, and recovering its logs"));
-        let start_time_max = broker.config.startup_time_max;
-        let mut deadline = Instant::now() + start_time_max;
-        while timeout(FAILURE_CHECK_INTERVAL.min(start_time_max), unfenced.notified())
-            .await
-            .is_err()
-        {
-            if broker.cluster.position.is_controller_stale() {
-                // Only the operator can end this, and a restart would not.
-                self.phase.set(Phase::Starting(STALE_CONTROLLER));
-                deadline = Instant::now() + start_time_max;
-            } else if Instant::now() >= deadline {
-                return Err(Error::NotInService(start_time_max));
-            }
-        }
+        wait_until_unfenced(broker, &self.phase, &unfenced).await?;
+
         // The heartbeat response reported the unfencing. Wait until the local image and replicas
         // reflect it.
         let node_id = broker.id();
         broker.cluster.metadata.wait_until(|image| image.brokers().is_active(node_id)).await;
+
         if let Some(warning) =
             topic_config::min_isr_mismatch_warning(&broker.config, &broker.image())
         {
             warn!("{warning}");
         }
-        // No client may meet a store that the dynamic configuration has replaced.
+
+        // No client may be served with a key store or trust store that the dynamic configuration
+        // has replaced.
         broker.tls.apply_at_start().await?;
-        self.background_tasks.extend(registry.map(|it| crate::admin::serve_registry(it, broker)));
+
+        if let Some(listener) = registry_listener {
+            self.background_tasks.push(crate::admin::serve_registry(listener, broker));
+        }
         for acceptor in acceptors {
             let running = serve(acceptor, broker);
             self.acceptors.broker_listeners.push(tokio::spawn(running));
@@ -398,8 +435,8 @@ impl Node {
     /// Waits for a fatal error, such as a stopped controller or the failure of all log directories.
     /// The caller should then shut the node down, and exit with this error.
     pub async fn failed(&self) -> Error {
-        let quorum = controller_failure(self.controller.clone());
-        let log_dirs = async {
+        let controller_failed = controller_failure(self.controller.clone());
+        let all_log_dirs_failed = async {
             loop {
                 sleep(FAILURE_CHECK_INTERVAL).await;
                 let dirs = self.broker.replicas.log_dirs.all();
@@ -409,12 +446,13 @@ impl Node {
                 }
             }
         };
+
         tokio::select! {
             biased;
-            error = quorum => error,
+            error = controller_failed => error,
             error = self.critical_tasks.failed() => error,
             () = self.replaced.requested() => Error::Replaced(self.broker.id()),
-            error = log_dirs => error,
+            error = all_log_dirs_failed => error,
         }
     }
 
@@ -422,16 +460,22 @@ impl Node {
     /// closes its logs, and writes the clean-shutdown markers.
     pub async fn shutdown(self) {
         self.phase.set(Phase::Stopping);
+
+        // Controlled shutdown: the broker serves until the controller has moved its leaderships.
         self.broker.shutdown.controlled.request();
         if let Some(lifecycle) = self.lifecycle
             && lifecycle.await.is_err()
         {
             error!("the lifecycle task panicked");
         }
+
+        // Hand over the quorum's leadership while the controller listeners are still open.
         if let Some(controller) = self.controller.clone() {
             let handing_over = async move { controller.hand_over().await };
             let _panicked = self.broker.env.quorum_runtime.spawn(handing_over).await;
         }
+
+        // Draining: no new request is read, and those in progress finish.
         self.broker.shutdown.draining.request();
         let stop_controller = async {
             join_acceptors(self.acceptors.controller_listeners).await;
@@ -451,20 +495,48 @@ impl Node {
             join_acceptors(self.acceptors.broker_listeners).await;
         };
         tokio::join!(stop_controller, drain_clients);
+
+        // Closing: the connections have ended, so no request needs the background tasks any more.
         self.broker.shutdown.closing.request();
         for task in self.background_tasks {
             if task.await.is_err() {
                 error!("a background task panicked");
             }
         }
+
         if self.broker.config.roles.broker {
             self.broker.replicas.close().await;
         }
+
+        // The admin port closes last, so that the probes respond during the whole shutdown.
         if let Some(admin) = self.admin {
             admin.close().await;
         }
         info!("node stopped");
     }
+}
+
+/// Waits until a heartbeat response reports that the broker is unfenced, or startup times out.
+async fn wait_until_unfenced(
+    broker: &Broker,
+    phase: &NodePhase,
+    unfenced: &Notify,
+) -> Result<(), Error> {
+    let start_time_max = broker.config.startup_time_max;
+    let check_interval = FAILURE_CHECK_INTERVAL.min(start_time_max);
+    let mut deadline = Instant::now() + start_time_max;
+
+    while timeout(check_interval, unfenced.notified()).await.is_err() {
+        if broker.cluster.position.is_controller_stale() {
+            // Only the operator can resolve a stale controller. Restarting this broker would not
+            // help, so the timeout is suspended.
+            phase.set(Phase::Starting(STALE_CONTROLLER));
+            deadline = Instant::now() + start_time_max;
+        } else if Instant::now() >= deadline {
+            return Err(Error::NotInService(start_time_max));
+        }
+    }
+    Ok(())
 }
 
 /// Waits until the controller in this process stops with an error. Never returns if there is none.

@@ -50,13 +50,21 @@ pub(super) fn assemble(
     // For the components that connect to other brokers.
     let inter_broker_env = Env { net: Arc::clone(&peers.brokers), ..env.clone() };
     let shutdown = ShutdownPhases::default();
+
     let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&peers.controllers), cluster_id));
     let supervisor = supervisor(&config, &shutdown);
     let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));
-    let remote = object_store.zip(config.remote_storage.clone()).map(|(store, config)| {
-        let (dynamic, clock) = (Arc::clone(&dynamic_config), Arc::clone(&env.clock));
-        Arc::new(RemoteStorage::new(store, config, dynamic, clock, Arc::clone(&metrics)))
+
+    // The partitions, and their tiered storage if it is enabled.
+    let remote = object_store.zip(config.remote_storage.clone()).map(|(store, remote_config)| {
+        Arc::new(RemoteStorage::new(
+            store,
+            remote_config,
+            Arc::clone(&dynamic_config),
+            Arc::clone(&env.clock),
+            Arc::clone(&metrics),
+        ))
     });
     let replicas = ReplicaManager::new(
         Arc::clone(&config),
@@ -66,6 +74,7 @@ pub(super) fn assemble(
         remote,
         supervisor,
     );
+
     let share_coordinator =
         Arc::new(ShareCoordinator::new(&config, &inter_broker_env, Arc::clone(&cluster)));
     let groups = Arc::new(GroupCoordinator::new(
@@ -74,6 +83,9 @@ pub(super) fn assemble(
         Arc::clone(&cluster),
         Arc::clone(&share_coordinator),
     ));
+
+    // A transaction ends with a marker in each of its partitions. The sender passes the markers to
+    // the leaders, and each leader's writer appends them.
     let marker_writer = Arc::new(MarkerWriter::new(
         Arc::clone(&cluster),
         Arc::clone(&replicas.partitions),
@@ -93,6 +105,7 @@ pub(super) fn assemble(
         Arc::clone(&producer_ids),
         Arc::new(marker_sender),
     ));
+
     let shares = Arc::new(SharePartitionManager::new(
         Arc::clone(&config),
         &inter_broker_env,
@@ -109,9 +122,11 @@ pub(super) fn assemble(
         Arc::clone(&replicas.partitions),
         Arc::clone(&groups),
     ));
+
     let (authorizer, controller_authorizer) =
         authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
+
     Broker {
         schemas: Arc::new(SchemaRegistry::new(
             &config,
@@ -166,39 +181,61 @@ pub(super) fn assemble(
     }
 }
 
-/// Supervised tasks outlive the connections, whose last requests may need them.
+/// The supervisor of the node's background tasks. They outlive the connections, whose last requests
+/// may need them.
 pub(super) fn supervisor(config: &BrokerConfig, shutdown: &ShutdownPhases) -> Supervisor {
     Supervisor { until: shutdown.closing.clone(), restart_backoff: config.replica_fetch_backoff }
 }
 
+/// Starts this node's controller on the quorum's runtime.
 pub(super) async fn start_controller(
     config: &BrokerConfig,
     env: &Env,
     peers: &PeerNets,
     cluster_id: &str,
 ) -> Result<Arc<Controller>, Error> {
+    let config = controller_config(config, cluster_id);
+    let controller_env = ControllerEnv {
+        stores: Arc::clone(&env.stores),
+        net: Arc::clone(&peers.controllers),
+        brokers: peers.broker_access.clone(),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+        observer: Arc::clone(&env.witness) as _,
+    };
+
+    let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;
+    Ok(Arc::new(started.expect("starting the controller doesn't panic")?))
+}
+
+/// The controller's part of the node's configuration.
+fn controller_config(config: &BrokerConfig, cluster_id: &str) -> ControllerConfig {
     let defaults = ControllerConfig::new(config.node_id, cluster_id, identity::store_path(config));
-    let listed = config.listed_voters().iter();
-    let config = ControllerConfig {
-        listed_voters: listed
-            .map(|Voter { id, address: Address { host, port } }| {
-                (*id, VoterEndpoint { host: host.clone(), port: *port })
-            })
-            .collect(),
-        other_controllers: match config.is_quorum_of_one {
-            true => Vec::new(),
-            false => {
-                let endpoint = |(host, port)| VoterEndpoint { host, port };
-                config.controllers().into_iter().map(endpoint).collect()
-            }
-        },
+
+    let listed_voters = config
+        .listed_voters()
+        .iter()
+        .map(|Voter { id, address: Address { host, port } }| {
+            (*id, VoterEndpoint { host: host.clone(), port: *port })
+        })
+        .collect();
+    let other_controllers = if config.is_quorum_of_one {
+        Vec::new()
+    } else {
+        let endpoint = |(host, port)| VoterEndpoint { host, port };
+        config.controllers().into_iter().map(endpoint).collect()
+    };
+
+    ControllerConfig {
+        listed_voters,
+        other_controllers,
         listener_name: config.controller_listener_names.first().cloned().unwrap_or_default(),
         endpoint: identity::controller_endpoint(config),
         other_listener_ports: config
             .advertised_controller_listeners
             .iter()
             .skip(1)
-            .map(|own| own.port)
+            .map(|listener| listener.port)
             .collect(),
         auto_join: config.quorum_auto_join,
         bootstrap_brokers: identity::bootstrap_brokers(config),
@@ -220,15 +257,5 @@ pub(super) async fn start_controller(
         snapshot_entries: config.metadata_snapshot_entries,
         snapshot_entries_kept: config.metadata_log_entries_kept,
         ..defaults
-    };
-    let controller_env = ControllerEnv {
-        stores: Arc::clone(&env.stores),
-        net: Arc::clone(&peers.controllers),
-        brokers: peers.broker_access.clone(),
-        clock: Arc::clone(&env.clock),
-        entropy: Arc::clone(&env.entropy),
-        observer: Arc::clone(&env.witness) as _,
-    };
-    let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;
-    Ok(Arc::new(started.expect("starting the controller doesn't panic")?))
+    }
 }
