@@ -4,8 +4,9 @@
 //! [`Call::dispatch`] checks the API key and version, and counts the request. [`Call::serve`] decodes
 //! it, runs its handler and encodes the handler's [`Reply`]. No handler reads or writes the wire.
 //!
-//! The time for which a handler is suspended counts as the table's `Api::waiting` says. A handler that
-//! waits for several reasons measures them itself, and returns [`Waits`] with its reply.
+//! The API table's `Api::waiting` decides how the metrics count the time for which a handler is
+//! suspended. A handler that waits for several reasons measures them itself, and returns [`Waits`]
+//! with its reply.
 
 use std::{
     fmt::Display,
@@ -39,6 +40,9 @@ use super::{
 /// at most, and a response can be a hundred times larger than a request that lists many short names.
 const REQUEST_ELEMENTS_MAX: usize = 1_000_000;
 
+/// The first byte of a GSS-API token. No API key starts with this byte.
+const GSS_API_TOKEN_TAG: u8 = 0x60;
+
 /// The result of a handler. Most return a plain response, which converts to [`Reply::Now`].
 pub(super) enum Reply<Response> {
     Now(Response),
@@ -57,20 +61,27 @@ pub(super) enum Reply<Response> {
 /// A reply whose response may be of any API.
 pub(super) type AnyReply = Reply<Box<dyn AnyResponse>>;
 
+/// The result of any API's handler.
+pub(super) struct HandlerOutput {
+    reply: AnyReply,
+    /// Present if the handler has measured its own waits.
+    waits: Option<Waits>,
+}
+
 /// The return type of a handler for `Response`: that response, a [`Reply`], or a reply with the
 /// waits that the handler has measured.
 pub(super) trait IntoReply<Response> {
-    fn into_reply(self) -> (AnyReply, Option<Waits>);
+    fn into_reply(self) -> HandlerOutput;
 }
 
 impl<Response: AnyResponse + 'static> IntoReply<Response> for Response {
-    fn into_reply(self) -> (AnyReply, Option<Waits>) {
-        (Reply::Now(Box::new(self)), None)
+    fn into_reply(self) -> HandlerOutput {
+        HandlerOutput { reply: Reply::Now(Box::new(self)), waits: None }
     }
 }
 
 impl<Response: AnyResponse + 'static> IntoReply<Response> for Reply<Response> {
-    fn into_reply(self) -> (AnyReply, Option<Waits>) {
+    fn into_reply(self) -> HandlerOutput {
         let erase = |response: Response| -> Box<dyn AnyResponse> { Box::new(response) };
         let reply = match self {
             Self::Now(response) => Reply::Now(erase(response)),
@@ -82,18 +93,20 @@ impl<Response: AnyResponse + 'static> IntoReply<Response> for Reply<Response> {
             Self::Close(reason) => Reply::Close(reason),
             Self::Last(response) => Reply::Last(response.map(erase)),
         };
-        (reply, None)
+        HandlerOutput { reply, waits: None }
     }
 }
 
 impl<Response: AnyResponse + 'static> IntoReply<Response> for (Reply<Response>, Waits) {
-    fn into_reply(self) -> (AnyReply, Option<Waits>) {
-        (IntoReply::<Response>::into_reply(self.0).0, Some(self.1))
+    fn into_reply(self) -> HandlerOutput {
+        let (reply, waits) = self;
+        let reply = IntoReply::<Response>::into_reply(reply).reply;
+        HandlerOutput { reply, waits: Some(waits) }
     }
 }
 
 /// A running handler, or the reason to close the connection.
-pub(super) type Started = Result<BoxFuture<'static, (AnyReply, Option<Waits>)>, String>;
+pub(super) type Started = Result<BoxFuture<'static, HandlerOutput>, String>;
 
 /// A handler's arguments, with the request still encoded.
 pub(super) struct Arguments {
@@ -117,6 +130,7 @@ impl Arguments {
         let Self { broker, context, version, mut body, frame } = self;
         let request =
             R::read(&mut body, version).map_err(|error| malformed_body(R::NAME, error))?;
+
         // Produce can reuse the frame only if no reader shares it.
         drop(body);
         Ok(Box::pin(handler(broker, context, request, frame).map(IntoReply::into_reply)))
@@ -141,22 +155,29 @@ impl RequestHandler {
 
 impl Handler for RequestHandler {
     fn start(&self, frame: Frame, received: Instant) -> Result<(RequestSummary, Handling), String> {
-        let (broker, state) = (Arc::clone(&self.broker), Arc::clone(&self.state));
+        let broker = Arc::clone(&self.broker);
+        let state = Arc::clone(&self.state);
         let login = self.state.login.as_deref();
+
+        // After SaslHandshake v0, the SASL tokens arrive bare, without a request header.
         if login.is_some_and(Login::expects_bare_token) {
             return Ok(sasl_authenticate::start_bare(broker, state, frame));
         }
-        // The tag of a GSS-API token. No API key starts with this byte.
-        if login.is_some() && frame.bytes.first() == Some(&0x60) {
-            return Err("the client has sent a Kerberos token without SaslHandshake, which Kafka 4 refuses too; upgrade it".to_owned());
+        if login.is_some() && frame.bytes.first() == Some(&GSS_API_TOKEN_TAG) {
+            let reason = "the client has sent a Kerberos token without SaslHandshake, which Kafka 4 \
+                          refuses too; upgrade it";
+            return Err(reason.to_owned());
         }
+
         let context = |header: &_| RequestContext::new(Arc::clone(&self.connection), state, header);
         let call = Call::new(broker, frame, context).map_err(malformed_header)?;
+
         if let Some(login) = login {
-            // The number is not quoted: it may be two bytes of a password that was sent bare.
+            // The error omits the key's value: it may be two bytes of a password that was sent bare.
             let key = ApiKey::try_from(call.header.api_key).map_err(|_| "unknown API key")?;
             login.admit(key, received).map_err(|violation| violation.to_string())?;
         }
+
         call.dispatch()
     }
 
@@ -181,10 +202,13 @@ impl Handler for RequestHandler {
     }
 
     fn completed(&self, completed: &CompletedRequest) {
-        let (metrics, kind) = (&self.broker.metrics, completed.request.kind);
+        let metrics = &self.broker.metrics;
+        let kind = completed.request.kind;
         metrics.requests.record_times(kind, &completed.times);
-        if self.broker.config.request_slow_time.is_some_and(|slow| completed.service_time() >= slow)
-        {
+
+        let slow_time = self.broker.config.request_slow_time;
+        let is_slow = slow_time.is_some_and(|threshold| completed.service_time() >= threshold);
+        if is_slow {
             metrics.requests.record_slow(kind);
             let principal = self.state.principal(&self.connection);
             metrics.slow_request_log.write(completed, self.connection.peer, principal);
@@ -195,8 +219,13 @@ impl Handler for RequestHandler {
         if self.state.has_share_session.load(Ordering::Relaxed) {
             self.broker.shares.connection_closed(self.connection.sequence);
         }
-        let broker = *self.state.heartbeat_sender.lock();
-        if let (Some((id, epoch)), Ok(controller)) = (broker, self.broker.controller()) {
+
+        // A broken heartbeat connection makes the controller probe the broker at once, instead of
+        // waiting for missed heartbeats.
+        let heartbeat_sender = *self.state.heartbeat_sender.lock();
+        if let Some((id, epoch)) = heartbeat_sender
+            && let Ok(controller) = self.broker.controller()
+        {
             controller.broker_disconnected(id, epoch);
         }
     }
@@ -231,6 +260,8 @@ impl Call {
         let Some(api) = Api::find(kind, api_key) else {
             return Err(format!("unknown API key {api_key} on listener {kind:?}"));
         };
+
+        // ApiVersions is the only API that responds to an unsupported version.
         let is_supported = api.versions.contains(&api_version);
         if is_supported {
             let is_flexible = api_version >= api.flexible_from;
@@ -238,7 +269,9 @@ impl Call {
         } else if api.key != ApiKey::ApiVersions {
             return Err(format!("{} has no version {api_version}", api.key.name()));
         }
+
         self.context.check_acls_loaded(&self.broker, api.key)?;
+
         self.broker.metrics.requests.record(api.key);
         let summary = RequestSummary {
             kind: RequestKind::Api(api.key),
@@ -247,23 +280,28 @@ impl Call {
             client_id: self.header.client_id.take(),
             waiting: api.waiting,
         };
-        if is_supported && api.is_listing {
+
+        if !is_supported {
+            // The response has version 0, so that any client can read it and retry (KIP-511).
+            let response =
+                EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
+            return Ok((summary, Box::pin(ready((Outcome::Response(response), Waits::default())))));
+        }
+
+        // A listing's size is known only once it is built. If it exceeds the free response memory,
+        // the request is served again once that memory is reserved.
+        if api.is_listing {
             let serving = async move {
                 let memory = &self.broker.socket_server.response_memory;
                 listing::within_budget(memory, || Box::pin(self.copy().serve(api))).await
             };
             return Ok((summary, Box::pin(serving)));
         }
-        if is_supported {
-            return Ok((summary, Box::pin(self.serve(api))));
-        }
-        // In version 0, so that any client can read it and retry (KIP-511).
-        let response =
-            EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
-        Ok((summary, Box::pin(ready((Outcome::Response(response), Waits::default())))))
+
+        Ok((summary, Box::pin(self.serve(api))))
     }
 
-    /// The same request. This one keeps the permit for their shared memory.
+    /// A copy of the request that shares its frame. The original keeps the frame's memory permit.
     fn copy(&self) -> Self {
         Self {
             broker: Arc::clone(&self.broker),
@@ -274,29 +312,42 @@ impl Call {
         }
     }
 
+    /// Decodes the request, runs its handler, applies the quotas and encodes the reply.
     async fn serve(self, api: &Api) -> (Outcome, Waits) {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
-        let meter = match context.is_part_of_login(api.key) {
-            true => None,
-            false => Meter::start(&broker, &context, bytes.len()),
+
+        // No quota applies to the requests of a login.
+        let meter = if context.is_part_of_login(api.key) {
+            None
+        } else {
+            Meter::start(&broker, &context, bytes.len())
         };
-        // Kafka has no response for a malformed body: it closes the connection.
-        let mut replying =
-            match (api.start)(Arguments { broker, context, version, body, frame: bytes }) {
-                Ok(replying) => replying,
-                Err(reason) => return (Outcome::Close(reason), Waits::default()),
-            };
+
+        let arguments = Arguments { broker, context, version, body, frame: bytes };
+        let mut replying = match (api.start)(arguments) {
+            Ok(replying) => replying,
+            // Kafka has no response for a malformed body: it closes the connection.
+            Err(reason) => return (Outcome::Close(reason), Waits::default()),
+        };
+
+        // A request that may wait for minutes releases its memory permit here. Any other holds it
+        // until its handler returns.
         let _request_memory = (!api.releases_memory).then_some(permit);
-        let encode = move |response: Box<dyn AnyResponse>| {
-            EncodedResponse::new(correlation_id, version, &*response)
-        };
+
         let mut suspended = Duration::ZERO;
-        let (reply, waits) = time_suspensions(Pin::new(&mut replying), &mut suspended).await;
+        let HandlerOutput { reply, waits } =
+            time_suspensions(Pin::new(&mut replying), &mut suspended).await;
         let waits = waits.unwrap_or_else(|| api.waiting.waits(suspended));
+
+        // Charge the quotas before encoding, because the response carries the throttle time.
         let reply = match meter {
             Some(meter) => meter.finish(api.key, reply, waits),
             None => reply,
+        };
+
+        let encode = move |response: Box<dyn AnyResponse>| {
+            EncodedResponse::new(correlation_id, version, &*response)
         };
         let outcome = match reply {
             Reply::Now(response) => Outcome::Response(encode(response)),
@@ -318,13 +369,14 @@ pub(super) fn time_suspensions<F: Future>(
     mut future: Pin<&mut F>,
     suspended: &mut Duration,
 ) -> impl Future<Output = F::Output> {
-    let mut since: Option<Instant> = None;
+    let mut suspended_at: Option<Instant> = None;
     poll_fn(move |cx| {
-        if let Some(since) = since {
-            *suspended += since.elapsed();
+        if let Some(suspended_at) = suspended_at {
+            *suspended += suspended_at.elapsed();
         }
+
         let poll = future.as_mut().poll(cx);
-        since = poll.is_pending().then(Instant::now);
+        suspended_at = if poll.is_pending() { Some(Instant::now()) } else { None };
         poll
     })
 }

@@ -52,6 +52,7 @@ pub(super) async fn handle(
     request: FetchRequest,
 ) -> (Reply<FetchResponse>, Waits) {
     let mut waits = Waits::default();
+
     let partitions = partition_count(&request);
     if partitions > PARTITIONS_MAX {
         let peer = context.connection.peer;
@@ -60,7 +61,8 @@ pub(super) async fn handle(
             FetchResponse { error_code: ErrorCode::InvalidRequest, ..Default::default() };
         return (Reply::Now(response), waits);
     }
-    let (attachments, response) = fetch(&broker, &context, request, &mut waits).await;
+
+    let Fetched { attachments, response } = fetch(&broker, &context, request, &mut waits).await;
     broker.metrics.zero_copy_bytes.add(count(attachments.file_bytes()));
     (Reply::WithAttachments(response, attachments), waits)
 }
@@ -86,57 +88,62 @@ async fn record_stalls(broker: &Broker, follower: Follower, request: &FetchReque
     }
 }
 
+/// Authorizes the fetch, resolves its session, and reads until it can respond.
 async fn fetch(
     broker: &Broker,
     context: &RequestContext,
     mut request: FetchRequest,
     waits: &mut Waits,
-) -> (Attachments, FetchResponse) {
-    let error_response = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
+) -> Fetched {
+    // The id is in `replica_id` up to version 14 and in `replica_state` after; the other is -1.
     let replica = request.replica_id.max(request.replica_state.replica_id);
-    if replica >= BrokerId(0)
-        && !context.allows(broker, Operation::ClusterAction, Resource::Cluster)
-    {
-        return (Attachments::default(), refuse_follower(request));
+    let is_follower = replica >= BrokerId(0);
+
+    // A follower reads uncommitted records, and its fetch offsets move the high watermark.
+    if is_follower && !context.allows(broker, Operation::ClusterAction, Resource::Cluster) {
+        return Fetched::without_records(refuse_follower(request));
     }
+
     let isolation = FetchIsolation::for_request(replica, request.isolation_level);
-    let follower = (replica >= BrokerId(0))
+    let follower = is_follower
         .then_some(Follower { broker: replica, epoch: request.replica_state.replica_epoch });
     if let Some(follower) = follower {
         waits.is_follower = true;
         record_stalls(broker, follower, &request).await;
     }
-    let served_by = match context.api_version {
-        ..FETCH_FROM_FOLLOWER_FROM => ServedBy::Leader,
-        // The id is in `replica_id` up to version 14 and in `replica_state` after; the other is -1.
-        _ => {
-            match ServedBy::for_replica(request.replica_id.min(request.replica_state.replica_id)) {
-                ServedBy::Leader if follower.is_none() => ServedBy::InSyncReplica,
-                served_by => served_by,
-            }
-        }
-    };
+
+    let served_by = serving_replicas(context, &request, is_follower);
     let rack_brokers = match served_by {
         ServedBy::InSyncReplica => read_replica::brokers_in_rack(broker, context, &request.rack_id),
         _ => Vec::new(),
     };
-    let throttled =
-        follower.is_none().then(|| limit_fetch(broker, context, &mut request)).flatten();
+
+    // A consumer's quota may lower the request's `max_bytes`, so it comes before the limits.
+    let throttle_time_ms =
+        if is_follower { None } else { limit_fetch(broker, context, &mut request) };
     let limits = Limits::new(broker, &request, isolation);
-    // The cap frees the connection of a client that has vanished without closing it.
+
+    // Capping the wait frees the connection of a client that has vanished without closing it.
     let now = Instant::now();
     let deadline = now + wait_max(&request).min(broker.config.connections_max_idle);
-    let linger_end = (follower.is_some() && !request.topics.is_empty())
-        .then(|| wait::linger_end(broker.config.replica_selector, now));
-    let session_context = match begin_session(broker, context, request, follower.is_some(), now) {
-        Ok(session_context) => session_context,
-        Err(error) => return (Attachments::default(), error_response(error)),
+    let linger_end = if is_follower && !request.topics.is_empty() {
+        Some(wait::linger_end(broker.config.replica_selector, now))
+    } else {
+        None
     };
-    if let Some(throttle_time_ms) = throttled {
+
+    let session_context = match begin_session(broker, context, request, is_follower, now) {
+        Ok(session_context) => session_context,
+        Err(error_code) => return Fetched::error(error_code),
+    };
+
+    // A consumer that exceeds its quota gets no partitions, but its request counts in its session.
+    if let Some(throttle_time_ms) = throttle_time_ms {
         let session_id = session_context.session_id;
         let response = FetchResponse { throttle_time_ms, session_id, ..FetchResponse::default() };
-        return (Attachments::default(), response);
+        return Fetched::without_records(response);
     }
+
     let fetch = Fetch {
         broker,
         context,
@@ -148,8 +155,25 @@ async fn fetch(
         linger_end,
     };
     let pass = fetch.read_until(deadline, waits).await;
-    let response = pass.and_then(|pass| fetch.respond(pass));
-    response.unwrap_or_else(|error| (Attachments::default(), error_response(error)))
+    pass.and_then(|pass| fetch.respond(pass)).unwrap_or_else(Fetched::error)
+}
+
+/// The replicas that may serve the request.
+fn serving_replicas(
+    context: &RequestContext,
+    request: &FetchRequest,
+    is_follower: bool,
+) -> ServedBy {
+    if context.api_version < FETCH_FROM_FOLLOWER_FROM {
+        return ServedBy::Leader;
+    }
+
+    // The debugging replica's id is -2, below the -1 of the field that this version does not use.
+    let replica = request.replica_id.min(request.replica_state.replica_id);
+    match ServedBy::for_replica(replica) {
+        ServedBy::Leader if !is_follower => ServedBy::InSyncReplica,
+        served_by => served_by,
+    }
 }
 
 /// The response to a fetch that claims to be a replica's, without ClusterAction. As in Kafka, each
@@ -160,13 +184,12 @@ fn refuse_follower(request: FetchRequest) -> FetchResponse {
         let error_code = ErrorCode::FetchSessionIdNotFound;
         return FetchResponse { error_code, ..FetchResponse::default() };
     }
-    let responses = request.topics.into_iter().map(|topic| {
-        let refuse = |index| partition_read::failure(index, ErrorCode::TopicAuthorizationFailed);
-        FetchableTopicResponse {
-            partitions: topic.partitions.iter().map(|it| refuse(it.partition)).collect(),
-            topic: topic.topic,
-            topic_id: topic.topic_id,
-        }
+
+    let refuse = |index| partition_read::failure(index, ErrorCode::TopicAuthorizationFailed);
+    let responses = request.topics.into_iter().map(|topic| FetchableTopicResponse {
+        partitions: topic.partitions.iter().map(|requested| refuse(requested.partition)).collect(),
+        topic: topic.topic,
+        topic_id: topic.topic_id,
     });
     FetchResponse { responses: responses.collect(), ..FetchResponse::default() }
 }
@@ -175,6 +198,8 @@ fn wait_max(request: &FetchRequest) -> Duration {
     Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0))
 }
 
+/// Applies the request to its fetch session (KIP-227), if it has or gets one. The result holds the
+/// partitions to read.
 fn begin_session(
     broker: &Broker,
     context: &RequestContext,
@@ -183,12 +208,13 @@ fn begin_session(
     now: Instant,
 ) -> Result<FetchContext, ErrorCode> {
     let by_id = context.api_version >= TOPIC_ID_FROM;
-    let topic = |id: TopicId, name: TopicName| {
+    let fetch_topic = |id: TopicId, name: TopicName| {
         if by_id { FetchTopic::Id(id) } else { FetchTopic::Name(name) }
     };
+
     let mut partitions = Vec::new();
     for requested in request.topics {
-        let topic = topic(requested.topic_id, requested.topic);
+        let topic = fetch_topic(requested.topic_id, requested.topic);
         partitions.extend(requested.partitions.into_iter().map(|partition| FetchPartition {
             topic: topic.clone(),
             partition: partition.partition,
@@ -200,11 +226,13 @@ fn begin_session(
             high_watermark: partition.high_watermark,
         }));
     }
+
     let mut forgotten = Vec::new();
     for requested in request.forgotten_topics_data {
-        let topic = topic(requested.topic_id, requested.topic);
+        let topic = fetch_topic(requested.topic_id, requested.topic);
         forgotten.extend(requested.partitions.into_iter().map(|index| (topic.clone(), index)));
     }
+
     let session = SessionRequest {
         session_id: request.session_id,
         epoch: request.session_epoch,
@@ -217,6 +245,7 @@ fn begin_session(
     let entropy = &broker.env.entropy;
     let new_id = || i32::try_from(entropy.number() >> 33).expect("31 bits");
     let session_context = broker.replicas.fetch_sessions().new_context(session, now, new_id)?;
+
     if let Some(limit) = &session_context.session_limit {
         // The fetch is served in full, and the client requests a session again with each fetch.
         debug!(peer = %context.connection.peer, "no fetch session: {limit}");
@@ -244,6 +273,24 @@ impl Limits {
     }
 }
 
+/// A response, with the memory permit and the files that it holds until it is sent.
+struct Fetched {
+    attachments: Attachments,
+    response: FetchResponse,
+}
+
+impl Fetched {
+    fn without_records(response: FetchResponse) -> Self {
+        Self { attachments: Attachments::default(), response }
+    }
+
+    /// The response to a fetch that fails as a whole.
+    fn error(error_code: ErrorCode) -> Self {
+        Self::without_records(FetchResponse { error_code, ..FetchResponse::default() })
+    }
+}
+
+/// The parameters of one fetch, which all of its passes share.
 struct Fetch<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
@@ -252,7 +299,7 @@ struct Fetch<'a> {
     /// The requesting replica; `None` for a consumer.
     follower: Option<Follower>,
     served_by: ServedBy,
-    /// The brokers that the consumer should rather read from (KIP-392).
+    /// The brokers in the consumer's rack, which it should prefer to read from (KIP-392).
     rack_brokers: Vec<BrokerId>,
     /// Set if a follower's request has new fetch offsets: see [`wait::linger_end`].
     linger_end: Option<Instant>,

@@ -8,7 +8,7 @@
 
 mod transactional;
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use base::{
     metrics::Waits,
@@ -59,31 +59,37 @@ pub(super) async fn handle(
     mut request: ProduceRequest,
     frame: Bytes,
 ) -> (Reply<ProduceResponse>, Waits) {
-    let mut verification = Waits::default();
     let acks = Acks::try_from(request.acks);
     let request_bytes = frame.len();
     let batches = reclaim(frame, &mut request);
+
     if !broker.image().mirrors().is_empty() {
         Box::pin(confirm_read_only(&broker, &context, &request)).await;
     }
-    let mut verified = match (&request.transactional_id, acks) {
-        // Boxed, to keep the future of a produce request small.
+
+    // A transactional batch needs its coordinator's confirmation that the partition is part of the
+    // transaction (KIP-890).
+    let mut waits = Waits::default();
+    let verified = match (&request.transactional_id, acks) {
         (Some(id), Ok(_)) => {
+            // Boxed, to keep the future of a produce request small.
             let mut verifying =
                 Box::pin(transactional::verify(&broker, &context, &request, id, &batches));
-            time_suspensions(verifying.as_mut(), &mut verification.remote).await
+            time_suspensions(verifying.as_mut(), &mut waits.remote).await
         }
         _ => Vec::new(),
-    }
-    .into_iter();
-    let mut batches = batches.into_iter();
+    };
 
+    // Append the batches in request order. Each partition succeeds or fails on its own.
+    let mut verified = verified.into_iter();
+    let mut batches = batches.into_iter();
     let mut budget = YieldBudget::start();
-    let mut waits = SmallVec::new();
+    let mut ack_waits = AckWaits::new();
     let mut responses = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         let authorized = authorize_topic(&broker, &context, &topic);
+
         for partition in &topic.partition_data {
             budget.maybe_yield().await;
             let batch = batches.next().expect("`reclaim` yields one item per partition");
@@ -97,12 +103,18 @@ pub(super) async fn handle(
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
             };
-            let (response, wait) = respond(partition.index, appended);
-            if let Some(wait) = wait {
-                waits.push((responses.len(), partition_responses.len(), wait));
+
+            let PartitionOutcome { response, ack } = respond(partition.index, appended);
+            if let Some(receiver) = ack {
+                ack_waits.push(AckWait {
+                    topic_position: responses.len(),
+                    partition_position: partition_responses.len(),
+                    receiver,
+                });
             }
             partition_responses.push(response);
         }
+
         responses.push(TopicProduceResponse {
             name: topic.name,
             topic_id: topic.topic_id,
@@ -112,48 +124,57 @@ pub(super) async fn handle(
     let mut response = ProduceResponse { responses, ..ProduceResponse::default() };
 
     if acks == Ok(Acks::None) {
-        return (reply_without_acks(&broker, &response), verification);
+        return (reply_without_acks(&broker, &response), waits);
     }
-    if waits.is_empty() {
+    if ack_waits.is_empty() {
         add_to_produce(&broker.image(), &context.connection.listener, &mut response);
-        return (Reply::Now(response), verification);
+        return (Reply::Now(response), waits);
     }
+
+    // Only the response waits for the acknowledgements: the connection's next request can start.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout;
     let acknowledged = Box::pin(async move {
-        wait_for_acks(&mut response, waits, deadline).await;
+        wait_for_acks(&mut response, ack_waits, deadline).await;
         add_to_produce(&broker.image(), &context.connection.listener, &mut response);
         response
     });
-    (Reply::Later(acknowledged), verification)
+    (Reply::Later(acknowledged), waits)
 }
 
 /// Takes the frame back from the decoded request, as one mutable slice per partition, in request
 /// order. Copies only if the frame is still shared.
 fn reclaim(frame: Bytes, request: &mut ProduceRequest) -> SmallVec<[Option<BytesMut>; 1]> {
-    let start = frame.as_ptr() as usize;
-    let ranges: SmallVec<[_; 1]> = request
-        .topic_data
-        .iter_mut()
-        .flat_map(|topic| &mut topic.partition_data)
-        .map(|partition| {
-            // An empty slice has no position in the frame, and is as invalid as null.
-            let records = partition.records.take().filter(|records| !records.is_empty())?;
-            let from = records.as_ptr() as usize - start;
-            Some(from..from + records.len())
-        })
-        .collect();
+    // The frame can become mutable only once the request holds no slice of it. Replace each slice
+    // with its position.
+    let frame_start = frame.as_ptr() as usize;
+    let mut ranges = SmallVec::<[Option<Range<usize>>; 1]>::new();
+    for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
+        // An empty slice has no position in the frame, and is as invalid as null.
+        let records = partition.records.take().filter(|records| !records.is_empty());
+        ranges.push(records.map(|records| {
+            let start = records.as_ptr() as usize - frame_start;
+            start..start + records.len()
+        }));
+    }
+
+    // Split the frame at those positions.
     let mut rest = frame.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
-    let mut at = 0;
-    let split = |range: Option<std::ops::Range<usize>>| {
-        let range = range?;
-        let _before = rest.split_to(range.start - at);
-        at = range.end;
-        Some(rest.split_to(range.len()))
-    };
-    ranges.into_iter().map(split).collect()
+    let mut rest_start = 0;
+    let mut batches = SmallVec::with_capacity(ranges.len());
+    for range in ranges {
+        let Some(range) = range else {
+            batches.push(None);
+            continue;
+        };
+        let _before_batch = rest.split_to(range.start - rest_start);
+        batches.push(Some(rest.split_to(range.len())));
+        rest_start = range.end;
+    }
+    batches
 }
 
+/// The partition that a batch is for. The request names its topic either by name or by id.
 struct Destination<'a> {
     topic: &'a protocol::TopicName,
     topic_id: protocol::TopicId,
@@ -178,9 +199,10 @@ fn authorize_topic(
     context: &RequestContext,
     topic: &TopicProduceData,
 ) -> Result<(), ErrorCode> {
-    let topic = match context.api_version >= TOPIC_ID_FROM {
-        true => TopicRef::Id(topic.topic_id),
-        false => TopicRef::Name(&topic.name),
+    let topic = if context.api_version >= TOPIC_ID_FROM {
+        TopicRef::Id(topic.topic_id)
+    } else {
+        TopicRef::Name(&topic.name)
     };
     authorize_named(broker, context, Operation::Write, topic)
 }
@@ -210,10 +232,12 @@ impl Appender<'_> {
         batch: Option<BytesMut>,
         verified: Verified,
     ) -> Result<AppendResult, RefusedBatch> {
+        // Only an idempotent producer's batches have sequences that show their order.
         let header = batch.as_ref().and_then(|batch| BatchHeader::parse(batch).ok());
         let Some(header) = header.filter(BatchHeader::has_producer_id) else {
             return self.try_append(destination, batch, verified, false).await;
         };
+
         let key = (
             destination.topic.clone(),
             destination.topic_id,
@@ -222,6 +246,7 @@ impl Appender<'_> {
         );
         let refused = || self.context.connection_state.refused_batches.lock();
         let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
+
         let appended = self.try_append(destination, batch, verified, follows_refused).await;
         match &appended {
             Ok(_) => refused().clear(&key),
@@ -244,16 +269,19 @@ impl Appender<'_> {
         follows_refused: bool,
     ) -> Result<AppendResult, RefusedBatch> {
         let Self { broker, context, acks, request_bytes } = *self;
+
         // As in Kafka, the transactional id is authorized before the topic.
         let unauthorized = ErrorCode::TransactionalIdAuthorizationFailed;
         if verified.as_ref().is_err_and(|refusal| refusal.error == unauthorized) {
             return Err(unauthorized.into());
         }
+
         let partition = writable_partition(broker, context, destination)?;
         let Some(batch) = batch else {
             let message = "Produce requests must contain one record batch a partition";
             return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
         };
+
         let terms = ProduceContext {
             zstd_allowed: context.api_version >= ZSTD_FROM,
             follows_refused,
@@ -275,51 +303,84 @@ fn writable_partition(
     destination: &Destination<'_>,
 ) -> Result<Arc<Partition>, RefusedBatch> {
     destination.authorized?;
-    let (partitions, image) = (&broker.replicas.partitions, broker.image());
-    let partition = match context.api_version >= TOPIC_ID_FROM {
-        true => partitions.by_id(&image, destination.topic_id, destination.partition)?,
-        false => partitions.by_name(&image, destination.topic, destination.partition)?,
+
+    let partitions = &broker.replicas.partitions;
+    let image = broker.image();
+    let partition = if context.api_version >= TOPIC_ID_FROM {
+        partitions.by_id(&image, destination.topic_id, destination.partition)?
+    } else {
+        partitions.by_name(&image, destination.topic, destination.partition)?
     };
-    let registry = (partition.topic().as_str() == ::metadata::SCHEMAS_TOPIC)
-        .then(|| image.registry_broker())
-        .flatten();
-    if is_internal(partition.topic()) || registry.is_some() {
+
+    // While the built-in schema registry is on, its topic is protected like an internal one: a
+    // second registry that wrote to it would give out the same ids.
+    let is_schemas_topic = partition.topic().as_str() == ::metadata::SCHEMAS_TOPIC;
+    let registry_broker = if is_schemas_topic { image.registry_broker() } else { None };
+    if is_internal(partition.topic()) || registry_broker.is_some() {
         if context.client_id.as_deref() != Some(ADMIN_CLIENT) {
-            // Two registries would give out one id twice.
-            let message = registry.map(|id| format!("Only the built-in registry writes to this topic while a broker such as {id} has ottla.registry.listener."));
+            let message = registry_broker.map(|id| {
+                format!(
+                    "Only the built-in registry writes to this topic while a broker such as {id} \
+                     has ottla.registry.listener."
+                )
+            });
             return Err(RefusedBatch { message, ..ErrorCode::InvalidTopicException.into() });
         }
-        // Any client can claim that id, and these records set the offsets of every group and the
-        // state of every transaction. Write on all topics must not grant that.
+
+        // Any client can claim that client id, and these records set the offsets of every group and
+        // the state of every transaction. Write on all topics must not be enough for that.
         if !context.allows(broker, Operation::Alter, Resource::Cluster) {
             return Err(ErrorCode::TopicAuthorizationFailed.into());
         }
     }
-    match image.mirrors().topic(partition.key().0).filter(|mirror| !mirror.is_stopped) {
+
+    // A mirror topic is read-only until its mirroring is stopped.
+    let (topic_id, _) = partition.key();
+    match image.mirrors().topic(topic_id).filter(|mirror| !mirror.is_stopped) {
         Some(mirror) => Err(RefusedBatch::read_only(mirror)),
         None => Ok(partition),
     }
 }
 
-/// Catches up with the controller if the request is for a read-only mirror topic. Clients do not retry that refusal,
-/// and may have learned of a promotion before this broker.
+/// Catches up with the controller if the request is for a read-only mirror topic. Clients do not
+/// retry that refusal, and may have learned of the topic's promotion before this broker.
 async fn confirm_read_only(broker: &Broker, context: &RequestContext, request: &ProduceRequest) {
     let image = broker.cluster.metadata.owned_image();
-    let mut ids = request.topic_data.iter().filter_map(|topic| {
-        let by_name = || Some(image.topics().get(topic.name.as_str())?.id);
-        if context.api_version >= TOPIC_ID_FROM { Some(topic.topic_id) } else { by_name() }
+    let mut topic_ids = request.topic_data.iter().filter_map(|topic| {
+        if context.api_version >= TOPIC_ID_FROM {
+            Some(topic.topic_id)
+        } else {
+            Some(image.topics().get(topic.name.as_str())?.id)
+        }
     });
-    if ids.any(|id| image.mirrors().is_read_only(id)) {
+
+    if topic_ids.any(|id| image.mirrors().is_read_only(id)) {
         let _unconfirmed = broker.read_barrier.wait_unless_quorum_is_down(Instant::now()).await;
     }
 }
 
+/// Receives the final error code of an append whose acknowledgement is pending.
 type AckReceiver = oneshot::Receiver<ErrorCode>;
+
+/// An append that awaits its acknowledgement, and the position of its entry in the response.
+struct AckWait {
+    topic_position: usize,
+    partition_position: usize,
+    receiver: AckReceiver,
+}
+
+type AckWaits = SmallVec<[AckWait; 1]>;
+
+/// A partition's entry in the response. It is provisional while `ack` is pending.
+struct PartitionOutcome {
+    response: PartitionProduceResponse,
+    ack: Option<AckReceiver>,
+}
 
 fn respond(
     index: PartitionIndex,
     appended: Result<AppendResult, RefusedBatch>,
-) -> (PartitionProduceResponse, Option<AckReceiver>) {
+) -> PartitionOutcome {
     match appended {
         Ok(AppendResult {
             appended: AppendInfo { base_offset, log_append_time, log_start_offset },
@@ -332,7 +393,7 @@ fn respond(
                 log_start_offset,
                 ..PartitionProduceResponse::default()
             };
-            (response, wait)
+            PartitionOutcome { response, ack: wait }
         }
         Err(RefusedBatch { error, message, records }) => {
             let record_error = |RecordError { index, message }| BatchIndexAndErrorMessage {
@@ -347,19 +408,21 @@ fn respond(
                 record_errors: records.into_iter().map(record_error).collect(),
                 ..PartitionProduceResponse::default()
             };
-            (response, None)
+            PartitionOutcome { response, ack: None }
         }
     }
 }
 
 /// With acks=0 there is no response, so an error closes the connection, as in Kafka.
 fn reply_without_acks(broker: &Broker, response: &ProduceResponse) -> Reply<ProduceResponse> {
+    // The connection counts only the errors of responses that it sends, so these are counted here.
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     let mut first_error = None;
     for error in partitions.map(|partition| partition.error_code).filter(|error| !error.is_none()) {
         broker.metrics.requests.record_errors(ApiKey::Produce, error, 1);
         first_error.get_or_insert(error);
     }
+
     match first_error {
         None => Reply::None,
         Some(error) => Reply::Close(format!("Produce with acks=0 failed: {error}")),
@@ -367,30 +430,30 @@ fn reply_without_acks(broker: &Broker, response: &ProduceResponse) -> Reply<Prod
 }
 
 /// Waits for the acknowledgement of each append, until the request's timeout.
-async fn wait_for_acks(
-    response: &mut ProduceResponse,
-    waits: SmallVec<[(usize, usize, AckReceiver); 1]>,
-    deadline: Instant,
-) {
+async fn wait_for_acks(response: &mut ProduceResponse, ack_waits: AckWaits, deadline: Instant) {
     let timer = sleep_until(deadline);
     tokio::pin!(timer);
     let mut timed_out = false;
-    for (topic, partition, mut wait) in waits {
+
+    for AckWait { topic_position, partition_position, mut receiver } in ack_waits {
         let error = if timed_out {
-            wait.try_recv().unwrap_or(ErrorCode::RequestTimedOut)
+            // An append that is already acknowledged still succeeds.
+            receiver.try_recv().unwrap_or(ErrorCode::RequestTimedOut)
         } else {
             tokio::select! {
                 biased;
                 // A dropped sender means that this broker no longer hosts the partition.
-                error = &mut wait => error.unwrap_or(ErrorCode::NotLeaderOrFollower),
+                error = &mut receiver => error.unwrap_or(ErrorCode::NotLeaderOrFollower),
                 () = &mut timer => {
                     timed_out = true;
                     ErrorCode::RequestTimedOut
                 }
             }
         };
+
         if !error.is_none() {
-            let partition_response = &mut response.responses[topic].partition_responses[partition];
+            let topic_response = &mut response.responses[topic_position];
+            let partition_response = &mut topic_response.partition_responses[partition_position];
             partition_response.error_code = error;
             partition_response.base_offset = Offset(-1);
             partition_response.log_append_time_ms = Timestamp(-1);

@@ -6,7 +6,8 @@
 //! the connection stops reading requests, and eventually times out.
 //!
 //! Until a connection has logged in, it has a deadline, and reads a request only after the previous
-//! response is sent. A frame behind a login therefore gets the limits that the login has earned.
+//! response is sent. A request that is pipelined behind a successful login is therefore read with
+//! the limits of an authenticated connection.
 //!
 //! The connection holds the [`RequestTrace`] of each request, so that a request is also measured if
 //! its client gives up. It reuses the clock reads of its timeouts where it can.
@@ -24,7 +25,7 @@ use tokio::{
 };
 
 use super::{
-    ConnectionContext, EncodedResponse, Handler, Handling, ListenerKind, Outcome, SocketServer,
+    ConnectionContext, EncodedResponse, Handler, ListenerKind, Outcome, SocketServer,
     frame_reader::{Frame, FrameError, FrameReader},
     response_writer::ResponseWriter,
 };
@@ -61,10 +62,12 @@ pub(super) struct Connection<H> {
     idle_max: Duration,
     frames: FrameReader<ReadHalf<Stream>>,
     writer: ResponseWriter<WriteHalf<Stream>, RequestTrace>,
-    /// Each frame with the time at which its last byte was read.
-    read_ahead: VecDeque<(Frame, Instant)>,
-    starting: Option<(Handling, RequestTrace)>,
-    pending_responses: VecDeque<(BoxFuture<'static, EncodedResponse>, RequestTrace)>,
+    /// The requests that are read but not yet started.
+    read_ahead: VecDeque<ReceivedFrame>,
+    /// The one request whose handler is running.
+    starting: Option<InFlight<(Outcome, Waits)>>,
+    /// The responses that are deferred, or queued behind a deferred one, in request order.
+    pending_responses: VecDeque<InFlight<EncodedResponse>>,
     /// Present while a quota keeps requests from starting. The connection is then not idle.
     mute: Option<BoxFuture<'static, ()>>,
     /// When the last long poll ended. A request that the client sent behind it is timed from then.
@@ -83,6 +86,18 @@ pub(super) struct Connection<H> {
     login_deadline: Option<Instant>,
 }
 
+struct ReceivedFrame {
+    frame: Frame,
+    /// When the frame's last byte was read.
+    received: Instant,
+}
+
+/// A started request: the future of its current stage, and its trace.
+struct InFlight<T> {
+    future: BoxFuture<'static, T>,
+    trace: RequestTrace,
+}
+
 impl<H: Handler> Connection<H> {
     pub(super) fn new(
         server: &SocketServer,
@@ -94,15 +109,21 @@ impl<H: Handler> Connection<H> {
         let (read, write) = tokio::io::split(stream);
         let ConnectionContext { peer, kind, .. } = context;
         let idle_max = server.config.connections_max_idle;
+
+        // A broker listener has a reserve of memory for requests that must not wait behind producers.
         let request_memory = server.request_memory(kind).clone();
-        let reserve = (kind == ListenerKind::Broker).then(|| server.request_reserve.clone());
+        let reserve =
+            if kind == ListenerKind::Broker { Some(server.request_reserve.clone()) } else { None };
         let mut frames = FrameReader::new(read, server.request_bytes_max(kind), request_memory)
             .with_reserve(reserve);
+
+        // Until it has logged in, a client has its own size limit and a separate memory budget.
         let handler = new_handler(context);
         let login = handler.login_limits();
         if let Some(login) = login {
             frames.begin_login(login.request_bytes_max, server.login_memory(kind).clone());
         }
+
         Self {
             handler,
             peer,
@@ -156,6 +177,7 @@ impl<H: Handler> Connection<H> {
             }
             Err(CloseReason::Io(error)) => debug!(%peer, %error, "connection lost"),
         }
+
         self.abandon_requests();
         self.handler.closed();
     }
@@ -163,51 +185,64 @@ impl<H: Handler> Connection<H> {
     /// Reports the started requests whose response was not sent.
     fn abandon_requests(&mut self) {
         let now = Instant::now();
-        let pending = self.pending_responses.drain(..).map(|(_, trace)| trace);
-        let starting = self.starting.take().map(|(_, trace)| trace);
+        let pending = self.pending_responses.drain(..).map(|request| request.trace);
+        let starting = self.starting.take().map(|request| request.trace);
         let traces = self.writer.take_unsent_tags().chain(pending).chain(starting);
         for request in traces.filter_map(|trace| trace.abandon(now)) {
             self.handler.completed(&request);
         }
     }
 
+    /// The connection's event loop. Returns `Ok` if the client closes it, it is idle for too long, or
+    /// the node shuts down.
     async fn serve(&mut self, shutdown: &Shutdown) -> Result<(), CloseReason> {
-        // Both outlive the loop's passes, since renewing either takes a lock that all connections share.
-        let (mut shutdown_requested, mut timer) = (pin!(shutdown.requested()), Timer::default());
+        // Both are created once, since renewing either takes a lock that all connections share.
+        let mut shutdown_requested = pin!(shutdown.requested());
+        let mut timer = Timer::default();
+
         loop {
             self.start_next();
+            // A large frame would only hold memory while its request cannot start.
             self.frames.pause_large_frames(!self.may_start());
+
+            // Serve a request that is already readable first, so that one write sends both responses.
             if self.should_coalesce()
                 && let Some(frame) = self.frames.next().now_or_never()
             {
                 self.on_frame(frame)?;
                 continue;
             }
+
+            // Once reading has ended, the connection closes after its last response.
             if !self.is_reading && !self.is_busy() {
                 return self.close_reason.take().map_or(Ok(()), Err);
             }
-            let (ends_at, may_read) = (self.deadline(), self.may_read());
+
+            let ends_at = self.deadline();
+            let may_read = self.may_read();
             let handler = &self.handler;
             let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
+
+            // The branches are in order of priority: started requests progress before more are read.
             tokio::select! {
                 biased;
                 () = &mut shutdown_requested, if self.is_reading => self.is_reading = false,
                 (outcome, waits) = poll_in_place(&mut self.starting), if self.starting.is_some() => {
-                    let (_, trace) = self.starting.take().expect("it was just polled");
+                    let trace = self.starting.take().expect("it was just polled").trace;
                     self.on_started(outcome, waits, trace);
                 }
                 response = await_front(&mut self.pending_responses),
                     if !self.pending_responses.is_empty() && self.writer.has_capacity() =>
                 {
-                    let (_, trace) = self.pending_responses.pop_front().expect("it was just polled");
+                    let trace = self.pending_responses.pop_front().expect("it was just polled").trace;
                     self.send(response, trace, Instant::now());
                 }
                 written = self.writer.write(on_sent), if self.writer.is_busy() => self.on_written(written)?,
                 () = await_unmute(&mut self.mute, shutdown), if self.mute.is_some() => self.on_unmuted(),
                 frame = self.frames.next(), if may_read => self.on_frame(frame)?,
                 () = timer.sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
-                    let is_late = ends_at == self.login_deadline;
-                    return if is_late { Err(CloseReason::LoginTimeout) } else { Ok(()) };
+                    let is_login_late = ends_at == self.login_deadline;
+                    return if is_login_late { Err(CloseReason::LoginTimeout) } else { Ok(()) };
                 }
             }
         }
@@ -230,8 +265,14 @@ impl<H: Handler> Connection<H> {
     /// When the connection is closed: for lack of a login, after the client's close, or as idle.
     fn deadline(&self) -> Option<Instant> {
         let is_idle = !self.is_busy() && self.frames.is_between_frames();
-        let closes_at = self.closes_at.or_else(|| is_idle.then(|| self.idle_since + self.idle_max));
-        [closes_at.filter(|_| self.mute.is_none()), self.login_deadline].into_iter().flatten().min()
+        let closes_at = match self.closes_at {
+            None if is_idle => Some(self.idle_since + self.idle_max),
+            closes_at => closes_at,
+        };
+
+        // A mute suspends those two timeouts, but not that of the login.
+        let closes_at = closes_at.filter(|_| self.mute.is_none());
+        [closes_at, self.login_deadline].into_iter().flatten().min()
     }
 
     fn on_written(&mut self, written: std::io::Result<()>) -> Result<(), CloseReason> {
@@ -255,7 +296,9 @@ impl<H: Handler> Connection<H> {
 
     fn on_frame(&mut self, frame: Result<Option<Frame>, FrameError>) -> Result<(), CloseReason> {
         self.idle_since = Instant::now();
+
         match frame {
+            // The frame is refused, but the earlier requests still get their responses.
             Err(
                 error @ (FrameError::Oversized { .. }
                 | FrameError::OversizedLogin { .. }
@@ -269,8 +312,9 @@ impl<H: Handler> Connection<H> {
             Err(error) => return Err(CloseReason::Frame(error)),
             Ok(Some(frame)) => {
                 self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
-                self.read_ahead.push_back((frame, self.idle_since));
+                self.read_ahead.push_back(ReceivedFrame { frame, received: self.idle_since });
             }
+            // The client has closed its side, and may still read the responses.
             Ok(None) => {
                 self.is_reading = false;
                 self.closes_at = Some(self.idle_since + DRAIN_TIME_MAX);
@@ -286,21 +330,26 @@ impl<H: Handler> Connection<H> {
             && self.writer.has_capacity()
     }
 
+    /// Starts the oldest request that was read, if the connection can take another.
     fn start_next(&mut self) {
-        if self.may_start()
-            && let Some((frame, received)) = self.read_ahead.pop_front()
-        {
-            let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
-            let now = Instant::now();
-            match self.handler.start(frame, received) {
-                Ok((request, handling)) => {
-                    self.starting = Some((handling, RequestTrace::start(request, queued, now)));
-                }
-                Err(reason) => self.refuse(reason),
+        if !self.may_start() {
+            return;
+        }
+        let Some(ReceivedFrame { frame, received }) = self.read_ahead.pop_front() else { return };
+
+        // The wait behind the client's own long poll does not count as queue time.
+        let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
+        let now = Instant::now();
+        match self.handler.start(frame, received) {
+            Ok((request, handling)) => {
+                let trace = RequestTrace::start(request, queued, now);
+                self.starting = Some(InFlight { future: handling, trace });
             }
+            Err(reason) => self.refuse(reason),
         }
     }
 
+    /// Acts on the outcome of a handler that has returned.
     fn on_started(&mut self, outcome: Outcome, waits: Waits, mut trace: RequestTrace) {
         let now = Instant::now();
         trace.handled(waits, now);
@@ -308,25 +357,32 @@ impl<H: Handler> Connection<H> {
         if !waits.requested.is_zero() {
             self.long_poll_ended = Some(now);
         }
-        if self.login_deadline.is_some() && self.handler.login_limits().is_none() {
+
+        let has_just_logged_in =
+            self.login_deadline.is_some() && self.handler.login_limits().is_none();
+        if has_just_logged_in {
             self.login_deadline = None;
             self.frames.end_login();
         }
+
         if matches!(outcome, Outcome::Last(_)) {
             self.is_reading = false;
             self.read_ahead.clear();
         }
+
         match outcome {
             Outcome::Response(response) | Outcome::Last(Some(response))
                 if self.pending_responses.is_empty() =>
             {
                 self.send(response, trace, now);
             }
+            // A ready response must not overtake a deferred one.
             Outcome::Response(response) | Outcome::Last(Some(response)) => {
                 trace.responded(now);
-                self.pending_responses.push_back((Box::pin(std::future::ready(response)), trace));
+                let future: BoxFuture<'static, _> = Box::pin(std::future::ready(response));
+                self.pending_responses.push_back(InFlight { future, trace });
             }
-            Outcome::Later(response) => self.pending_responses.push_back((response, trace)),
+            Outcome::Later(future) => self.pending_responses.push_back(InFlight { future, trace }),
             Outcome::Nothing | Outcome::Last(None) => self.handler.completed(&trace.complete(now)),
             Outcome::Close(reason) => {
                 self.handler.completed(&trace.complete(now));
@@ -338,8 +394,12 @@ impl<H: Handler> Connection<H> {
     /// The time for which the connection was muted counts towards no timeout and no request.
     fn on_unmuted(&mut self) {
         let now = Instant::now();
-        (self.mute, self.idle_since, self.long_poll_ended) = (None, now, Some(now));
-        self.closes_at = self.closes_at.map(|_| now + DRAIN_TIME_MAX);
+        self.mute = None;
+        self.idle_since = now;
+        self.long_poll_ended = Some(now);
+        if self.closes_at.is_some() {
+            self.closes_at = Some(now + DRAIN_TIME_MAX);
+        }
     }
 
     fn send(&mut self, response: EncodedResponse, mut trace: RequestTrace, now: Instant) {
@@ -374,14 +434,16 @@ async fn await_unmute(mute: &mut Option<BoxFuture<'static, ()>>, shutdown: &Shut
     }
 }
 
-async fn await_front<T>(queue: &mut VecDeque<(BoxFuture<'static, T>, RequestTrace)>) -> T {
-    queue.front_mut().expect("the branch is off while the queue is empty").0.as_mut().await
+/// Awaits the oldest future in `queue`, which stays there if this call is cancelled.
+async fn await_front<T>(queue: &mut VecDeque<InFlight<T>>) -> T {
+    let front = queue.front_mut().expect("the branch is off while the queue is empty");
+    front.future.as_mut().await
 }
 
 /// Polls the future in `slot`, which stays there if this call is cancelled.
-async fn poll_in_place<T>(slot: &mut Option<(BoxFuture<'static, T>, RequestTrace)>) -> T {
+async fn poll_in_place<T>(slot: &mut Option<InFlight<T>>) -> T {
     poll_fn(|cx| match slot {
-        Some((future, _)) => future.as_mut().poll(cx),
+        Some(request) => request.future.as_mut().poll(cx),
         None => Poll::Pending,
     })
     .await

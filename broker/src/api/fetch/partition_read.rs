@@ -31,12 +31,14 @@ use crate::api::{
 /// The last version whose clients do not refresh their metadata on KAFKA_STORAGE_ERROR.
 const WITHOUT_STORAGE_ERRORS_UP_TO: i16 = 5;
 
+/// The result of reading one partition in one pass.
 pub(super) struct PartitionResult {
     /// `None` if the read failed.
     pub(super) partition: Option<Arc<Partition>>,
     /// Lacks the records, which [`PartitionResult::into_data`] adds.
     pub(super) data: PartitionData,
     pub(super) batches: StoredBatches,
+    /// The offsets for the session to cache. `None` after an error or a divergence.
     pub(super) offsets: Option<CachedOffsets>,
     /// The offset up to which this fetch may read.
     pub(super) readable_end: Offset,
@@ -76,7 +78,8 @@ pub(super) struct ReadLimits {
 
 impl<'a> Fetch<'a> {
     fn partition(&self, requested: &FetchPartition) -> Result<Arc<Partition>, ErrorCode> {
-        let (hosted, image) = (&self.broker.replicas.partitions, self.broker.image());
+        let hosted = &self.broker.replicas.partitions;
+        let image = self.broker.image();
         match &requested.topic {
             FetchTopic::Id(id) => hosted.by_id(&image, *id, requested.partition),
             FetchTopic::Name(name) => hosted.by_name(&image, name, requested.partition),
@@ -93,6 +96,7 @@ impl<'a> Fetch<'a> {
         if self.follower.is_some() || !self.broker.authorizer.is_enabled() {
             return Ok(());
         }
+
         let named = match topic {
             FetchTopic::Id(id) => TopicRef::Id(*id),
             FetchTopic::Name(name) => TopicRef::Name(name),
@@ -101,6 +105,7 @@ impl<'a> Fetch<'a> {
         *checked.entry(topic).or_insert_with(check)
     }
 
+    /// Reads one partition, for a follower or for a consumer.
     pub(super) async fn read_partition(
         &self,
         requested: &FetchPartition,
@@ -123,9 +128,11 @@ impl<'a> Fetch<'a> {
             last_fetched_epoch: requested.last_fetched_epoch,
             shortcuts: ReadShortcuts::new(&self.broker.config, self.context.connection.sends_files),
         };
+
         if let Some(follower) = self.follower {
             return self.read_for_follower(&partition, spec, requested, follower, throttles).await;
         }
+
         match self.read_for_consumer(&partition, spec, requested).await {
             Err(ErrorCode::OffsetOutOfRange)
                 if partition.leader_log_start_offset() < Some(spec.offset)
@@ -141,6 +148,7 @@ impl<'a> Fetch<'a> {
         }
     }
 
+    /// Locates the records under the partition lock, and reads them outside it.
     pub(super) async fn read_bytes(
         &self,
         partition: &Arc<Partition>,
@@ -157,20 +165,27 @@ impl<'a> Fetch<'a> {
             start_reason,
             records,
         } = read;
+
         if may_join_isr {
             self.broker.replicas.alter_partition.schedule_isr_check(partition);
         }
-        let (mut pending, mut is_stalled) = (None, false);
+
+        // A download from the bucket or a stalled disk leaves this partition without records, so
+        // that the other partitions of the fetch need not wait for it.
+        let mut pending = None;
+        let mut is_stalled = false;
         let mut records = match records {
-            Some(LocatedRecords::Remote(read)) => partition
-                .try_read_remote(&read)?
-                .map_err(|it| pending = Some(it))
-                .unwrap_or_default(),
+            Some(LocatedRecords::Remote(read)) => match partition.try_read_remote(&read)? {
+                Ok(cached) => cached,
+                Err(download) => {
+                    pending = Some(download);
+                    Records::default()
+                }
+            },
             Some(located) => {
-                let (reading, memory) = (
-                    pin!(partition.read_records(located)),
-                    &self.broker.socket_server.response_memory,
-                );
+                let reading = pin!(partition.read_records(located));
+                let memory = &self.broker.socket_server.response_memory;
+                // Only a consumer gives up on a stalled disk, and only while memory is low.
                 let read = match self.follower {
                     Some(_) => Some(reading.await),
                     None => {
@@ -182,25 +197,30 @@ impl<'a> Fetch<'a> {
             }
             None => Records::default(),
         };
+
         // Skip the empty batches that compaction leaves. Followers need them, but some consumers,
         // such as KafkaJS, advance only past a record.
         while self.follower.is_none()
             && let Some(next) = records.batches.end_if_all_empty()
             && next < readable_end
         {
-            match partition.read_more(spec, next..readable_end).await? {
-                more if more.batches.size_in_bytes() == 0 => break,
-                more => records = more,
+            let more = partition.read_more(spec, next..readable_end).await?;
+            if more.batches.size_in_bytes() == 0 {
+                break;
             }
+            records = more;
         }
+
         sometimes!("a fetch spans an aborted transaction", !records.aborted.is_empty());
         sometimes!(
             "a fetch spans an aborted transaction while another is open",
             !records.aborted.is_empty() && offsets.last_stable_offset < offsets.high_watermark
         );
-        let diverging_epoch = diverging.map_or_else(EpochEndOffset::default, |(epoch, end)| {
-            EpochEndOffset { epoch, end_offset: end }
-        });
+
+        let diverging_epoch = match diverging {
+            Some((epoch, end_offset)) => EpochEndOffset { epoch, end_offset },
+            None => EpochEndOffset::default(),
+        };
         let data = PartitionData {
             partition_index: requested.partition,
             high_watermark: offsets.high_watermark,
@@ -211,24 +231,31 @@ impl<'a> Fetch<'a> {
                 .then_some(records.aborted),
             preferred_read_replica: BrokerId(-1),
             tombstones_removed_before: tombstones_removed_before.unwrap_or_default(),
-            log_start_reason: start_reason.map_or(0, |it| it as i8),
+            log_start_reason: start_reason.map_or(0, |reason| reason as i8),
             ..PartitionData::default()
         };
-        let partition = Some(Arc::clone(partition));
-        // A diverging fetcher truncates and ignores these offsets, so the session must not cache
-        // them.
-        let offsets = diverging.is_none().then_some(offsets);
-        let throttling =
-            if pending.is_some() || is_stalled { Throttling::HeldBack } else { Throttling::None };
-        let batches = records.batches;
-        Ok(PartitionResult { partition, data, batches, offsets, readable_end, throttling, pending })
+
+        let is_held_back = pending.is_some() || is_stalled;
+        Ok(PartitionResult {
+            partition: Some(Arc::clone(partition)),
+            data,
+            batches: records.batches,
+            // A diverging fetcher truncates and ignores these offsets, so the session must not
+            // cache them.
+            offsets: diverging.is_none().then_some(offsets),
+            readable_end,
+            throttling: if is_held_back { Throttling::HeldBack } else { Throttling::None },
+            pending,
+        })
     }
 
+    /// The result of a failed read, with the hints that help a follower to recover from it.
     pub(super) fn error_result(
         &self,
         requested: &FetchPartition,
         error_code: ErrorCode,
     ) -> PartitionResult {
+        // An old client gets an error that makes it refresh its metadata.
         let error_code = match error_code {
             ErrorCode::KafkaStorageError
                 if self.context.api_version <= WITHOUT_STORAGE_ERRORS_UP_TO =>
@@ -238,17 +265,24 @@ impl<'a> Fetch<'a> {
             other => other,
         };
         let mut data = failure(requested.partition, error_code);
+
         if error_code == ErrorCode::OffsetOutOfRange && self.follower.is_some() {
             // The log start offset saves the follower a ListOffsets request.
-            let start = self.partition(requested).ok().and_then(|at| at.leader_log_start_offset());
+            let start = self
+                .partition(requested)
+                .ok()
+                .and_then(|partition| partition.leader_log_start_offset());
             data.log_start_offset = start.unwrap_or(data.log_start_offset);
         }
         if error_code == ErrorCode::OffsetMovedToTieredStorage {
             let offsets = requested.log_start_offset..requested.fetch_offset;
             let log = FollowerLog { offsets, last_epoch: requested.last_fetched_epoch };
-            data.tiered_start =
-                self.partition(requested).ok().and_then(|at| at.encoded_follower_start(&log));
+            data.tiered_start = self
+                .partition(requested)
+                .ok()
+                .and_then(|partition| partition.encoded_follower_start(&log));
         }
+
         PartitionResult {
             partition: None,
             data,
@@ -261,6 +295,7 @@ impl<'a> Fetch<'a> {
     }
 }
 
+/// The response's entry for a partition that has an error.
 pub(super) fn failure(partition_index: PartitionIndex, error_code: ErrorCode) -> PartitionData {
     PartitionData {
         partition_index,

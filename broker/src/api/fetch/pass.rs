@@ -1,6 +1,10 @@
 //! The passes of a fetch over its partitions, the wait between two passes, and the response.
 //!
 //! With a session, a pass reads only the partitions that are due: see `SessionPartitions`.
+//!
+//! A response's first batch ignores the size limits, so a consumer reserves memory for it before it
+//! reads. That reservation is a *turn* (`MemoryBudget::take_turn`). When the response memory is
+//! exhausted, consumers queue for their turns.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -16,12 +20,12 @@ use protocol::{
 };
 use replica_manager::{
     fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
-    partition::{FetchOrigin, FetchWaiter, Reader},
+    partition::{FetchOrigin, FetchWaiter, PendingRead, Reader},
 };
 use tokio::time::Instant;
 
 use super::{
-    Fetch,
+    Fetch, Fetched,
     partition_read::{PartitionResult, ReadLimits},
     throttling::{PassThrottles, Throttling},
     wait::Wakeup,
@@ -51,6 +55,19 @@ pub(super) struct ReadPass<'a> {
     throttles: PassThrottles<'a>,
 }
 
+impl ReadPass<'_> {
+    /// Takes the downloads from the bucket that this pass has started.
+    fn take_downloads(&mut self) -> Vec<PendingRead> {
+        let mut downloads = Vec::new();
+        for result in &mut self.results {
+            if let Some(download) = result.pending.take() {
+                downloads.push(download);
+            }
+        }
+        downloads
+    }
+}
+
 impl<'a> Fetch<'a> {
     /// Reads until `min_bytes` are available, an immediate response is required, or the deadline
     /// passes.
@@ -63,62 +80,82 @@ impl<'a> Fetch<'a> {
         let sent_after = self.session_context.sent_after;
         let mut follower_to_update =
             self.follower.map(|follower| FetchOrigin { follower, sent_after });
-        let (mut has_reread, mut has_waited, mut has_waited_for_bucket) = (false, false, false);
+        let mut has_reread = false;
+        let mut has_waited = false;
+        let mut has_waited_for_bucket = false;
         let mut needs_turn = false;
+
         loop {
             let bytes_min = i64::try_from(self.limits.bytes_min).expect("a message's size");
             let waiter = FetchWaiter::new(bytes_min);
             let partitions = self.session_context.begin_pass(self.scope(), &waiter)?;
-            let skips_turn =
-                !std::mem::take(&mut needs_turn) && self.free_bytes() < MemoryBudget::TURN_BYTES;
+
+            // While memory is short, first try a small read without a turn, so that a consumer at
+            // the log end does not queue behind slow ones. It queues only if its batch does not fit.
+            let skips_turn = !needs_turn && self.free_bytes() < MemoryBudget::TURN_BYTES;
             let mut pass =
                 self.read(partitions, follower_to_update.take(), skips_turn, waits).await;
-            if skips_turn && self.lacks_first_batch(&pass) {
-                needs_turn = true;
+            needs_turn = skips_turn && self.lacks_first_batch(&pass);
+            if needs_turn {
                 continue;
             }
+
             if has_waited && bug!(ParkedFetchOmitsAbortedList) {
-                pass.results.iter_mut().for_each(|read| read.data.aborted_transactions = None);
+                for result in &mut pass.results {
+                    result.data.aborted_transactions = None;
+                }
             }
-            let enough = pass.bytes >= self.limits.bytes_min || self.has_unread_records(&pass);
-            if enough || pass.urgent || self.session_context.is_empty {
+
+            let has_enough = pass.bytes >= self.limits.bytes_min || self.has_unread_records(&pass);
+            if has_enough || pass.urgent || self.session_context.is_empty {
                 return Ok(pass);
             }
+
+            // A download from the bucket may extend the deadline, once. Unlike in Kafka,
+            // `remote.fetch.max.wait.ms` never shortens the client's wait.
             let parked_at = Instant::now();
-            let pending: Vec<_> =
-                pass.results.iter_mut().filter_map(|read| read.pending.take()).collect();
-            // Unlike in Kafka, `remote.fetch.max.wait.ms` never shortens the client's wait.
-            if let Some(first) = pending.first()
-                && !std::mem::replace(&mut has_waited_for_bucket, true)
-            {
+            let downloads = pass.take_downloads();
+            if !has_waited_for_bucket && let Some(first) = downloads.first() {
+                has_waited_for_bucket = true;
                 deadline = deadline.max(parked_at + first.wait_max);
             }
-            let left = deadline.saturating_duration_since(parked_at);
-            if left.is_zero() || self.broker.shutdown.draining.is_requested() {
+
+            let time_left = deadline.saturating_duration_since(parked_at);
+            if time_left.is_zero() || self.broker.shutdown.draining.is_requested() {
                 return Ok(pass);
             }
+
+            // The bytes already read count towards `min_bytes`. An append since the read shows as a
+            // different end offset, and triggers another read.
             waiter.progress(pass.bytes);
-            // An append since the read shows as a different end offset, and triggers another read.
-            let changed = self.register_waiter(&waiter, &pass);
-            let until_admitted = pass.throttles.retry_after.map_or(left, |pause| pause.min(left));
+            let has_changed = self.register_waiter(&waiter, &pass);
+            let until_admitted =
+                pass.throttles.retry_after.map_or(time_left, |pause| pause.min(time_left));
+
             // Release the records and their memory permit while waiting; the next pass reads them
             // again.
             drop(pass);
-            if changed && !std::mem::replace(&mut has_reread, true) {
+
+            // The first change is read at once. After that, a fetch under constant appends reads at
+            // most once per `READING_INTERVAL`.
+            if has_changed && !has_reread {
+                has_reread = true;
                 continue;
             }
+            let wait =
+                if has_changed { until_admitted.min(READING_INTERVAL) } else { until_admitted };
+
             has_waited = true;
-            // Under constant appends, read at most once per `READING_INTERVAL`.
-            let wait = if changed { until_admitted.min(READING_INTERVAL) } else { until_admitted };
-            if self.wait(&waiter, pending, parked_at + wait.max(WAIT_MIN)).await
-                == Wakeup::HighWatermark
-            {
+            let wakeup = self.wait(&waiter, downloads, parked_at + wait.max(WAIT_MIN)).await;
+            if wakeup == Wakeup::HighWatermark {
+                // The follower must learn the high watermark now, so the next pass does not wait.
                 deadline = parked_at;
             }
-            // A wake-up after the deadline is the node's delay, and not the client's request.
+
+            // Time past the deadline is this node's delay, and not a wait that the client requested.
             let parked = parked_at.elapsed();
             waits.remote += parked;
-            waits.requested += parked.min(left);
+            waits.requested += parked.min(time_left);
         }
     }
 
@@ -140,20 +177,23 @@ impl<'a> Fetch<'a> {
         }
     }
 
-    /// Registers the waiter with each partition that `pass` has read. Returns whether one of them has
-    /// changed since.
+    /// Registers the waiter with each partition that `pass` has read. Stops and returns true if one
+    /// of them has changed since.
     fn register_waiter(&self, waiter: &Arc<FetchWaiter>, pass: &ReadPass<'_>) -> bool {
-        self.readable(pass).any(|(requested, result)| {
-            result.partition.as_ref().is_some_and(|partition| {
-                partition.register_waiter(
-                    waiter,
-                    self.limits.isolation,
-                    self.served_by,
-                    result.readable_end,
-                    requested.high_watermark,
-                )
-            })
-        })
+        for (requested, result) in self.readable(pass) {
+            let Some(partition) = &result.partition else { continue };
+            let has_changed = partition.register_waiter(
+                waiter,
+                self.limits.isolation,
+                self.served_by,
+                result.readable_end,
+                requested.high_watermark,
+            );
+            if has_changed {
+                return true;
+            }
+        }
+        false
     }
 
     /// The partitions that no throttle holds back. The others neither end nor interrupt the wait.
@@ -179,6 +219,7 @@ impl<'a> Fetch<'a> {
         first.is_some_and(|(_, result)| result.batches.size_in_bytes() == 0)
     }
 
+    /// Reads each partition once, within the fetch's limits and the free response memory.
     async fn read(
         &self,
         partitions: Cow<'a, [FetchPartition]>,
@@ -187,79 +228,84 @@ impl<'a> Fetch<'a> {
         waits: &mut Waits,
     ) -> ReadPass<'a> {
         let memory = &self.broker.socket_server.response_memory;
-        let mut first_batch = match self.follower {
+        // The turn is held until the first batch is read. A follower never waits for one.
+        let mut turn = match self.follower {
             Some(_) => Some(MemoryPermit::default()),
             None if skips_turn => None,
             None => memory.take_turn(Duration::ZERO).await,
         };
+
         let started_at = Instant::now();
         let mut pass = ReadPass {
             results: Vec::with_capacity(partitions.len()),
             partitions,
             bytes: 0,
             permit: MemoryPermit::default(),
-            urgent: first_batch.is_none() && !skips_turn,
+            // A consumer whose wait for a turn has timed out does not wait again.
+            urgent: turn.is_none() && !skips_turn,
             throttles: PassThrottles::new(&self.broker.replicas.throttles, self.follower),
         };
         let mut budget = YieldBudget::start();
-        // A turn is worth more than one small batch.
-        let assured = |turn: &Option<_>| {
-            turn.as_ref().map_or(MemoryBudget::WITHOUT_TURN_BYTES, |_| {
-                MemoryBudget::TURN_BYTES / FREE_MEMORY_DIVISOR
-            })
-        };
-        let bytes_max = self
-            .limits
-            .bytes_max
-            .min((self.free_bytes() / FREE_MEMORY_DIVISOR).max(assured(&first_batch)));
+
+        let memory_share = self.free_bytes() / FREE_MEMORY_DIVISOR;
+        let bytes_max = self.limits.bytes_max.min(memory_share.max(assured_bytes(turn.is_some())));
+
         let mut authorized = BTreeMap::new();
         for requested in pass.partitions.iter() {
             budget.maybe_yield().await;
+
             if let Err(error) = self.authorize(&requested.topic, &mut authorized) {
                 pass.urgent = true;
                 pass.results.push(self.error_result(requested, error));
                 continue;
             }
-            let left = ReadLimits {
-                // Concurrent fetches use the same budget.
-                bytes_max: bytes_max
-                    .saturating_sub(pass.bytes)
-                    .min(self.free_bytes().max(assured(&first_batch))),
+
+            // Concurrent fetches use the same budget, so the free memory may have shrunk.
+            let available_bytes = self.free_bytes().max(assured_bytes(turn.is_some()));
+            let limits = ReadLimits {
+                bytes_max: bytes_max.saturating_sub(pass.bytes).min(available_bytes),
                 // The first batch of the first non-empty partition ignores the limits, so that an
                 // oversized batch cannot block the consumer (KIP-74).
-                first_whole: first_batch.is_some(),
+                first_whole: turn.is_some(),
             };
+
             // Reserve the memory before a possibly slow disk read, so that concurrent fetches
             // account for it.
             let requested_bytes =
-                usize::try_from(requested.max_bytes).unwrap_or(0).min(left.bytes_max);
-            let mut reserved = self
-                .follower
-                .map_or_else(|| memory.acquire_up_to(requested_bytes), |_| MemoryPermit::default());
-            let result = match self
+                usize::try_from(requested.max_bytes).unwrap_or(0).min(limits.bytes_max);
+            let mut reserved = match self.follower {
+                Some(_) => MemoryPermit::default(),
+                None => memory.acquire_up_to(requested_bytes),
+            };
+
+            let read = self
                 .read_partition(
                     requested,
-                    left,
+                    limits,
                     follower_to_update,
                     &mut pass.throttles,
                     started_at,
                     waits,
                 )
-                .await
-            {
+                .await;
+            let result = match read {
                 Ok(result) => result,
                 Err(error) => {
                     pass.urgent = true;
                     self.error_result(requested, error)
                 }
             };
+
+            // The first records use up the turn. The pass keeps only the memory that they occupy.
             let bytes = result.batches.size_in_bytes();
             pass.bytes += bytes;
             if bytes > 0 {
-                reserved.merge(first_batch.take().unwrap_or_default());
+                reserved.merge(turn.take().unwrap_or_default());
                 pass.permit.merge(memory.settle(reserved, bytes));
             }
-            // Another pass would have to wait for the throttle again.
+
+            // Records that a throttle has admitted are sent now: another pass would have to wait for
+            // the throttle again.
             let was_admitted = matches!(result.throttling, Throttling::Admitted(_)) && bytes > 0;
             pass.urgent |= was_admitted || result.redirects();
             pass.results.push(result);
@@ -295,22 +341,27 @@ impl<'a> Fetch<'a> {
         }
     }
 
-    pub(super) fn respond(
-        &self,
-        pass: ReadPass<'_>,
-    ) -> Result<(Attachments, FetchResponse), ErrorCode> {
+    /// Builds the response from the last pass, and records its offsets in the session.
+    pub(super) fn respond(&self, pass: ReadPass<'_>) -> Result<Fetched, ErrorCode> {
         let mut attachments = Attachments::new(pass.permit);
         let mut session = self.session_context.session()?;
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
-        let (mut first_topic, mut topic_indexes) = (None, BTreeMap::new());
+        let mut first_topic = None;
+        let mut topic_indexes = BTreeMap::new();
+
         for (requested, result) in pass.partitions.iter().zip(pass.results) {
             let key = requested.key();
             let bytes = result.batches.size_in_bytes();
-            let (has_records, redirects) = (bytes > 0, result.redirects());
-            if let Some(partition) = result.partition.as_ref().filter(|_| has_records) {
+            let has_records = bytes > 0;
+            let redirects = result.redirects();
+
+            // Only now is it certain that the records are sent: those of earlier passes were dropped.
+            if has_records && let Some(partition) = &result.partition {
                 partition.count_sent(bytes, self.follower.is_some());
                 pass.throttles.charge(result.throttling, bytes);
             }
+
+            // An incremental response omits the partitions that have nothing new (KIP-227).
             let mut has_changed = true;
             if let Some(session) = &mut session {
                 has_changed = session.update_response(&key, result.offsets, has_records);
@@ -319,30 +370,46 @@ impl<'a> Fetch<'a> {
             if self.session_context.incremental && !has_changed && !redirects {
                 continue;
             }
-            // The first topic has no entry, so that a response with only one builds no map.
-            let topic_index = match **first_topic.get_or_insert(&requested.topic) == key.0 {
-                true => 0,
-                false => *topic_indexes.entry(&requested.topic).or_insert(topics.len()),
+
+            // Group the partitions by topic. The first topic is not in `topic_indexes`, so that a
+            // response with only one topic builds no map.
+            let (topic, _) = key;
+            let first = *first_topic.get_or_insert(&requested.topic);
+            let topic_index = if *first == topic {
+                0
+            } else {
+                *topic_indexes.entry(&requested.topic).or_insert(topics.len())
             };
             if topic_index == topics.len() {
-                topics.push(match key.0 {
-                    FetchTopic::Id(topic_id) => {
-                        FetchableTopicResponse { topic_id, ..Default::default() }
-                    }
-                    FetchTopic::Name(topic) => {
-                        FetchableTopicResponse { topic, ..Default::default() }
-                    }
-                });
+                topics.push(empty_topic_response(topic));
             }
             topics[topic_index].partitions.push(result.into_data(&mut attachments));
         }
         drop(session);
+
         let mut response = FetchResponse {
             session_id: self.session_context.session_id,
             responses: topics,
             ..FetchResponse::default()
         };
         add_to_fetch(&self.broker.image(), &self.context.connection.listener, &mut response);
-        Ok((attachments, response))
+        Ok(Fetched { attachments, response })
+    }
+}
+
+/// The bytes that a consumer may read however little memory is free. A turn is worth more than one
+/// small batch.
+fn assured_bytes(has_turn: bool) -> usize {
+    if has_turn {
+        MemoryBudget::TURN_BYTES / FREE_MEMORY_DIVISOR
+    } else {
+        MemoryBudget::WITHOUT_TURN_BYTES
+    }
+}
+
+fn empty_topic_response(topic: FetchTopic) -> FetchableTopicResponse {
+    match topic {
+        FetchTopic::Id(topic_id) => FetchableTopicResponse { topic_id, ..Default::default() },
+        FetchTopic::Name(topic) => FetchableTopicResponse { topic, ..Default::default() },
     }
 }
