@@ -13,6 +13,9 @@ use protocol::{
 use super::Groups;
 use crate::{CommittedOffsets, Effects, Now, RequestId, Response, effects::EffectsBuilder};
 
+/// The first version that returns GROUP_ID_NOT_FOUND for an unknown group (KIP-848).
+const GROUP_ID_NOT_FOUND_FROM: i16 = 9;
+
 impl Groups {
     /// OffsetCommit. The caller removes unknown and unauthorized topics, and fills in the names of
     /// the rest. The response waits until the records are committed.
@@ -25,20 +28,26 @@ impl Groups {
         now: Now,
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
+
+        // An error of the group or the member fails every partition, and writes no record.
         if let Err(error) = self.check_offset_commit(api_version, &request, &effects) {
             sometimes!(
                 "a commit has a stale generation or member epoch",
                 matches!(error, ErrorCode::IllegalGeneration | ErrorCode::StaleMemberEpoch)
             );
             sometimes!("a commit comes from a removed member", error == ErrorCode::UnknownMemberId);
+
             let response = respond(&request.topics, |_| error);
             effects.respond(request_id, Response::OffsetCommit(response));
             return effects.build();
         }
+
+        // Only versions 2 to 4 can set a retention. With -1, the broker's configured one applies.
         let expire_timestamp = match request.retention_time_ms {
             -1 => Timestamp(-1),
             retention_ms => Timestamp(now.timestamp.0.saturating_add(retention_ms)),
         };
+
         let response = self.append_offsets(
             &request.group_id,
             request.topics,
@@ -51,7 +60,7 @@ impl Groups {
     }
 
     /// Appends a record for each valid offset of a plain or a transactional commit. Returns the
-    /// response for when they are committed.
+    /// response to send once those records are committed.
     pub(super) fn append_offsets(
         &self,
         group: &GroupId,
@@ -60,17 +69,24 @@ impl Groups {
         offsets: &impl CommittedOffsets,
         effects: &mut EffectsBuilder,
     ) -> OffsetCommitResponse {
+        // Oversized metadata fails only its own partition.
         let is_too_large = |partition: &OffsetCommitRequestPartition| {
             self.is_metadata_too_large(partition.committed_metadata.as_deref())
         };
-        let response = respond(&topics, |partition| match is_too_large(partition) {
-            true => ErrorCode::OffsetMetadataTooLarge,
-            false => ErrorCode::None,
+        let response = respond(&topics, |partition| {
+            if is_too_large(partition) {
+                ErrorCode::OffsetMetadataTooLarge
+            } else {
+                ErrorCode::None
+            }
         });
+
         for topic in topics {
-            for partition in
-                topic.partitions.into_iter().filter(|partition| !is_too_large(partition))
-            {
+            for partition in topic.partitions {
+                if is_too_large(&partition) {
+                    continue;
+                }
+
                 let key = OffsetCommitKey {
                     group: group.clone(),
                     topic: topic.name.clone(),
@@ -94,15 +110,20 @@ impl Groups {
                 effects.append(CoordinatorRecord::OffsetCommit(key, Some(value)));
             }
         }
+
         response
     }
 
     fn is_metadata_too_large(&self, metadata: Option<&str>) -> bool {
-        let (metadata, max) = (metadata.unwrap_or_default(), self.config.offset_metadata_max);
-        // Kafka measures the length in UTF-16 code units, as Java does.
+        let metadata = metadata.unwrap_or_default();
+        let max = self.config.offset_metadata_max;
+
+        // Kafka measures the length in UTF-16 code units, as Java does. There are never more of
+        // those than bytes, so short metadata needs no count.
         metadata.len() > max && metadata.encode_utf16().count() > max
     }
 
+    /// Checks that the sender may commit offsets for the group.
     fn check_offset_commit(
         &mut self,
         api_version: i16,
@@ -113,12 +134,13 @@ impl Groups {
             Some(group) => group.validate_offset_commit(api_version, request, effects),
             // A client that isn't a member may commit offsets under any group id.
             None if request.generation_id_or_member_epoch < 0 => Ok(()),
-            None if api_version >= 9 => Err(ErrorCode::GroupIdNotFound),
+            None if api_version >= GROUP_ID_NOT_FOUND_FROM => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),
         }
     }
 }
 
+/// A response with an entry for each requested partition.
 pub(super) fn respond(
     topics: &[OffsetCommitRequestTopic],
     error_code: impl Fn(&OffsetCommitRequestPartition) -> ErrorCode,

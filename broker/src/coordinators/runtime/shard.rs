@@ -49,7 +49,7 @@ const COLLECTED_BYTES_MAX: Limit<i64> = limit!(1 << 20, 128..=2048);
 /// that is not active.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The longest sleep of an active shard. One without timers has no deadline.
+/// The longest sleep of an active shard, which has no deadline if it has no timers.
 const SLEEP_MAX: Duration = Duration::from_hours(24);
 
 /// How long requests wait for a new leader's shard to start, counted from the first of them.
@@ -115,12 +115,11 @@ impl<M: StateMachine> Shard<M> {
         config: M::Config,
         context: ShardContext,
     ) -> Arc<Self> {
-        let (controller, session) = (&context.active_controller, context.broker_session_timeout);
         Arc::new(Self {
             lease: Lease::new(
                 Arc::clone(&partition),
-                Arc::clone(controller),
-                session,
+                Arc::clone(&context.active_controller),
+                context.broker_session_timeout,
                 context.serves_without_quorum,
             ),
             partition,
@@ -142,7 +141,7 @@ impl<M: StateMachine> Shard<M> {
 
     /// Syncs this replica's log, before another log comes to depend on its records.
     pub(in crate::coordinators) async fn sync(&self) -> Result<(), ErrorCode> {
-        // A sync must not be cancelled.
+        // A sync must not be cancelled, so it runs on its own task, which outlives the timeout.
         let syncing = tokio::spawn(Arc::clone(&self.partition).sync_now());
         match timeout(self.context.commit_timeout, syncing).await {
             Ok(Ok(true)) => Ok(()),
@@ -170,12 +169,14 @@ impl<M: StateMachine> Shard<M> {
     ) -> Result<M::Response, ErrorCode> {
         self.confirm_leadership().await?;
         let response = self.with_active(|coordinator, now| coordinator.submit(now, request))?;
+
         // The sender is dropped without a response after a store error or a panic.
         response.await.map_err(|_| ErrorCode::NotCoordinator)
     }
 
     /// Runs a client's request that writes no records. If a member or its offsets depend on the
-    /// response, [`Self::confirm_leadership`] must come first. A listing may be a session old.
+    /// response, [`Self::confirm_leadership`] must come first. A listing needs only a leadership
+    /// that was confirmed within `broker.session.timeout.ms`.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
@@ -195,6 +196,8 @@ impl<M: StateMachine> Shard<M> {
         let Some(applied) = applied.filter(|_| !bug!(OffsetFetchReadsLaggingView)) else {
             return Ok(());
         };
+
+        // The shard's task may be deferring the write to the view, to collect more records.
         self.deadline_moved.notify_one();
         match timeout(self.context.commit_timeout, applied).await {
             Ok(applied) => applied.map_err(|_resigned| ErrorCode::NotCoordinator),
@@ -217,19 +220,23 @@ impl<M: StateMachine> Shard<M> {
         let _inactive = self.with_active(|coordinator, now| event(&mut coordinator.machine, now));
     }
 
+    /// Runs `work` under the state's lock, if this broker is the coordinator.
     fn with_active<R>(
         &self,
         work: impl FnOnce(&mut ActiveCoordinator<M>, Now) -> R,
     ) -> Result<R, ErrorCode> {
         let mut state = self.state();
-        // Under the lock, so that the state machine's time never steps back.
+        // The clock is read under the lock, so that the state machine's time never steps back.
         let now = self.now();
+
         match &mut *state {
             CoordinatorState::Inactive => Err(ErrorCode::NotCoordinator),
             CoordinatorState::Loading { .. } => Err(ErrorCode::CoordinatorLoadInProgress),
             CoordinatorState::Active { coordinator, wake_at } => {
                 coordinator.machine.refresh();
                 let result = work(coordinator, now);
+
+                // The work may have set a deadline that the shard's task would sleep through.
                 if coordinator.deadline() < *wake_at {
                     self.deadline_moved.notify_one();
                 }
@@ -255,22 +262,28 @@ impl<M: StateMachine> Shard<M> {
             let is_due = matches!(*self.state(), Inactive | Loading { is_view_complete: true });
             is_due && self.partition.is_leader()
         };
+
         while is_starting() {
             let mut changed = pin!(self.state_changed.notified());
             changed.as_mut().enable();
+
+            // All requests share the deadline of the first, so a slow start delays clients only once.
             let first_deadline = || Instant::now() + START_WAIT_MAX;
             let deadline = *self.start_deadline.lock().get_or_insert_with(first_deadline);
-            if is_starting()
-                && timeout(deadline.saturating_duration_since(Instant::now()), changed)
-                    .await
-                    .is_err()
-            {
+
+            // The state may have changed before the notification was enabled.
+            if !is_starting() {
+                continue;
+            }
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            if timeout(time_left, changed).await.is_err() {
                 return;
             }
         }
     }
 
-    /// Also requires that no other coordinator was elected before `arrived_at`.
+    /// Like [`Self::confirm_leadership`], but also requires that no other coordinator was elected
+    /// before `arrived_at`.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
@@ -282,6 +295,7 @@ impl<M: StateMachine> Shard<M> {
         self.confirm_with(self.lease.confirm_since(arrived_at)).await
     }
 
+    /// Awaits a confirmation of the lease, and checks that the coordinator's epoch outlasts it.
     async fn confirm_with(
         &self,
         is_confirmed: impl Future<Output = bool>,
@@ -296,9 +310,11 @@ impl<M: StateMachine> Shard<M> {
                 return Err(ErrorCode::NotCoordinator);
             }
         };
+
         if !is_confirmed.await {
             return Err(self.refuse());
         }
+
         // The confirming metadata may have deposed this leader, before the shard's task has noticed.
         let leads = self.partition.is_leader_in(leader_epoch) || bug!(CoordinatorDoesNotResign);
         if leads { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
@@ -316,9 +332,11 @@ impl<M: StateMachine> Shard<M> {
             let result = self.run_with_view(&stores).await;
             self.transition(CoordinatorState::Inactive);
             self.set_view_loading(false);
+
             if let Err(error) = result {
                 // The log of a replica that has moved away is closed just before its shard stops.
-                if self.partition.is_in_use() || !matches!(error, ShardError::Log(_)) {
+                let is_failure = self.partition.is_in_use() || !matches!(error, ShardError::Log(_));
+                if is_failure {
                     error!(partition = %self.partition.name(), %error, "coordinator failed; retrying");
                 }
                 let _stopped = timeout(RETRY_BACKOFF, self.stop.requested()).await;
@@ -326,13 +344,17 @@ impl<M: StateMachine> Shard<M> {
         }
     }
 
+    /// Opens the view in the partition's log directory, and keeps it up to date.
     async fn run_with_view(self: &Arc<Self>, stores: &Arc<ViewStores>) -> Result<(), ShardError> {
         let (topic, index) = self.partition.key();
         let log_dir = self.partition.log_dir().path();
-        let (stores, path) = (Arc::clone(stores), log_dir.to_owned());
+
+        let stores = Arc::clone(stores);
+        let path = log_dir.to_owned();
         let opening = blocking::spawn(move || stores.open(&path));
         let store = opening.await.expect("opening a store does not panic")?;
         let view = Arc::new(View::new(store, topic, index));
+
         let result = self.follow_log(&view, log_dir).await;
         if let Err(ShardError::Store(error)) = &result {
             view.report_failure(error);
@@ -340,32 +362,45 @@ impl<M: StateMachine> Shard<M> {
         result
     }
 
+    /// Applies committed records to the view and follows the leadership, until the shard stops, the
+    /// view fails, or the log moves to another directory.
     async fn follow_log(
         self: &Arc<Self>,
         view: &Arc<View>,
         log_dir: &std::path::Path,
     ) -> Result<(), ShardError> {
         let mut applied = view.on_pool(View::stamp).await?;
-        let (mut known_removed, mut timer) = (Offset(0), Timer::default());
-        let (mut schedule, mut wake_bytes) = (ApplySchedule::default(), 1);
+        let mut known_removed_before = Offset(0);
+        let mut timer = Timer::default();
+        let mut schedule = ApplySchedule::default();
+        let mut wake_bytes = 1;
+
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(wake_bytes);
             let log = self.partition.commit_state(&waiter, (applied.leader_epoch, applied.offset));
+
             if self.partition.log_dir().path() != log_dir {
                 // The log has moved. The view is rebuilt beside it, so that this disk can be removed.
                 self.transition(CoordinatorState::Inactive);
                 view.on_pool(|view| view.reset(Offset(0))).await?;
                 break;
             }
-            // Records and tombstones that were removed before they were applied also invalidate the view.
-            let removed = log.tombstones_removed_before;
-            let may_miss_tombstones = std::mem::replace(&mut known_removed, removed) != removed
-                && (log.log_start_offset.plus(1)..removed).contains(&applied.offset);
+
+            // If compaction has removed tombstones that the view has not applied, the view would
+            // keep their keys for ever.
+            let removed_before = log.tombstones_removed_before;
+            let may_miss_tombstones = known_removed_before != removed_before
+                && (log.log_start_offset.plus(1)..removed_before).contains(&applied.offset);
+            known_removed_before = removed_before;
             if may_miss_tombstones {
                 sometimes!("a view is older than its log's removed tombstones");
                 self.transition(CoordinatorState::Inactive);
             }
-            if !log.is_same_log || applied.offset < log.log_start_offset || may_miss_tombstones {
+
+            // The view is also invalid if the log no longer has the records that it applied, or if
+            // records were deleted before it applied them.
+            let misses_records = applied.offset < log.log_start_offset;
+            if !log.is_same_log || misses_records || may_miss_tombstones {
                 if applied.offset > Offset(0) {
                     warn!(
                         partition = %self.partition.name(),
@@ -375,8 +410,11 @@ impl<M: StateMachine> Shard<M> {
                 applied = view.on_pool(move |view| view.reset(log.log_start_offset)).await?;
                 schedule = ApplySchedule::Due(log.high_watermark);
             }
+
             self.load_or_resign(view, &log, applied.offset).await?;
             let mut wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+
+            // Apply one chunk per round. It may complete the view that a new leader or a reader awaits.
             if schedule.is_due() {
                 self.set_view_loading(true);
                 applied = self.apply_next(view, applied, &log).await?;
@@ -384,12 +422,17 @@ impl<M: StateMachine> Shard<M> {
                 wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
                 self.set_view_loading(schedule.is_due());
             }
-            // A leader responds at each move of the high watermark. A follower need not see them.
+
+            // A leader must wake at each move of the high watermark, to respond to requests. A
+            // follower that is collecting records can sleep through them.
             let is_collecting =
                 log.leadership.is_none() && matches!(schedule, ApplySchedule::Deferred(_));
-            let wanted = if is_collecting { COLLECTED_BYTES_MAX.get() } else { 1 };
-            let is_waiter_right = std::mem::replace(&mut wake_bytes, wanted) == wanted;
-            if is_waiter_right && !schedule.is_due() {
+            let next_wake_bytes = if is_collecting { COLLECTED_BYTES_MAX.get() } else { 1 };
+            let is_waiter_current = wake_bytes == next_wake_bytes;
+            wake_bytes = next_wake_bytes;
+
+            // If the threshold has changed, the next round first registers a waiter with the new one.
+            if is_waiter_current && !schedule.is_due() {
                 tokio::select! {
                     biased;
                     () = self.stop.requested() => {}
@@ -413,13 +456,19 @@ impl<M: StateMachine> Shard<M> {
         &self,
         view: &Arc<View>,
         from: Stamp,
-        &CommitState { high_watermark, tombstones_removed_before, .. }: &CommitState,
+        log: &CommitState,
     ) -> Result<Stamp, ShardError> {
-        let first = FirstBatch::Whole;
-        let reading =
-            self.partition.read_committed(from.offset, high_watermark, READ_BYTES_MAX.get(), first);
+        let CommitState { high_watermark, tombstones_removed_before, .. } = *log;
+
+        let reading = self.partition.read_committed(
+            from.offset,
+            high_watermark,
+            READ_BYTES_MAX.get(),
+            FirstBatch::Whole,
+        );
         let bytes = match reading.await {
-            // The next round decides whether the view has missed one of them.
+            // Compaction has removed tombstones meanwhile. The next round decides whether the view
+            // has missed one of them.
             Ok(_) if self.partition.tombstones_removed_before() != tombstones_removed_before => {
                 return Ok(from);
             }
@@ -428,6 +477,7 @@ impl<M: StateMachine> Shard<M> {
             Err(ErrorCode::OffsetOutOfRange) => return Ok(from),
             Err(error) => return Err(ShardError::Log(error)),
         };
+
         let applying = view.on_pool(move |view| {
             let LogChunk { entries, end } = LogChunk::read(&bytes, from.offset)?;
             // Compaction may have left no batch below the high watermark.
@@ -436,6 +486,7 @@ impl<M: StateMachine> Shard<M> {
                 from.offset <= end.offset && end.offset <= high_watermark,
                 "the view takes uncommitted records, or goes back"
             );
+
             let mut update = ViewUpdate::new(view);
             M::materialize(entries, &mut update)?;
             update.write(end)?;
@@ -456,6 +507,7 @@ impl<M: StateMachine> Shard<M> {
             CoordinatorState::Active { coordinator, .. } => Some(coordinator.leader_epoch),
             _ => None,
         };
+
         let must_resign = match active_epoch {
             Some(_) => active_epoch != leading_epoch && !bug!(CoordinatorDoesNotResign),
             // The leadership can also end during loading.
@@ -464,27 +516,36 @@ impl<M: StateMachine> Shard<M> {
         if must_resign {
             self.transition(CoordinatorState::Inactive);
         }
+
+        // Only a leader without a coordinator for its epoch has to load one.
         let Some((leader_epoch, log_end_offset)) = log.leadership else { return Ok(()) };
         if active_epoch == Some(leader_epoch) {
             return Ok(());
         }
+
         // Any record in the log may have been acknowledged: by an earlier leader, or by an earlier
-        // coordinator on this broker in the same epoch.
+        // coordinator on this broker in the same epoch. So the view must first reach the log end.
         let is_view_complete = applied >= log_end_offset || bug!(CoordinatorServesBeforeLoad);
         self.transition(CoordinatorState::Loading { is_view_complete });
         if !is_view_complete {
             return Ok(());
         }
+
         sometimes!("a coordinator starts to load");
-        let (view, shard) = (Arc::clone(view), Arc::clone(self));
+        let view = Arc::clone(view);
+        let shard = Arc::clone(self);
         let loading = blocking::spawn(move || {
             M::load(&shard.config, view, leader_epoch, Arc::downgrade(&shard), shard.now())
         });
         let machine = loading.await.expect("loading a coordinator does not panic")?;
-        let (partition, timeout) = (Arc::clone(&self.partition), self.context.commit_timeout);
-        let coordinator =
-            ActiveCoordinator::new(machine, partition, leader_epoch, applied, timeout);
-        let coordinator = Box::new(coordinator);
+
+        let coordinator = Box::new(ActiveCoordinator::new(
+            machine,
+            Arc::clone(&self.partition),
+            leader_epoch,
+            applied,
+            self.context.commit_timeout,
+        ));
         self.transition(CoordinatorState::Active { coordinator, wake_at: Duration::ZERO });
         *self.start_deadline.lock() = None;
         info!(partition = %self.partition.name(), %leader_epoch, "coordinator loaded");
@@ -505,19 +566,29 @@ impl<M: StateMachine> Shard<M> {
             *schedule = schedule.next(applied, high_watermark, is_awaited, now.elapsed);
             schedule.deadline()
         };
+
+        // A shard that is not active has only its view to schedule. A loading one waits for it.
         let is_loading = matches!(*state, CoordinatorState::Loading { .. });
         let CoordinatorState::Active { coordinator, wake_at } = &mut *state else {
+            let apply_at = reschedule(is_loading);
             // A change of the replica's role wakes the task sooner.
-            return Ok(self.started_at + reschedule(is_loading).min(now.elapsed + RETRY_BACKOFF));
+            return Ok(self.started_at + apply_at.min(now.elapsed + RETRY_BACKOFF));
         };
+
         coordinator.machine.refresh();
         coordinator.advance(high_watermark, applied, now);
-        if self.has_refused.swap(false, Ordering::Relaxed) {
+
+        // The state machine learns of refused requests before its timers fire: a refused heartbeat
+        // must not expire its member.
+        let has_refused = self.has_refused.swap(false, Ordering::Relaxed);
+        if has_refused {
             coordinator.machine.requests_were_refused(now);
         }
         coordinator.fire_timers(now)?;
-        let deadline = coordinator.deadline().min(reschedule(coordinator.awaits_view()));
-        *wake_at = deadline.min(now.elapsed + SLEEP_MAX);
+
+        let deadline = coordinator.deadline();
+        let apply_at = reschedule(coordinator.awaits_view());
+        *wake_at = deadline.min(apply_at).min(now.elapsed + SLEEP_MAX);
         Ok(self.started_at + *wake_at)
     }
 
@@ -535,6 +606,7 @@ impl<M: StateMachine> Shard<M> {
         Now { elapsed: self.started_at.elapsed(), timestamp: self.context.clock.now() }
     }
 
+    /// Locks the state. If a holder of the lock has panicked, the coordinator is loaded again.
     fn state(&self) -> MutexGuard<'_, CoordinatorState<M>> {
         self.state.lock_or_reset(|state| {
             error!(partition = %self.partition.name(), "coordinator panicked; reloading it");
