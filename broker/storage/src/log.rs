@@ -78,8 +78,8 @@ pub struct Log {
     topic_partition: TopicPartition,
     topic_id: Option<TopicId>,
     config: LogConfig,
-    /// Keyed by base offset, and never empty. The last is the active segment. Boxed, because the map
-    /// allocates room for eleven, and most logs have one.
+    /// Keyed by base offset, and never empty. The last is the active segment. Boxed, because a node
+    /// of the map has room for eleven values, and most logs have one segment.
     segments: BTreeMap<Offset, Box<Segment>>,
     log_start_offset: Offset,
     start_reason: StartReason,
@@ -98,6 +98,7 @@ pub struct Log {
     snapshots: BTreeSet<Offset>,
     /// Producer snapshots that are not synced yet.
     snapshots_unsynced: Vec<Arc<SegmentFile>>,
+    /// The changes to the entries of the partition directory.
     dir_changes: Changes,
     /// The changes that `partition.checksums` has to record.
     checksum_changes: Changes,
@@ -125,7 +126,8 @@ enum Job {
     Truncation,
 }
 
-/// Counts of changes, such as to the partition directory's entries: all of them, and the synced ones.
+/// Counts the changes to a file or directory, and how many of them are synced. A sync is due while
+/// the two counts differ.
 #[derive(Clone, Copy, Debug, Default)]
 struct Changes {
     changed: u64,
@@ -182,6 +184,7 @@ impl Log {
     #[must_use]
     pub fn working_copy(&self) -> Self {
         assert!(self.job.is_none(), "a roll or truncation is in progress");
+
         Self {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -202,7 +205,9 @@ impl Log {
     /// Drops the file handles of a log that is about to be deleted. The last close of an unlinked
     /// file frees its blocks, and must not be left to the thread that happens to drop the log.
     pub fn close_files(&mut self) {
-        self.segments.values_mut().for_each(|segment| segment.close_files());
+        for segment in self.segments.values_mut() {
+            segment.close_files();
+        }
         self.snapshots_unsynced.clear();
     }
 
@@ -236,6 +241,7 @@ impl Log {
             self.topic_id.is_none_or(|id| id == topic_id),
             "the topic id of a log cannot change"
         );
+
         if self.topic_id.is_none() {
             self.dir.before_write()?;
             self.dir.write_partition_metadata(&self.path, topic_id)?;
@@ -330,15 +336,17 @@ impl Log {
     /// is needed to detect divergence from the leader's log.
     fn drop_epochs_without_records(&mut self) {
         let end = self.log_end_offset;
-        self.epochs.truncate_from_end(end.plus(self.was_emptied().into()));
+        let drop_from = if self.was_emptied() { end.plus(1) } else { end };
+        self.epochs.truncate_from_end(drop_from);
+
         // If two epochs started at the log end offset, the older one wrote the records and is
         // already checkpointed. While records are unsynced, the checkpoint may predate a truncation.
         if self.recovery_point == end
             && self.epochs.has_epoch_starting_at(end)
-            && let Some(written) =
-                self.checkpointed_epochs.as_ref().filter(|known| known.has_epoch_starting_at(end))
+            && let Some(checkpointed) = &self.checkpointed_epochs
+            && checkpointed.has_epoch_starting_at(end)
         {
-            self.epochs = written.clone();
+            self.epochs = checkpointed.clone();
             // The log may have lost the records of later epochs.
             self.epochs.truncate_from_end(end.plus(1));
         }
@@ -386,14 +394,17 @@ impl Log {
     /// Writes a producer snapshot at the log end offset. It becomes durable with the next sync; its
     /// CRC detects a torn write.
     fn write_snapshot(&mut self, producers: &dyn ProducerState) -> Result<(), Error> {
+        // A snapshot would make the loss of a hole's producer state permanent.
         if self.has_incomplete_producer_state() {
             return Ok(());
         }
+
         let offset = self.log_end_offset;
         let file = write_snapshot_file(&self.dir, self.snapshot_path(offset), producers)?;
         self.snapshots.insert(offset);
         self.snapshots_unsynced.push(file);
         self.dir_changes.changed += 1;
+
         self.remove_snapshots(Self::is_snapshot_obsolete)
     }
 

@@ -1,4 +1,7 @@
 //! Appending: a page-cache write to the active segment.
+//!
+//! An append syncs nothing. Its records become durable with a later sync of the log (`sync`), or of
+//! the journal (`journaling`).
 
 use protocol::{Timestamp, records::BatchHeader};
 
@@ -46,6 +49,7 @@ impl Log {
         now: Timestamp,
         producers: impl FnOnce() -> P,
     ) -> Result<(), Error> {
+        // The caller has validated the batches, so a mismatch here is a bug.
         let mut end = self.log_end_offset;
         let mut len = 0;
         for header in headers {
@@ -58,22 +62,30 @@ impl Log {
             len += header.size_in_bytes();
         }
         assert_eq!(len, batches.len(), "the headers must match the batch bytes");
+
         if headers.is_empty() {
             return Ok(());
         }
 
         assert!(self.job.is_none(), "a roll or truncation is in progress");
         self.dir.before_write()?;
+
+        // A roll blocks. An owner with a lock checks `can_append` first, and rolls outside the lock.
         if let Some(job) = self.begin_roll_for(headers, now, producers) {
             self.run_roll(job)?;
         }
+
         let index_interval_bytes = self.config.index_interval_bytes;
         let active = self.active_mut();
         active.append(batches, headers, index_interval_bytes)?;
         active.set_modified(now);
+
+        // A follower learns from the batches where each leader epoch starts (KIP-101).
         for header in headers {
             self.epochs.assign(header.partition_leader_epoch, header.base_offset);
         }
+
+        // The journal needs the old log end offset to detect gaps, so that offset moves last.
         self.journal_append(batches, headers, end);
         self.log_end_offset = end;
         Ok(())

@@ -1,5 +1,9 @@
 //! Reading batches by offset.
 //!
+//! [`Log::locate`] runs under the partition lock, does no I/O, and returns a [`Slice`]. Outside the
+//! lock, the slice looks up the offset index, scans from that entry to the requested batch, and
+//! reads from there.
+//!
 //! Every read into a buffer verifies each batch's CRC, and the fields outside the CRC: the base
 //! offset against the adjacent batches, and the leader epoch against the leader epoch cache. This
 //! includes follower fetches, although followers validate too: a leader must detect a bad disk while
@@ -70,13 +74,16 @@ pub struct Slice {
 #[derive(Clone, Debug)]
 pub(super) struct SegmentView {
     pub(super) base_offset: Offset,
+    /// The segment's end offset, or the start of its next hole.
     end_offset: Offset,
     pub(super) log: Arc<SegmentFile>,
+    /// The position that corresponds to `end_offset`.
     pub(super) size: u64,
+    /// The offset index entry at or before the requested offset, or the means to look it up.
     pub(super) floor: Floor<OffsetEntry>,
     /// The batch after the last hole before the offset. No scan starts earlier.
     resume: Option<OffsetEntry>,
-    /// Whether a gap after the last batch is no sign of damage.
+    /// Whether an offset gap after the last batch is legitimate, and not a sign of lost batches.
     accepts_end_gap: bool,
     /// A copy of the segment, until its indexes are compared with their CRC.
     uncompared: Option<Box<Segment>>,
@@ -98,9 +105,11 @@ impl Log {
     /// Locates the batches from the one that contains `from`, limited by the exclusive offset
     /// `up_to` and by `max_bytes`. Does no I/O.
     ///
+    /// A slice ends before the next hole. `from` may equal the log end offset, which gives an empty
+    /// slice.
+    ///
     /// # Errors
-    /// [`Error::OffsetOutOfRange`]; [`Error::Corrupt`] within a hole. A slice ends before the next hole.
-    /// `from` may equal the log end offset, which gives an empty slice.
+    /// [`Error::OffsetOutOfRange`]; [`Error::Corrupt`] if `from` is within a hole.
     pub fn locate(
         &self,
         from: Offset,
@@ -108,40 +117,56 @@ impl Log {
         up_to: Offset,
         first_batch: FirstBatch,
     ) -> Result<Slice, Error> {
-        let (log_start_offset, log_end_offset) = (self.log_start_offset, self.log_end_offset);
+        let log_start_offset = self.log_start_offset;
+        let log_end_offset = self.log_end_offset;
         if !(log_start_offset..=log_end_offset).contains(&from) {
             return Err(Error::OffsetOutOfRange { offset: from, log_start_offset, log_end_offset });
         }
-        let hole = self.damage.holes.iter().find(|hole| hole.offsets.end > from && from < up_to);
-        if let Some(hole) = hole.filter(|hole| hole.offsets.start <= from) {
+
+        // No read crosses a hole: the reader would take the lost records for a compaction gap.
+        let next_hole =
+            self.damage.holes.iter().find(|hole| hole.offsets.end > from && from < up_to);
+        if let Some(hole) = next_hole
+            && hole.offsets.start <= from
+        {
             return Err(self.error_for(hole));
         }
-        let up_to = hole.map_or(up_to, |hole| up_to.min(hole.offsets.start));
-        let floor = self.segments.range(..=from).next_back().map(|(base_offset, _)| *base_offset);
-        let mut segments =
-            self.segments.range(floor.unwrap_or(from)..).map(|(_, s)| s).filter(|s| s.size > 0);
-        let mut segment = || segments.next().map(|segment| self.segment_view(segment, from));
+        let up_to = next_hole.map_or(up_to, |hole| up_to.min(hole.offsets.start));
+
+        let floor = self.segments.range(..=from).next_back();
+        let first_base_offset = floor.map_or(from, |(base_offset, _)| *base_offset);
+        let mut views = self
+            .segments
+            .range(first_base_offset..)
+            .filter(|(_, segment)| segment.size > 0)
+            .map(|(_, segment)| self.segment_view(segment, from));
+
+        // During a truncation, the files may not match this log's segments.
+        let has_batches = from < up_to && !self.is_truncating();
+        let segments = if has_batches { [views.next(), views.next()] } else { [None, None] };
+
         Ok(Slice {
             from,
             up_to,
             max_bytes,
             first_batch,
-            segments: if from < up_to && !self.is_truncating() {
-                [segment(), segment()]
-            } else {
-                [None, None]
-            },
+            segments,
             epochs: self.epochs.clone(),
             truncation_watch: self.watch_truncations(),
         })
     }
 
+    /// The part of a segment that a read at `from` may use: the batches between the adjacent holes.
     fn segment_view(&self, segment: &Segment, from: Offset) -> SegmentView {
         let holes =
             || self.damage.holes.iter().filter(|hole| hole.segment == Some(segment.base_offset));
         let next_hole = holes().find(|hole| hole.offsets.end > from);
-        let is_uncompared =
-            segment.are_indexes_compared.as_ref().is_some_and(|it| !it.load(Ordering::Relaxed));
+        let previous_hole = holes().rfind(|hole| hole.offsets.end <= from);
+        let is_uncompared = segment
+            .are_indexes_compared
+            .as_ref()
+            .is_some_and(|compared| !compared.load(Ordering::Relaxed));
+
         SegmentView {
             base_offset: segment.base_offset,
             end_offset: next_hole.map_or_else(
@@ -151,7 +176,7 @@ impl Log {
             log: Arc::clone(&segment.log),
             size: next_hole.map_or(segment.size, |hole| hole.position),
             floor: segment.floor(from),
-            resume: holes().rfind(|hole| hole.offsets.end <= from).and_then(|hole| hole.resume),
+            resume: previous_hole.and_then(|hole| hole.resume),
             accepts_end_gap: self.end_gap_of(segment) == EndGap::Accepted,
             uncompared: is_uncompared.then(|| Box::new(segment.clone())),
             range_finder: None,
@@ -159,27 +184,39 @@ impl Log {
     }
 }
 
-/// The end of a scan for the first batch of a read.
+/// The outcome of a scan for the first batch of a read.
 enum Seek {
+    /// The index entry at which the scan started does not match the batch at its position.
     WrongIndexEntry,
+    /// The data is not in the page cache.
     WouldBlock,
-    /// `next` is the batch at `position`, or `None` at the segment's end. `previous` is the last skipped
-    /// batch, with its position.
-    Reached {
-        position: u64,
-        previous: Option<(u64, BatchHeader)>,
-        next: Option<BatchHeader>,
-    },
+    /// `next` is the batch at `position`, or `None` at the segment's end. `previous` is the last
+    /// skipped batch.
+    Reached { position: u64, previous: Option<SkippedBatch>, next: Option<BatchHeader> },
+}
+
+/// A batch that ends before the requested offset. Only its header was read, so its CRC is unchecked.
+struct SkippedBatch {
+    position: u64,
+    header: BatchHeader,
+}
+
+/// A failed check of the batches in a buffer.
+struct Corruption {
+    /// The position within the buffer.
+    at: usize,
+    reason: String,
 }
 
 /// The offsets between two neighbouring batches, or between a batch and the segment's bounds.
 fn offsets_between(
     segment: &SegmentView,
-    previous: Option<&(u64, BatchHeader)>,
+    previous: Option<&SkippedBatch>,
     next: Option<&BatchHeader>,
 ) -> Range<Offset> {
-    let start = previous.map_or(segment.base_offset, |(_, header)| header.next_offset());
-    start..next.map_or(segment.end_offset, |header| header.base_offset)
+    let start = previous.map_or(segment.base_offset, |batch| batch.header.next_offset());
+    let end = next.map_or(segment.end_offset, |header| header.base_offset);
+    start..end
 }
 
 impl Slice {
@@ -234,17 +271,17 @@ impl Slice {
         else {
             return Ok(());
         };
-        let is_first = segment
-            .are_indexes_compared
-            .as_ref()
-            .is_some_and(|it| !it.swap(true, Ordering::Relaxed));
-        if is_first && Some(segment.read_indexes_crc()?) != segment.indexes_crc {
+        let Some(compared) = &segment.are_indexes_compared else { return Ok(()) };
+
+        // Several slices may have a copy of the segment. Only the first reads the files.
+        let was_compared = compared.swap(true, Ordering::Relaxed);
+        if !was_compared && Some(segment.read_indexes_crc()?) != segment.indexes_crc {
             return Err(corrupt(segment.offset_index.file(), 0, &"the indexes fail their CRC"));
         }
         Ok(())
     }
 
-    /// The offsets that the batches lie in, apart from the start of the first batch.
+    /// The offset range that contains the batches, except that the first batch may start earlier.
     #[must_use]
     pub fn offsets(&self) -> Range<Offset> {
         let last = self.segments.iter().flatten().next_back();
@@ -257,6 +294,7 @@ impl Slice {
         self.truncation_watch.was_truncated()
     }
 
+    /// Reads from the first segment that has a batch at or after `from`. `None` if that would block.
     fn fetch_with(&self, read_mode: ReadMode) -> Result<Option<Fetched>, Error> {
         let mut result = Ok(ReadOutcome::Exhausted);
         for segment in self.segments.iter().flatten() {
@@ -265,11 +303,13 @@ impl Slice {
                 break;
             }
         }
+
         // A concurrent truncation may have replaced these bytes, so return nothing. A reader above
         // the high watermark discovers the leader change with its next request.
         if self.is_outdated() {
             return Ok(Some(Fetched::Bytes(Bytes::new())));
         }
+
         Ok(match result? {
             ReadOutcome::Batches(bytes) => Some(Fetched::Bytes(bytes)),
             ReadOutcome::File(range) => Some(Fetched::File(range)),
@@ -278,31 +318,36 @@ impl Slice {
         })
     }
 
+    /// Reads from one segment, starting at the nearest offset index entry.
     fn fetch_segment(
         &self,
         segment: &SegmentView,
         read_mode: ReadMode,
     ) -> Result<ReadOutcome, Error> {
-        let Some(floor) = segment.floor.resolve(read_mode, |entry| entry.offset <= self.from)?
+        let position_of =
+            |entry: Option<OffsetEntry>| entry.map_or(0, |entry| u64::from(entry.position));
+        let scan_from = |entry: Option<OffsetEntry>| {
+            Scan::new(&segment.log, position_of(entry), segment.size)
+                .with_reads(read_mode, SEEK_READ_BYTES.get())
+        };
+
+        let Some(mut floor) =
+            segment.floor.resolve(read_mode, |entry| entry.offset <= self.from)?
         else {
             return Ok(ReadOutcome::WouldBlock);
         };
-        let position =
-            |entry: Option<OffsetEntry>| entry.map_or(0, |entry| u64::from(entry.position));
-        let floor = if position(floor) < position(segment.resume) { segment.resume } else { floor };
-        let scan = Scan::new(&segment.log, position(floor), segment.size)
-            .with_reads(read_mode, SEEK_READ_BYTES.get());
-        match self.seek_and_read(segment, scan, floor)? {
-            Some(found) => Ok(found),
-            // The index entry is wrong. Until the index is rebuilt, scan from the start of the
-            // segment.
-            None => {
-                let scan = Scan::new(&segment.log, position(segment.resume), segment.size)
-                    .with_reads(read_mode, SEEK_READ_BYTES.get());
-                let found = self.seek_and_read(segment, scan, None)?;
-                Ok(found.expect("a scan from the segment start uses no index entry"))
-            }
+        // A scan from an entry before a hole would run into the damaged bytes.
+        if position_of(floor) < position_of(segment.resume) {
+            floor = segment.resume;
         }
+        if let Some(found) = self.seek_and_read(segment, scan_from(floor), floor)? {
+            return Ok(found);
+        }
+
+        // The index entry is wrong. Until the index is rebuilt, scan from the start of the segment,
+        // or from the end of the previous hole.
+        let found = self.seek_and_read(segment, scan_from(segment.resume), None)?;
+        Ok(found.expect("a scan from the segment start uses no index entry"))
     }
 
     /// Scans to the first batch that ends at or after `from`, and reads from there. `None` if the
@@ -319,16 +364,18 @@ impl Slice {
             Seek::WouldBlock => return Ok(Some(ReadOutcome::WouldBlock)),
             Seek::Reached { position, previous, next } => (position, previous, next),
         };
+
+        // If `from` is in a gap, either compaction left that gap, or the previous batch's last offset
+        // is corrupt. That batch's CRC tells the two apart.
         let gap = offsets_between(segment, previous.as_ref(), next.as_ref());
-        // Either compaction left a gap here, or the previous batch's last offset is corrupt, so
-        // verify that batch's CRC.
         let is_in_gap = !gap.is_empty() && (next.is_none() || gap.end > self.from);
-        if is_in_gap && let Some((position, header)) = previous {
+        if is_in_gap && let Some(SkippedBatch { position, header }) = previous {
             let Some(validated) = scan.read_validated(position, &header)? else {
                 return Ok(Some(ReadOutcome::WouldBlock));
             };
             validated.map_err(|error| corrupt(&segment.log, position, &error))?;
         }
+
         match next {
             Some(header) => {
                 self.read_batches(segment, scan, scanned_from, position, &header).map(Some)
@@ -348,33 +395,44 @@ impl Slice {
         let mut previous = None;
         loop {
             let position = scan.position();
-            let (step, entry) = (scan.next()?, floor.take());
+            let step = scan.next()?;
+
+            // An index entry names the last offset of the batch at its position, which is the first
+            // batch of the scan.
+            let entry = floor.take();
             let is_entry_wrong = entry.is_some_and(|entry| {
                 !matches!(&step, Step::WouldBlock)
                     && !bug!(IndexNotTruncated)
                     && !matches!(&step, Step::Batch(_, header) if header.last_offset() == entry.offset)
             });
+            if is_entry_wrong {
+                return Ok(Seek::WrongIndexEntry);
+            }
+
             let next = match step {
-                _ if is_entry_wrong => return Ok(Seek::WrongIndexEntry),
                 Step::WouldBlock => return Ok(Seek::WouldBlock),
                 Step::Invalid(error) => return Err(corrupt(&segment.log, position, &error)),
                 Step::End => None,
                 Step::Batch(_, header) => Some(header),
             };
+
+            // The CRC does not cover a base offset, so check it against the previous batch.
             let between = offsets_between(segment, previous.as_ref(), next.as_ref());
             if between.end < between.start {
                 return Err(corrupt(&segment.log, position, &OVERLAP));
             }
+
             match next {
                 Some(header) if header.last_offset() < self.from => {
-                    previous = Some((position, header))
+                    previous = Some(SkippedBatch { position, header });
                 }
                 _ => return Ok(Seek::Reached { position, previous, next }),
             }
         }
     }
 
-    /// Reads the batches from `position` on.
+    /// Reads the batches from `first` on, which is at `position`. The scan that found it started at
+    /// `scanned_from`.
     fn read_batches(
         &self,
         segment: &SegmentView,
@@ -395,34 +453,43 @@ impl Slice {
             // `up_to` is normally a batch boundary, so a batch that spans it is probably corrupt.
             return self.validate_spanning_batch(segment, scan, position, first);
         }
+
         if let Some(range) = self.find_file_range(
             segment,
             scan.read_mode(),
             scanned_from,
-            (position, first),
+            position,
+            first,
             max_bytes,
         )? {
             return Ok(ReadOutcome::File(range));
         }
+
         // Read one more header, to check the last batch against its successor.
         let Some(bytes) = scan.take_bytes(position, max_bytes.saturating_add(HEADER_SIZE))? else {
             return Ok(ReadOutcome::WouldBlock);
         };
-        let at_end = position + bytes.len() as u64 == segment.size;
-        let end_offset = at_end.then_some(segment.end_offset);
+        let is_at_end = position + bytes.len() as u64 == segment.size;
+        let end_offset = is_at_end.then_some(segment.end_offset);
+
+        // The page tracker records the result, because only verified bytes may skip the buffer in
+        // later reads.
         let pages = segment.log.pages();
-        let len =
-            self.validate_batches(&bytes, max_bytes, end_offset).map_err(|(at, reason)| {
+        let len = match self.validate_batches(&bytes, max_bytes, end_offset) {
+            Ok(len) => len,
+            Err(Corruption { at, reason }) => {
                 pages.forget_from(position);
-                corrupt(&segment.log, position + at as u64, &reason)
-            })?;
+                return Err(corrupt(&segment.log, position + at as u64, &reason));
+            }
+        };
         pages.mark_verified(position..position + len as u64);
+
         // A `Bytes` slice keeps the whole buffer alive until the response is sent, so copy a small
         // result.
-        Ok(ReadOutcome::Batches(match len < bytes.len() / 2 {
-            true => Bytes::copy_from_slice(&bytes[..len]),
-            false => bytes.slice(..len),
-        }))
+        let is_small = len < bytes.len() / 2;
+        let batches =
+            if is_small { Bytes::copy_from_slice(&bytes[..len]) } else { bytes.slice(..len) };
+        Ok(ReadOutcome::Batches(batches))
     }
 
     /// Validates a batch that spans `up_to`. The batch is not returned.
@@ -436,6 +503,7 @@ impl Slice {
         if header.next_offset() > segment.end_offset {
             return Err(corrupt(&segment.log, position, &OVERLAP));
         }
+
         match scan.read_validated(position, header)? {
             None => Ok(ReadOutcome::WouldBlock),
             Some(Ok(_)) => Ok(ReadOutcome::Batches(Bytes::new())),
@@ -443,8 +511,7 @@ impl Slice {
         }
     }
 
-    /// Returns the length of the valid, whole batches to serve. An error carries the position of
-    /// the corruption.
+    /// Returns the length of the valid, whole batches to serve.
     ///
     /// `end_offset` is the segment's end offset, if `bytes` extends to the end of the segment.
     fn validate_batches(
@@ -452,39 +519,49 @@ impl Slice {
         bytes: &[u8],
         max_bytes: usize,
         end_offset: Option<Offset>,
-    ) -> Result<usize, (usize, String)> {
+    ) -> Result<usize, Corruption> {
         let mut len = 0;
         let mut next_offset = None;
         loop {
             let rest = &bytes[len..];
+            let corruption = move |reason: String| Corruption { at: len, reason };
+
             let Ok(header) = BatchHeader::parse(rest) else {
+                // The segment's last batch has no successor, so check it against the end offset.
+                let overlaps_end = end_offset.is_some() && next_offset > end_offset;
+                if overlaps_end {
+                    return Err(corruption(OVERLAP.into()));
+                }
                 // End of the data, or a partial header. An unreadable batch is an error only if it
                 // is the first; otherwise the next read reports it.
-                if next_offset > end_offset && end_offset.is_some() {
-                    return Err((len, OVERLAP.into()));
+                if len == 0 {
+                    return Err(corruption("no valid batch header at this position".into()));
                 }
-                return if len > 0 {
-                    Ok(len)
-                } else {
-                    Err((0, "no valid batch header at this position".into()))
-                };
+                return Ok(len);
             };
+
+            // This precedes the limits: even a batch that is not served can show that the previous
+            // one has a corrupt base offset.
             if next_offset.is_some_and(|next_offset| header.base_offset < next_offset) {
-                return Err((len, OVERLAP.into()));
+                return Err(corruption(OVERLAP.into()));
             }
+
             let size = header.size_in_bytes();
             if size > max_bytes - len || header.next_offset() > self.up_to {
                 return Ok(len);
             }
             let Some(batch) = rest.get(..size) else {
-                return Err((len, format!("batch of {size} bytes is truncated to {}", rest.len())));
+                let reason = format!("batch of {size} bytes is truncated to {}", rest.len());
+                return Err(corruption(reason));
             };
+
             // Validate recent writes too: their pages may have been evicted and read back from the
             // device.
             if !bug!(FollowerSkipsCrcCheck) {
-                validate(batch).map_err(|error| (len, error.to_string()))?;
-                check_epoch(&self.epochs, &header).map_err(|reason| (len, reason))?;
+                validate(batch).map_err(|error| corruption(error.to_string()))?;
+                check_epoch(&self.epochs, &header).map_err(corruption)?;
             }
+
             len += size;
             next_offset = Some(header.next_offset());
         }

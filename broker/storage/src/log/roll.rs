@@ -25,7 +25,8 @@ pub struct RollJob {
     dir: Arc<LogDir>,
     /// A copy of the active segment.
     active: Segment,
-    /// The partition directory, until the job has done the sync that a recovered log needs.
+    /// The partition directory of a recovered log that still needs its first sync. The job clears
+    /// it after that sync.
     unsynced_path: Option<PathBuf>,
     /// `None` if the active segment stays.
     roll: Option<Roll>,
@@ -41,8 +42,11 @@ struct Roll {
     /// `None` if a hole has left the producer state incomplete. A snapshot would make that permanent.
     producers: Option<Box<dyn ProducerState>>,
     obsolete_snapshots: Vec<Offset>,
+    /// The new active segment. The roll takes effect only if its files were created.
     next: Segment,
+    /// The producer snapshot, once the job has written it.
     snapshot: Option<Arc<SegmentFile>>,
+    /// The snapshots that the job has removed so far.
     removed_snapshots: Vec<Offset>,
 }
 
@@ -51,6 +55,7 @@ struct Roll {
 enum AppendPrerequisite {
     /// The active segment lacks its files, or the sync after recovery.
     PrepareActive,
+    /// A new segment must start at this base offset.
     RollTo(Offset),
 }
 
@@ -66,28 +71,36 @@ impl RollJob {
             recovery_sync::run(dir, path, active)?;
             *unsynced_path = None;
         }
+
         let Some(roll) = roll else { return active.create_files() };
+
         if active.size > 0 {
+            // Recovery uses the checkpoint's entry to tell this broker's logs from copied ones.
             dir.ensure_recovery_point(&roll.topic_partition)?;
             active.finish_indexes()?;
         }
+
         // Sync the older segments' directory entries first. If a power loss kept only the new
         // segment, recovery would treat the older ones as deleted. They are usually durable by now.
         if roll.has_unsynced_dir_changes {
             dir.sync_dir(&roll.path)?;
         }
+
         let snapshot_path = |offset| roll.path.join(file_name(offset, SNAPSHOT));
-        let path = snapshot_path(roll.log_end_offset);
         if let Some(producers) = &roll.producers {
+            let path = snapshot_path(roll.log_end_offset);
             roll.snapshot = Some(write_snapshot_file(dir, path, &**producers)?);
         }
         for offset in &roll.obsolete_snapshots {
             dir.remove_if_exists(&snapshot_path(*offset))?;
             roll.removed_snapshots.push(*offset);
         }
+
         // Create the files now: if all older segments are deleted before the next append, the empty
         // file's name is the only record of the log end offset.
         roll.next.create_files()?;
+
+        // An empty segment is replaced instead of closed.
         if active.size == 0 {
             for path in active.paths() {
                 dir.remove_if_exists(&path)?;
@@ -141,10 +154,13 @@ impl Log {
     /// Applies the completed part of a job, whether or not it failed.
     pub fn finish_roll(&mut self, job: RollJob) {
         self.job = None;
-        self.needs_recovery_sync &= job.unsynced_path.is_some();
+        if job.unsynced_path.is_none() {
+            self.needs_recovery_sync = false;
+        }
         self.dir_changes.changed += 1;
         self.active_mut().adopt_files(job.active);
         let Some(roll) = job.roll else { return };
+
         if let Some(snapshot) = roll.snapshot {
             self.snapshots.insert(roll.log_end_offset);
             self.snapshots_unsynced.push(snapshot);
@@ -152,19 +168,26 @@ impl Log {
         for offset in roll.removed_snapshots {
             self.forget_snapshot(offset);
         }
-        if roll.next.has_files {
-            self.end_run();
-            if self.active().size == 0 {
-                self.segments.pop_last();
-            }
-            self.segments.insert(roll.next.base_offset, Box::new(roll.next));
-            self.active_mut().txn_index.is_verified = !self.has_incomplete_producer_state();
-            if !self.damage.transactions().indexed.is_empty() {
-                let active = self.active().base_offset;
-                self.damage.transactions_mut().indexed.insert(active);
-            }
-            self.checksum_changes.changed += 1;
+
+        // If the job failed before it created the new segment, the old one stays active.
+        if !roll.next.has_files {
+            return;
         }
+
+        self.end_run();
+        if self.active().size == 0 {
+            self.segments.pop_last();
+        }
+        self.segments.insert(roll.next.base_offset, Box::new(roll.next));
+
+        // The new segment's transaction index will be built from the producer state, so it is only
+        // as reliable as that state.
+        self.active_mut().txn_index.is_verified = !self.has_incomplete_producer_state();
+        if !self.damage.transactions().indexed.is_empty() {
+            let active = self.active().base_offset;
+            self.damage.transactions_mut().indexed.insert(active);
+        }
+        self.checksum_changes.changed += 1;
     }
 
     /// Closes the active segment and starts another one at the log end offset. Does nothing when
@@ -173,7 +196,8 @@ impl Log {
     /// # Errors
     /// As [`RollJob::run`].
     pub fn roll(&mut self, now: Timestamp, producers: impl ProducerState) -> Result<(), Error> {
-        self.begin_roll(now, producers).map_or(Ok(()), |job| self.run_roll(job))
+        let Some(job) = self.begin_roll(now, producers) else { return Ok(()) };
+        self.run_roll(job)
     }
 
     pub(super) fn run_roll(&mut self, mut job: RollJob) -> Result<(), Error> {
@@ -187,14 +211,15 @@ impl Log {
         headers: &[BatchHeader],
         now: Timestamp,
     ) -> Option<AppendPrerequisite> {
-        let (first, last) = headers.first().zip(headers.last())?;
+        let first = headers.first()?;
+        let last = headers.last()?;
         let active = self.active();
         let len = headers.iter().map(BatchHeader::size_in_bytes).sum();
+
         // An empty segment may start beyond the log end offset, if the fetched batches that it was
         // rolled for were never appended.
-        if first.base_offset < active.base_offset
-            || active.should_roll(len, headers, &self.config, now)
-        {
+        let precedes_active = first.base_offset < active.base_offset;
+        if precedes_active || active.should_roll(len, headers, &self.config, now) {
             // In a compacted log, a fetched batch may be too far from the log end offset for the index.
             let fits = fits_relative_offset(self.log_end_offset, last.last_offset());
             let base_offset = if fits { self.log_end_offset } else { first.base_offset };
@@ -202,7 +227,11 @@ impl Log {
                 return Some(AppendPrerequisite::RollTo(base_offset));
             }
         }
-        (!active.has_files || self.needs_recovery_sync).then_some(AppendPrerequisite::PrepareActive)
+
+        if !active.has_files || self.needs_recovery_sync {
+            return Some(AppendPrerequisite::PrepareActive);
+        }
+        None
     }
 
     fn plan_roll(
@@ -213,6 +242,7 @@ impl Log {
     ) -> Roll {
         sometimes!("a segment rolls");
         sometimes!("a segment rolls during a transaction", !producers.open_entries().is_empty());
+
         Roll {
             path: self.path.clone(),
             topic_partition: self.topic_partition.clone(),
@@ -229,6 +259,7 @@ impl Log {
     fn roll_job(&mut self, roll: Option<Roll>) -> RollJob {
         assert!(self.job.is_none(), "a roll or truncation is in progress");
         self.job = Some(Job::Roll);
+
         let unsynced_path = self.needs_recovery_sync.then(|| self.path.clone());
         RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), unsynced_path, roll }
     }
