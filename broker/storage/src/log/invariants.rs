@@ -3,8 +3,8 @@
 use super::Log;
 
 impl Log {
-    /// Checks a log whose last change has succeeded, or can be retried. Of the segments it looks only at
-    /// both ends, where they change, so its cost does not grow with the log.
+    /// Checks a log whose last change has succeeded, or can be retried. Only the first and the last
+    /// segment are checked, because the log changes at its ends. The cost does not grow with the log.
     ///
     /// # Panics
     /// If the log is inconsistent.
@@ -17,14 +17,17 @@ impl Log {
             "the active segment starts after the log's end"
         );
         assert!(self.recovery_point <= self.durable_end() && self.durable_end() <= end);
+
         assert!(self.snapshots.last() <= Some(&end), "a producer snapshot is ahead of the log");
         assert!(
             self.epochs.latest().is_none_or(|latest| latest.start_offset <= end),
             "a leader epoch starts after the log's end"
         );
+
         for changes in [self.dir_changes, self.checksum_changes] {
             assert!(changes.synced <= changes.changed);
         }
+
         let ends = [self.segments.first_key_value(), self.segments.last_key_value()];
         for (base_offset, segment) in ends.into_iter().flatten() {
             assert_eq!(*base_offset, segment.base_offset);

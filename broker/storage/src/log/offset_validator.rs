@@ -45,7 +45,7 @@ impl OffsetValidator {
         self.end.unwrap_or(self.base_offset)
     }
 
-    /// Validates the batch that `scan` has just returned.
+    /// Validates the batch that `scan` has just returned. The inner error describes a corrupt offset.
     pub(super) fn check(
         &mut self,
         scan: &mut Scan,
@@ -53,8 +53,10 @@ impl OffsetValidator {
         header: &BatchHeader,
     ) -> Result<Result<(), &'static str>, Error> {
         // A scan that starts inside the segment starts at a batch that matches an index entry.
-        let expected = self.end.or_else(|| (position == 0).then_some(self.base_offset));
+        let segment_start = (position == 0).then_some(self.base_offset);
+        let expected = self.end.or(segment_start);
         let gap = expected.map_or(0, |expected| header.base_offset.0 - expected.0);
+
         if gap < 0 {
             return Ok(Err(OVERLAP));
         }
@@ -64,6 +66,7 @@ impl OffsetValidator {
         if gap > 0 && self.is_gap_corrupt(header.next_offset(), gap, &scan.peek()?) {
             return Ok(Err(GAP));
         }
+
         self.end = Some(header.next_offset());
         Ok(Ok(()))
     }
@@ -76,8 +79,11 @@ impl OffsetValidator {
             Step::End => self.next_base_offset,
             Step::Invalid(_) | Step::WouldBlock => None,
         };
+
         match next_base_offset {
+            // Corrupt if the next batch starts where this one would end without the gap.
             Some(followed_at) => followed_at == end_without_gap,
+            // Without a readable successor, only the recovery point can confirm the batch's end.
             None if end <= self.recovery_point => false,
             None if self.is_compacted => self.recovery_point == end_without_gap,
             // At best, this follower was fetching a formerly compacted range. The leader has those

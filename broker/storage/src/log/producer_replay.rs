@@ -53,15 +53,17 @@ impl Log {
         self.damage.transactions().is_due
     }
 
-    /// Rebuilds the transaction indexes that holes keep a check from verifying. The caller discards `replay`. Blocks.
+    /// Rebuilds the transaction indexes that a check cannot verify because of holes. The caller
+    /// discards `replay`. Blocks.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn reindex_around_holes(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {
         let mut reindex = Reindex::default();
-        for segment in self.all_segments().filter(|it| !it.txn_index.is_verified) {
+        for segment in self.all_segments().filter(|segment| !segment.txn_index.is_verified) {
             reindex.add(segment.base_offset, segment.base_offset);
         }
+
         self.damage.transactions_mut().is_due = false;
         self.reindex(replay, &reindex).map(drop)
     }
@@ -74,33 +76,39 @@ impl Log {
         checksums: Option<&Checksums>,
         recovery_point: Option<Offset>,
     ) -> Result<Reindex, Error> {
-        let recorded = |base_offset| checksums.and_then(|it| it.segment(base_offset));
         let first_recovered = recovery_point.map(|offset| self.floor_base_offset(offset));
         let mut reindex = Reindex::default();
         for base_offset in self.segments.keys().copied().collect::<Vec<_>>() {
             let offsets = base_offset..self.segment_end_offset(base_offset);
             let segment = self.segments.get_mut(&base_offset).expect("the base offset is a key");
-            let (entry, has_file) = (recorded(base_offset), with_file.contains(&base_offset));
+            let has_file = with_file.contains(&base_offset);
+            let entry = checksums.and_then(|checksums| checksums.segment(base_offset));
             let checksum = entry.and_then(|entry| checksums::decode(entry.txn_index_checksum));
-            if let Some(recovery_point) =
-                recovery_point.filter(|_| Some(base_offset) >= first_recovered)
+
+            // From the recovery point's segment on, a write may have been torn, so the index is
+            // always rebuilt.
+            if let Some(recovery_point) = recovery_point
+                && Some(base_offset) >= first_recovered
             {
-                // A write may have been torn. Without a file, the segment has no abort below the
-                // recovery point, unless the file was lost.
+                // Without a file, the segment has no abort below the recovery point, unless the file
+                // was lost.
                 let has_aborts = has_file || checksum.is_some_and(|checksum| checksum != 0);
+                let from = if has_aborts { base_offset } else { recovery_point.max(base_offset) };
                 segment.txn_index.is_verified = checksum == Some(0);
-                reindex.add(
-                    base_offset,
-                    if has_aborts { base_offset } else { recovery_point.max(base_offset) },
-                );
+                reindex.add(base_offset, from);
                 continue;
             }
+
             let is_well_formed = !has_file || segment.txn_index.load(offsets.clone())?;
-            let checksum = checksum.filter(|_| {
-                entry.is_some_and(|it| (it.size, it.end_offset) == (segment.size, offsets.end))
+
+            // A checksum says nothing if it was recorded for a different size or end of the segment.
+            let is_entry_current = entry
+                .is_some_and(|entry| entry.size == segment.size && entry.end_offset == offsets.end);
+            let is_intact = checksum.filter(|_| is_entry_current).map(|checksum| {
+                checksum == segment.txn_index.checksum() || bug!(TransactionIndexNotVerified)
             });
-            let is_intact = checksum
-                .map(|it| it == segment.txn_index.checksum() || bug!(TransactionIndexNotVerified));
+
+            // An index without a checksum stays unverified. It is checked when a read needs it.
             segment.txn_index.is_verified =
                 is_well_formed && is_intact.unwrap_or(offsets.is_empty());
             if !is_well_formed || is_intact == Some(false) {
@@ -117,21 +125,27 @@ impl Log {
         reindex: &Reindex,
     ) -> Result<(), Error> {
         let has_crossed_hole = self.reindex(replay, reindex)?;
-        let active = self.active().base_offset;
-        if has_crossed_hole && std::mem::take(&mut self.active_mut().txn_index.is_verified) {
+
+        // Later aborts will be indexed from an incomplete producer state. The active segment's index
+        // is then right only outside the offsets that are in doubt.
+        if has_crossed_hole && self.active().txn_index.is_verified {
+            let active = self.active().base_offset;
+            self.active_mut().txn_index.is_verified = false;
             self.damage.transactions_mut().indexed.insert(active);
         }
+
         self.damage.has_incomplete_producer_state = has_crossed_hole;
         Ok(())
     }
 
-    /// Returns whether the replay has crossed a hole.
+    /// Replays a snapshot and the later batches, and replaces the transaction indexes that `reindex`
+    /// lists. Returns whether the replay has crossed a hole.
     fn reindex(&mut self, replay: &mut dyn Replay, reindex: &Reindex) -> Result<bool, Error> {
         // Batches below the log start offset count as long as their segment exists.
         let mut from = self.first_base_offset();
         let snapshot = self.find_snapshot(reindex.from)?;
-        let mut has_crossed_hole =
-            snapshot.is_none() && self.damage.holes.first().is_some_and(|it| it.segment.is_none());
+        let has_lost_start = self.damage.holes.first().is_some_and(Hole::is_before_first_segment);
+        let mut has_crossed_hole = snapshot.is_none() && has_lost_start;
         if let Some((offset, snapshot)) = snapshot {
             snapshot.replay(replay)?;
             from = offset;
@@ -141,9 +155,13 @@ impl Log {
             "producer state is rebuilt from the log alone",
             from == self.first_base_offset() && from < self.log_end_offset
         );
-        let first =
-            self.floor_base_offset(from).min(reindex.segments.first().copied().unwrap_or(from));
-        for base_offset in self.segments.range(first..).map(|(base, _)| *base).collect::<Vec<_>>() {
+
+        // An index to rebuild may precede the snapshot, if its segment has no marker to replay.
+        let first_reindexed = reindex.segments.first().copied().unwrap_or(from);
+        let first = self.floor_base_offset(from).min(first_reindexed);
+        let base_offsets: Vec<Offset> =
+            self.segments.range(first..).map(|(base_offset, _)| *base_offset).collect();
+        for base_offset in base_offsets {
             let mut aborted = self.replay_segment(base_offset, from, replay)?;
             let is_crossed =
                 |hole: &Hole| hole.segment == Some(base_offset) && hole.offsets.end > from;
@@ -151,15 +169,15 @@ impl Log {
             if !reindex.segments.contains(&base_offset) {
                 continue;
             }
+
             if !aborted.is_empty() && bug!(TransactionIndexNotRebuilt) {
                 aborted.clear();
             }
             self.dir.before_write()?;
-            let index = &mut self
-                .segments
-                .get_mut(&base_offset)
-                .expect("the base offset is a key")
-                .txn_index;
+            let segment = self.segments.get_mut(&base_offset).expect("the base offset is a key");
+            let index = &mut segment.txn_index;
+
+            // The new index is whole if the replay cannot have missed an abort marker of the segment.
             let is_whole =
                 index.is_verified || from <= base_offset || reindex.from <= Some(base_offset);
             index.replace(&self.dir, &aborted)?;
@@ -167,6 +185,7 @@ impl Log {
             if is_whole && has_crossed_hole {
                 self.damage.transactions_mut().indexed.insert(base_offset);
             }
+
             self.dir_changes.changed += 1;
             self.checksum_changes.changed += 1;
         }
@@ -181,40 +200,56 @@ impl Log {
         from: Offset,
         replay: &mut dyn Replay,
     ) -> Result<Vec<AbortedTxn>, Error> {
-        let (segment, end_offset) =
-            (&self.segments[&base_offset], self.segment_end_offset(base_offset));
-        let (mut aborted, mut holes) = (Vec::new(), Vec::new());
+        let segment = &self.segments[&base_offset];
+        let end_offset = self.segment_end_offset(base_offset);
         if end_offset <= from {
-            return Ok(aborted);
+            return Ok(Vec::new());
         }
+
         let mut walk = Walk::new(segment, &segment.log, end_offset, self.end_gap_of(segment))
             .skipping_large_batches();
         walk.seek(|entry| entry.offset <= from)?;
+
+        let mut aborted = Vec::new();
+        let mut holes = Vec::new();
         loop {
             match walk.next()? {
                 Found::Batch(_, header) if header.base_offset < from => {}
                 Found::Batch(position, header) => {
-                    aborted.extend(replay_batch(&mut walk, position, &header, replay)?)
+                    aborted.extend(replay_batch(&mut walk, position, &header, replay)?);
                 }
                 Found::Hole(hole) => {
-                    let open = replay
-                        .state()
-                        .into_iter()
-                        .flat_map(|it| it.open_entries())
-                        .filter_map(|it| it.current_txn_first_offset)
-                        .min();
-                    let in_doubt = open
-                        .filter(|_| hole.may_hold_marker() && hole.offsets.end > from)
-                        .map(|first| first..hole.offsets.start);
-                    let known = &mut self.damage.transactions_mut().in_doubt;
-                    known.extend(in_doubt.filter(|it| !known.contains(it)));
+                    self.note_transactions_in_doubt(&hole, from, replay);
                     holes.push(hole);
                 }
                 Found::End => break,
             }
         }
+
         self.add_holes(holes);
         Ok(aborted)
+    }
+
+    /// Records the offsets whose outcome is unknown because `hole` may have held a marker: those from
+    /// the first open transaction to the hole. The replay started at `from`, and has reached the hole.
+    fn note_transactions_in_doubt(&mut self, hole: &Hole, from: Offset, replay: &dyn Replay) {
+        let first_open = replay
+            .state()
+            .into_iter()
+            .flat_map(|producers| producers.open_entries())
+            .filter_map(|entry| entry.current_txn_first_offset)
+            .min();
+        let may_have_missed_marker = hole.may_hold_marker() && hole.offsets.end > from;
+
+        let in_doubt = &mut self.damage.transactions_mut().in_doubt;
+        if let Some(first_open) = first_open
+            && may_have_missed_marker
+        {
+            let offsets = first_open..hole.offsets.start;
+            if !in_doubt.contains(&offsets) {
+                in_doubt.push(offsets);
+            }
+        }
     }
 
     /// The newest valid snapshot that precedes the markers that must be replayed. Removes the
@@ -224,6 +259,7 @@ impl Log {
         reindex_from: Option<Offset>,
     ) -> Result<Option<(Offset, SnapshotFile)>, Error> {
         let high_watermark = self.dir.high_watermark(&self.topic_partition).unwrap_or(Offset(0));
+
         // Snapshots older than the first segment are skipped, since the batches that followed them
         // are gone.
         let snapshots = self.snapshots.range(self.first_base_offset()..);
@@ -232,17 +268,22 @@ impl Log {
             if offset > offset_max {
                 continue;
             }
+
             let path = self.snapshot_path(offset);
             let Some(snapshot) = SnapshotFile::read(&self.dir, &path)? else {
                 self.dir.before_write()?;
-                self.remove_snapshots(|_, at| at == offset)?;
+                self.remove_snapshots(|_, other| other == offset)?;
                 continue;
             };
-            // A log without transactions is spared the search above the high watermark. A mirror's
-            // snapshot has no trace of the markers that it has copied.
+
+            // Only a log with transactions needs the search above the high watermark. A mirror always
+            // does, because its snapshot has no trace of the markers that it has copied.
             let has_markers = snapshot.has_markers || self.config.first_local_epoch.0 >= 0;
-            let needed_from = reindex_from.into_iter().chain(has_markers.then_some(high_watermark));
-            match self.first_marker_in(needed_from.min().unwrap_or(offset)..offset)? {
+            let bounds = reindex_from.into_iter().chain(has_markers.then_some(high_watermark));
+            let needed_from = bounds.min().unwrap_or(offset);
+
+            // If the snapshot follows a marker that must be replayed, try one before that marker.
+            match self.first_marker_in(needed_from..offset)? {
                 Some(marker) => offset_max = marker,
                 None => return Ok(Some((offset, snapshot))),
             }
@@ -250,10 +291,12 @@ impl Log {
         Ok(None)
     }
 
+    /// The offset of the first transaction marker in `offsets`.
     fn first_marker_in(&self, offsets: Range<Offset>) -> Result<Option<Offset>, Error> {
         if offsets.is_empty() {
             return Ok(None);
         }
+
         let segments = self.segments.range(self.floor_base_offset(offsets.start)..);
         for (_, segment) in segments.take_while(|(base_offset, _)| **base_offset < offsets.end) {
             let mut scan = segment.scan_from(offsets.start)?;

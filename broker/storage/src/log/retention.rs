@@ -26,7 +26,9 @@ pub struct DeletionJob {
     path: PathBuf,
     /// Oldest first.
     segments: Vec<Segment>,
+    /// The producer snapshots that were unsynced when the job began.
     snapshots: Vec<Arc<SegmentFile>>,
+    /// Stores the log start offset; `None` if it is already stored.
     start: Option<StartJob>,
     checksums: Checksums,
     /// False if the disk had no space for the checksums.
@@ -44,33 +46,39 @@ impl DeletionJob {
     /// [`Error::Io`], [`Error::LogDirOffline`]. Some of the segments may be deleted.
     pub fn run(&mut self) -> Result<(), Error> {
         self.dir.before_write()?;
+
         // Sync the snapshots first: they will be the only source of the deleted batches' producer
         // state.
         for snapshot in &self.snapshots {
             snapshot.sync()?;
         }
+
         // With the former log start offset, the deleted segments would count as lost after a crash.
         if let Some(start) = &self.start {
-            start.run_with(Some(self.segments[0].time_index.file().path()))?;
+            let spare = self.segments[0].time_index.file().path();
+            start.run_with(Some(spare))?;
         }
         self.has_written_checksums = self.checksums.write(&self.dir, &self.path)?;
+
         for (index, segment) in self.segments.iter().enumerate() {
             // Sync before each deletion, so that a newer segment is never lost while an older one
             // survives. A power loss could otherwise leave a hole in the log, or lose its end
             // offset.
             self.dir.sync_dir(&self.path)?;
+
             self.files.track_readers(segment);
             for path in segment.paths() {
                 // If a power loss brought the `.log` file back without its transaction index, its
                 // aborted records would pass as committed.
-                if path == segment.txn_index.file().path() && segment.txn_index.written().is_some()
-                {
+                let is_txn_index = path == segment.txn_index.file().path();
+                if is_txn_index && segment.txn_index.written().is_some() {
                     self.dir.sync_dir(&self.path)?;
                 }
                 self.files.rename(&path)?;
                 self.deleted = index + 1;
             }
         }
+
         self.dir.sync_dir(&self.path)?;
         self.is_complete = true;
         Ok(())
@@ -97,30 +105,38 @@ impl Log {
         last_stable_offset: Offset,
         producers: impl FnOnce() -> P,
     ) -> Result<usize, Error> {
-        let rolled = match self.is_all_deletable(now, last_stable_offset)? {
-            true => self.roll(now, producers()),
-            false => Ok(()),
-        };
+        let is_all_deletable = self.is_all_deletable(now, last_stable_offset)?;
+        let rolled = if is_all_deletable { self.roll(now, producers()) } else { Ok(()) };
+
         // If the roll found the disk full, deleting the other segments frees space for it.
         let Some(mut job) = self.begin_deletion(now, last_stable_offset)? else {
             return rolled.map(|()| 0);
         };
-        let result = job.run();
+
+        // A failed job may have deleted some segments, so apply it before reporting its error.
+        let deleted = job.run();
         let count = self.finish_deletion(&job);
         let removed = job.into_deleted_files().remove();
-        result.and(removed).and_then(|()| self.sync_dir_entries()).map(|()| count)
+        deleted?;
+        removed?;
+
+        self.sync_dir_entries()?;
+        Ok(count)
     }
 
     /// The lookup to run so that [`Log::is_all_deletable`] and [`Log::begin_deletion`] need no disk
     /// access; `None` if all ages are cached.
     #[must_use]
     pub fn age_lookup_for_retention(&self) -> Option<AgeLookup> {
-        self.config.retention_ms.filter(|_| self.applies_retention())?;
+        if self.config.retention_ms.is_none() || !self.applies_retention() {
+            return None;
+        }
+
         let oldest = self.all_segments().take(DELETED_AT_ONCE_MAX.get());
         let active = self.active_base();
         let candidates = oldest.filter(|segment| {
-            (segment.size > 0 || segment.base_offset != active)
-                && !self.has_holes_in(segment.base_offset)
+            let is_empty_active = segment.size == 0 && segment.base_offset == active;
+            !is_empty_active && !self.has_holes_in(segment.base_offset)
         });
         AgeLookup::for_segments(&self.dir, candidates)
     }
@@ -162,20 +178,28 @@ impl Log {
         now: Timestamp,
         last_stable_offset: Offset,
     ) -> Result<(usize, Offset), Error> {
-        let count = self.deletable_segments(now, last_stable_offset)?.min(self.segments.len() - 1);
-        let kept = self.segment_base_offsets().nth(count).filter(|_| count > 0);
-        Ok((count, kept.unwrap_or_default().clamp(self.log_start_offset, self.log_end_offset)))
+        let closed_count = self.segments.len() - 1;
+        let count = self.deletable_segments(now, last_stable_offset)?.min(closed_count);
+
+        let first_kept = if count > 0 { self.segment_base_offsets().nth(count) } else { None };
+        let start =
+            first_kept.unwrap_or_default().clamp(self.log_start_offset, self.log_end_offset);
+        Ok((count, start))
     }
 
-    /// Like [`Log::begin_deletion`], for the first `count` segments, as far as the log start offset has passed them.
+    /// Like [`Log::begin_deletion`], for those of the first `count` segments that the log start
+    /// offset has passed.
     pub fn begin_deletion_of(&mut self, count: usize) -> Option<DeletionJob> {
-        let end = |it: &Segment| self.segment_end_offset(it.base_offset).min(self.log_end_offset);
-        let passed = self.all_segments().take_while(|it| end(it) <= self.log_start_offset);
+        let passed = self.all_segments().take_while(|segment| {
+            let end = self.segment_end_offset(segment.base_offset).min(self.log_end_offset);
+            end <= self.log_start_offset
+        });
         let segments: Vec<Segment> = passed.take(count).cloned().collect();
         if segments.is_empty() {
             self.close_idle_files();
             return None;
         }
+
         Some(DeletionJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -198,13 +222,18 @@ impl Log {
             self.forget_snapshot(segment.base_offset);
         }
         self.forget_damage(|_| false);
-        self.checksum_changes.changed += u64::from(!job.has_written_checksums);
-        if job.is_complete {
-            job.start.iter().for_each(|start| self.finish_storing_start(start));
-            let synced =
-                |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));
-            self.snapshots_unsynced.retain(|file| !synced(file));
+
+        // Leave the checksums to the next sync if the job could not write them.
+        if !job.has_written_checksums {
+            self.checksum_changes.changed += 1;
         }
+        if job.is_complete {
+            if let Some(start) = &job.start {
+                self.finish_storing_start(start);
+            }
+            self.mark_snapshots_synced(&job.snapshots);
+        }
+
         // Also covers the removal of the renamed files, if that comes before the next sync.
         self.dir_changes.changed += 1;
         job.deleted
@@ -221,10 +250,12 @@ impl Log {
         offset: Offset,
         reason: StartReason,
     ) -> Result<(), Error> {
-        let (log_start_offset, log_end_offset) = (self.log_start_offset, self.log_end_offset);
+        let log_start_offset = self.log_start_offset;
+        let log_end_offset = self.log_end_offset;
         if offset > log_end_offset {
             return Err(Error::OffsetOutOfRange { offset, log_start_offset, log_end_offset });
         }
+
         if offset > log_start_offset {
             self.dir.before_write()?;
             self.start_reason = reason;
@@ -248,57 +279,73 @@ impl Log {
         last_stable_offset: Offset,
     ) -> Result<usize, Error> {
         self.dir.ensure_online()?;
-        let mut count = 0;
-        let mut excess = match self.config.retention_bytes {
+        let mut excess_bytes = match self.config.retention_bytes {
             Some(retention_bytes) if self.applies_retention() => {
                 self.size_in_bytes().saturating_sub(retention_bytes)
             }
             _ => 0,
         };
+
+        let mut count = 0;
         for segment in self.all_segments().take(DELETED_AT_ONCE_MAX.get()) {
             let end = self.segment_end_offset(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
-            if (end > last_stable_offset && !bug!(RetentionAboveHighWatermark))
-                || (is_active && segment.size == 0)
-            {
+
+            // No rule deletes records that are uncommitted, or that follow an open transaction.
+            let is_unstable = end > last_stable_offset && !bug!(RetentionAboveHighWatermark);
+            if is_unstable || (is_active && segment.size == 0) {
                 break;
             }
-            let is_excess = segment.size > 0 && segment.size <= excess;
+
+            let is_expired = self.is_expired(segment, now)?;
+            let is_excess = segment.size > 0 && segment.size <= excess_bytes;
             // As in Kafka, the log start offset alone never deletes the active segment. In a tiered
             // log or on a follower it stands for retention, which does.
-            let before_start = end <= self.log_start_offset
+            let is_before_start = end <= self.log_start_offset
                 && (!is_active || self.config.is_tiered || self.follows_start);
-            if !(self.is_expired(segment, now)? || is_excess || before_start) {
+            if !(is_expired || is_excess || is_before_start) {
                 break;
             }
+
             // Every deleted segment counts towards `retention.bytes`, whichever rule selected it.
-            excess = excess.saturating_sub(segment.size);
+            excess_bytes = excess_bytes.saturating_sub(segment.size);
             count += 1;
         }
         Ok(count)
     }
 
     fn is_expired(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
-        let Some(retention_ms) = self.config.retention_ms.filter(|_| self.applies_retention())
-        else {
+        let Some(retention_ms) = self.config.retention_ms else { return Ok(false) };
+        if !self.applies_retention() {
             return Ok(false);
-        };
-        let latest = match self.has_holes_in(segment.base_offset) {
-            true => self.age_of_damaged(segment)?,
-            false => segment.retention_timestamp(&self.dir)?,
+        }
+
+        let latest = if self.has_holes_in(segment.base_offset) {
+            self.age_of_damaged(segment)?
+        } else {
+            segment.retention_timestamp(&self.dir)?
         };
         Ok(now.0.saturating_sub(latest.0) > retention_ms)
     }
 
-    /// The lost records may be a segment's newest. A later segment stands in, or else the time by which they were written.
+    /// The retention timestamp of a segment with holes. The lost records may have been its newest, so
+    /// its own largest timestamp could expire it too early.
     fn age_of_damaged(&self, segment: &Segment) -> Result<Timestamp, Error> {
-        let mut later = self.segments.range(segment.base_offset..).map(|(_, it)| it);
-        let intact = later.find(|it| it.size > 0 && !self.has_holes_in(it.base_offset));
-        let readable = segment.cached_max_timestamp().map(|it| it.timestamp).unwrap_or_default();
-        match intact.filter(|it| it.has_cached_retention_timestamp()) {
-            Some(intact) => intact.retention_timestamp(&self.dir),
-            None => Ok(readable.max(intact.map_or_else(|| self.active().created, |it| it.created))),
+        // The next intact segment stands in for it.
+        let mut later = self.segments.range(segment.base_offset..).map(|(_, later)| later);
+        let next_intact =
+            later.find(|later| later.size > 0 && !self.has_holes_in(later.base_offset));
+        if let Some(intact) = next_intact
+            && intact.has_cached_retention_timestamp()
+        {
+            return intact.retention_timestamp(&self.dir);
         }
+
+        // The lost records were written before a later segment was created or opened.
+        let written_by = next_intact.map_or_else(|| self.active().created, |intact| intact.created);
+        let readable_max =
+            segment.cached_max_timestamp().map(|max| max.timestamp).unwrap_or_default();
+        Ok(readable_max.max(written_by))
     }
 
     /// Leaves retention to another replica: only the segments below the log start offset are deleted.

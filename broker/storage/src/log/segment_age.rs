@@ -22,7 +22,10 @@ impl AgeLookup {
     ) -> Option<Self> {
         let unknown = segments.filter(|segment| !segment.has_cached_retention_timestamp());
         let segments: Vec<Segment> = unknown.cloned().collect();
-        (!segments.is_empty()).then(|| Self { dir: Arc::clone(dir), segments })
+        if segments.is_empty() {
+            return None;
+        }
+        Some(Self { dir: Arc::clone(dir), segments })
     }
 
     /// Reads the timestamps. Blocks; needs no lock.
@@ -30,9 +33,11 @@ impl AgeLookup {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn run(&self) -> Result<(), Error> {
-        self.segments
-            .iter()
-            .try_for_each(|segment| segment.retention_timestamp(&self.dir).map(drop))
+        // Each copy of a segment caches its timestamp, for `finish_age_lookup` to adopt.
+        for segment in &self.segments {
+            segment.retention_timestamp(&self.dir)?;
+        }
+        Ok(())
     }
 }
 

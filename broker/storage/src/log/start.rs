@@ -1,7 +1,7 @@
-//! The record of a log's start offset, and of the reason for it: the name of an empty file in the partition's
+//! Storing the log start offset and the reason for it, in the name of an empty file in the partition
 //! directory. A rename is atomic and needs no free block, and the file moves with the directory.
 //!
-//! The name ends in `.tmp`, so that a build which would not maintain it removes it.
+//! The name ends in `.tmp`, so that an older build removes the file instead of leaving it stale.
 
 use std::{
     path::{Path, PathBuf},
@@ -21,7 +21,7 @@ const PREFIX: &str = "log-start-";
 /// The reason why a log no longer has its first records. Fetch responses carry its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StartReason {
-    /// There is none: the segments are gone, and no replica had a copy.
+    /// No reason: the segments are gone, and no replica had a copy.
     Missing = 0,
     /// Only the offset is recorded, by a checkpoint or by an earlier build.
     Checkpoint = 1,
@@ -33,13 +33,15 @@ pub enum StartReason {
     Upload = 4,
     /// A mirror's source has deleted them.
     MirrorSource = 5,
-    /// The log was restarted where its leader's log starts, or where the remote log ends.
+    /// The log was fully truncated, and restarted at its leader's log start offset or at the end of
+    /// the remote log.
     Restart = 6,
-    /// A restart at this offset has begun, and may have left a later first segment. Only the file has this reason.
+    /// A restart at this offset has begun, and the old first segment may still start above it. This
+    /// reason appears only in the file's name.
     Restarting = 7,
 }
 
-/// By number.
+/// Each reason with its text in the file's name, indexed by the reason's number.
 const REASONS: [(StartReason, &str); 8] = [
     (StartReason::Missing, "missing"),
     (StartReason::Checkpoint, "checkpoint"),
@@ -52,25 +54,34 @@ const REASONS: [(StartReason, &str); 8] = [
 ];
 
 impl From<i8> for StartReason {
-    /// A reason that only a later build knows is still one.
+    /// An unknown number comes from a later build. It still counts as a reason, unlike `Missing`.
     fn from(number: i8) -> Self {
-        REASONS.iter().map(|(it, _)| *it).find(|it| *it as i8 == number).unwrap_or(Self::Checkpoint)
+        let mut reasons = REASONS.iter().map(|(reason, _)| *reason);
+        reasons.find(|reason| *reason as i8 == number).unwrap_or(Self::Checkpoint)
     }
 }
 
-/// `None` unless the name's CRC is right: a wrong offset would delete records on all replicas.
+/// Parses the file's name. `None` unless its CRC is right: a wrong offset would delete records on all
+/// replicas.
 pub(super) fn parse_name(name: &str) -> Option<(Offset, StartReason)> {
-    let (body, _) = name.strip_prefix(PREFIX)?.rsplit_once('-')?;
-    let (offset, reason) = body.split_once('-').filter(|_| name == file_name(body))?;
-    let known = REASONS.iter().find(|(_, it)| *it == reason);
-    Some((Offset(offset.parse().ok()?), known.map_or(StartReason::Checkpoint, |(it, _)| *it)))
+    let (body, _crc) = name.strip_prefix(PREFIX)?.rsplit_once('-')?;
+    let (offset, reason_text) = body.split_once('-')?;
+    if name != file_name(body) {
+        return None;
+    }
+
+    let offset = Offset(offset.parse().ok()?);
+    let known = REASONS.iter().find(|(_, text)| *text == reason_text);
+    let reason = known.map_or(StartReason::Checkpoint, |(reason, _)| *reason);
+    Some((offset, reason))
 }
 
 fn file_name(body: &str) -> String {
     format!("{PREFIX}{body}-{:08x}{TEMPORARY_SUFFIX}", crc32c(body.as_bytes()))
 }
 
-/// One change of the record. No deletion, truncation or move of the log may overlap with it.
+/// One update of the stored log start offset. No deletion, truncation or move of the log may overlap
+/// with it.
 #[derive(Debug)]
 pub struct StartJob {
     pub(super) dir: Arc<LogDir>,
@@ -96,19 +107,32 @@ impl StartJob {
         }
     }
 
-    /// `spare` is a file that is about to be deleted. It takes the name if the disk is too full for a new file.
+    /// Like [`StartJob::run`]. `spare` is a file that is about to be deleted. It takes the name if the
+    /// disk is too full for a new file.
     pub(super) fn run_with(&self, spare: Option<&Path>) -> Result<(), Error> {
         let Self { dir, path, offset, reason } = self;
         dir.before_write()?;
-        let to = path.join(file_name(&format!("{offset}-{}", REASONS[*reason as usize].1)));
+        let (_, reason_text) = REASONS[*reason as usize];
+        let to = path.join(file_name(&format!("{offset}-{reason_text}")));
         let rename = |from: &Path| dir.check(&to, dir.disk().rename(from, &to));
+
         let mut former = dir.check(path, dir.disk().list(path))?;
-        former.retain(|it| parse_name(&it.name).is_some() && !to.ends_with(&it.name));
-        former.iter().try_for_each(|it| rename(&path.join(&it.name)))?;
-        match (dir.check(&to, dir.disk().open(&to, Mode::Write)), spare) {
-            (Err(error), Some(spare)) if error.is_resource_exhausted() => rename(spare)?,
-            (created, _) => drop(created?),
+        former.retain(|entry| parse_name(&entry.name).is_some() && !to.ends_with(&entry.name));
+        for entry in &former {
+            rename(&path.join(&entry.name))?;
         }
+
+        // If there was no file to rename, this creates one.
+        let created = dir.check(&to, dir.disk().open(&to, Mode::Write));
+        if let Err(error) = &created
+            && let Some(spare) = spare
+            && error.is_resource_exhausted()
+        {
+            rename(spare)?;
+        } else {
+            drop(created?);
+        }
+
         dir.sync_dir(path)
     }
 }
@@ -123,8 +147,10 @@ impl Log {
     /// Prepares to store the log start offset; `None` if it is stored.
     #[must_use]
     pub fn begin_storing_start(&self) -> Option<StartJob> {
-        (self.stored_start < self.log_start_offset)
-            .then(|| self.start_job(self.log_start_offset, self.start_reason))
+        if self.stored_start >= self.log_start_offset {
+            return None;
+        }
+        Some(self.start_job(self.log_start_offset, self.start_reason))
     }
 
     /// Applies a job that has succeeded.
@@ -138,9 +164,9 @@ impl Log {
 
     /// Stores the log start offset, unless the disk is full. The checkpoint has it too. Blocks.
     pub(super) fn try_store_start(&mut self) -> Result<(), Error> {
-        if let Some(job) = self.begin_storing_start()
-            && job.try_run()?
-        {
+        let Some(job) = self.begin_storing_start() else { return Ok(()) };
+        let is_stored = job.try_run()?;
+        if is_stored {
             self.finish_storing_start(&job);
         }
         Ok(())

@@ -29,10 +29,13 @@ pub struct SyncJob {
     files: Vec<Arc<SegmentFile>>,
     segments: Vec<SyncedSegment>,
     snapshots: Vec<Arc<SegmentFile>>,
+    /// The count of directory changes that the job syncs; `None` if all were synced.
     dir_changes: Option<u64>,
+    /// The leader epoch cache, if it differs from its checkpoint.
     epochs: Option<LeaderEpochCache>,
     checksums: Option<ChecksumJob>,
     markers: MarkerChanges,
+    /// The log end offset when the job began, which becomes the recovery point.
     end: Offset,
     truncation_count: u64,
     is_first_after_recovery: bool,
@@ -57,10 +60,14 @@ impl SyncJob {
         if self.is_first_after_recovery && bug!(RecoveryPointAheadOfSync) {
             return Ok(());
         }
-        self.logs.iter().try_for_each(|file| file.sync())?;
-        for file in self.files.iter().chain(&self.snapshots) {
-            file.sync().or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })?;
+
+        for file in &self.logs {
+            file.sync()?;
         }
+        for file in self.files.iter().chain(&self.snapshots) {
+            sync_unless_missing(file)?;
+        }
+
         // Recovery rebuilds only the aborted transactions and the epochs above the recovery point, so
         // both must be written before the recovery point advances.
         let mut has_new_file = self.epochs.is_some();
@@ -74,9 +81,14 @@ impl SyncJob {
             let replaced = replace_file_unsynced(self.dir.disk(), &path, text.as_bytes());
             self.dir.check(&path, replaced)?;
         }
-        self.checksums.as_ref().map_or(Ok(()), ChecksumJob::run)?;
+
+        if let Some(checksums) = &self.checksums {
+            checksums.run()?;
+        }
         self.markers.run(&self.dir, &self.path)?;
         has_new_file |= !self.markers.is_empty();
+
+        // One sync of the directory covers all files that were created, renamed or removed.
         if self.dir_changes.is_some() || has_new_file || self.checksums.is_some() {
             self.dir.sync_dir(&self.path)?;
         }
@@ -84,46 +96,62 @@ impl SyncJob {
     }
 }
 
+/// Syncs a file that may be missing, because a repair, a check or a truncation will replace it.
+pub(super) fn sync_unless_missing(file: &SegmentFile) -> Result<(), Error> {
+    match file.sync() {
+        Err(error) if error.is_not_found() => Ok(()),
+        synced => synced,
+    }
+}
+
 impl Log {
     /// Collects the unsynced files into a job; `None` if everything is durable.
     pub fn begin_sync(&mut self) -> Option<SyncJob> {
-        let names_changed = (self.dir_changes.changed != self.dir_changes.synced)
-            .then_some(self.dir_changes.changed);
-        let (mut logs, mut files) = (Vec::new(), Vec::new());
+        let mut logs = Vec::new();
+        let mut files = Vec::new();
         let mut segments = Vec::new();
         let active = self.active().base_offset;
-        for (base_offset, segment) in self.segments.range(self.first_unsynced()..) {
-            let indexes = *base_offset != active && !segment.indexes_synced;
+        for (&base_offset, segment) in self.segments.range(self.first_unsynced()..) {
+            // The active segment's offset and time indexes are incomplete until it is closed.
+            let indexes = base_offset != active && !segment.indexes_synced;
             let aborted = segment.txn_index.begin_write();
             if !segment.is_synced() || indexes || aborted.is_some() {
-                let list = if self.has_holes_in(*base_offset) { &mut files } else { &mut logs };
+                let list = if self.has_holes_in(base_offset) { &mut files } else { &mut logs };
                 list.push(Arc::clone(&segment.log));
-                let (base_offset, size) = (*base_offset, segment.size);
-                segments.push(SyncedSegment { base_offset, size, indexes, aborted });
+                segments.push(SyncedSegment { base_offset, size: segment.size, indexes, aborted });
             }
+
             // Recovery may have truncated the active segment's indexes.
             if indexes || self.needs_recovery_sync {
                 files.extend(segment.written_indexes().cloned());
             }
         }
+
+        let has_dir_changes = self.dir_changes.changed != self.dir_changes.synced;
+        let dir_changes = has_dir_changes.then_some(self.dir_changes.changed);
         let markers = self.begin_marker_changes();
-        let unchanged = logs.is_empty()
+        let is_durable = logs.is_empty()
             && markers.is_empty()
             && files.is_empty()
-            && names_changed.is_none()
+            && !has_dir_changes
             && self.snapshots_unsynced.is_empty()
             && !self.has_unwritten_checksums()
             && self.recovery_point == self.log_end_offset;
-        if unchanged {
+        if is_durable {
             return None;
         }
-        let epochs = (self.checkpointed_epochs.as_ref() != Some(&self.epochs)).then(|| {
+
+        let mut epochs = None;
+        if self.checkpointed_epochs.as_ref() != Some(&self.epochs) {
             // The checkpoint's content is unknown until `finish_sync`.
             self.checkpointed_epochs = None;
-            self.epochs.clone()
-        });
-        let checksums = (epochs.is_some() || self.has_unwritten_checksums())
-            .then(|| self.checksum_job(Some(&self.epochs)));
+            epochs = Some(self.epochs.clone());
+        }
+
+        // `partition.checksums` has the CRC of the leader epoch checkpoint, so it changes with it.
+        let writes_checksums = epochs.is_some() || self.has_unwritten_checksums();
+        let checksums = writes_checksums.then(|| self.checksum_job(Some(&self.epochs)));
+
         Some(SyncJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -131,7 +159,7 @@ impl Log {
             files,
             segments,
             snapshots: self.snapshots_unsynced.clone(),
-            dir_changes: names_changed,
+            dir_changes,
             epochs,
             checksums,
             markers,
@@ -158,6 +186,7 @@ impl Log {
             return;
         }
         self.needs_recovery_sync = false;
+
         for synced in &job.segments {
             if let Some(segment) = self.segments.get_mut(&synced.base_offset) {
                 // A segment that was cleaned meanwhile is durable, and smaller.
@@ -169,8 +198,8 @@ impl Log {
                 }
             }
         }
-        let synced = |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));
-        self.snapshots_unsynced.retain(|file| !synced(file));
+
+        self.mark_snapshots_synced(&job.snapshots);
         if let Some(changed) = job.dir_changes {
             self.dir_changes.synced = self.dir_changes.synced.max(changed);
         }
@@ -180,6 +209,7 @@ impl Log {
         if let Some(epochs) = job.epochs {
             self.checkpointed_epochs = Some(epochs);
         }
+
         if job.end > self.recovery_point {
             self.recovery_point = job.end;
             self.checkpoint_recovery_point();
@@ -187,7 +217,13 @@ impl Log {
         self.finish_marker_changes(&job.markers);
     }
 
-    /// The next recovery must find an undecided tail again.
+    /// Records that a job has synced these producer snapshots. Those written since remain unsynced.
+    pub(super) fn mark_snapshots_synced(&mut self, synced: &[Arc<SegmentFile>]) {
+        self.snapshots_unsynced.retain(|file| !synced.iter().any(|other| Arc::ptr_eq(other, file)));
+    }
+
+    /// Passes the recovery point to the log directory's checkpoint. It stops at the first undecided
+    /// hole, so that the next recovery finds that hole again.
     pub(super) fn checkpoint_recovery_point(&self) {
         let end = self.damage.undecided_from.unwrap_or(self.recovery_point);
         self.dir.set_recovery_point(&self.topic_partition, self.recovery_point.min(end));
@@ -203,6 +239,8 @@ impl Log {
         self.end_run();
         // Opening the log drops such epochs anyway, so they need no checkpoint write.
         self.drop_epochs_without_records();
+
+        // A log that has not changed since it was last closed needs no write.
         let is_empty = self.size_in_bytes() == 0;
         let has_indexes = self.active().indexes_synced || self.active().size == 0;
         let has_snapshot = is_empty || self.snapshots.contains(&self.log_end_offset);
@@ -210,13 +248,15 @@ impl Log {
         if has_indexes && has_snapshot && has_epochs && self.begin_sync().is_none() {
             return Ok(());
         }
-        self.dir.before_write()?;
+
         // Do all writes before the first sync, to spend less time waiting for the device.
+        self.dir.before_write()?;
         if !has_indexes {
             self.active_mut().finish_indexes()?;
         }
         self.write_snapshot(producers)?;
         self.checksum_changes.changed += 1;
+
         if !has_indexes {
             self.active_mut().sync_indexes()?;
         }

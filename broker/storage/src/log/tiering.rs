@@ -1,5 +1,5 @@
-//! The log's side of tiered storage: a summary of its segments, the producer snapshot that is copied with one,
-//! and a start from a copied snapshot.
+//! The log's side of tiered storage: summarising its segments, reading the producer snapshot that is
+//! uploaded with a segment, and starting an empty log from such a snapshot.
 
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
@@ -20,8 +20,8 @@ pub struct SegmentSummary {
     pub offsets: Range<Offset>,
     /// The size of its batches.
     pub size: u64,
-    /// The time from which retention counts. It is the maximum if the segment is damaged, because the lost
-    /// records may be its newest.
+    /// The time from which retention counts. It is the largest possible timestamp if the segment is
+    /// damaged, because the lost records may be its newest, or if its age is not loaded.
     pub retention_timestamp: Timestamp,
     /// When this process created or opened it.
     pub created: Timestamp,
@@ -49,8 +49,10 @@ impl SnapshotRead {
     }
 }
 
-/// A file with an offset that the log has reached during this boot, and that no manifest exceeds. After a crash of the
-/// process it shows, without the bucket, that the log still continues the remote log. It is never synced.
+/// A file with an offset that the log has reached during this boot, and that no manifest exceeds.
+///
+/// After a crash of the process, the file shows that the log still continues the remote log, without
+/// a request to the bucket. It is never synced.
 #[derive(Debug)]
 pub struct BootCheckpoint {
     dir: Arc<LogDir>,
@@ -64,15 +66,15 @@ impl BootCheckpoint {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn write(&self, offset: Offset) -> Result<(), Error> {
         self.dir.before_write()?;
-        let written = self
-            .dir
-            .disk()
-            .open(&self.path, Mode::Write)
-            .and_then(|file| file.write_all_at(&self.content(offset).unwrap_or_default(), 0));
+        let written = self.dir.disk().open(&self.path, Mode::Write).and_then(|file| {
+            let content = self.content(offset).unwrap_or_default();
+            file.write_all_at(&content, 0)
+        });
         self.dir.check(&self.path, written)
     }
 
-    /// `None` after a reboot, in a copy of the directory, and if the file is missing or damaged. Blocks.
+    /// The offset; `None` after a reboot, in a copy of the directory, and if the file is missing or
+    /// damaged. Blocks.
     #[must_use]
     pub fn read(&self) -> Option<Offset> {
         let bytes = read_file(self.dir.disk(), &self.path).ok()??;
@@ -80,44 +82,54 @@ impl BootCheckpoint {
         (self.content(offset)? == bytes).then_some(offset)
     }
 
+    /// The offset and a CRC. The CRC also covers an id that changes with a reboot or a copy of the
+    /// file. `None` if the disk has no such id.
     fn content(&self, offset: Offset) -> Option<Vec<u8>> {
-        let crc =
-            crc32c(format!("{offset} {}", self.dir.disk().boot_scoped_id(&self.path)?).as_bytes());
+        let file_id = self.dir.disk().boot_scoped_id(&self.path)?;
+        let crc = crc32c(format!("{offset} {file_id}").as_bytes());
         Some([&offset.0.to_be_bytes()[..], &crc.to_be_bytes()].concat())
     }
 }
 
 impl Log {
-    /// The lookup to run so that [`Log::segment_summaries`] knows the age of each segment; `None` if it does.
+    /// The lookup to run so that [`Log::segment_summaries`] knows the age of each segment; `None`
+    /// if all ages are cached.
     #[must_use]
     pub fn age_lookup_for_tiering(&self) -> Option<AgeLookup> {
-        let has_age = |it: &&Segment| it.size > 0 && !self.has_holes_in(it.base_offset);
+        let has_age =
+            |segment: &&Segment| segment.size > 0 && !self.has_holes_in(segment.base_offset);
         AgeLookup::for_segments(&self.dir, self.all_segments().filter(has_age))
     }
 
     /// The segments that have offsets from the log start offset on, oldest first. Does no I/O.
     #[must_use]
     pub fn segment_summaries(&self) -> Vec<SegmentSummary> {
-        let summarize = |segment: &Segment| {
-            let is_active = segment.base_offset == self.active().base_offset;
-            let offsets = segment.base_offset..self.segment_end_offset(segment.base_offset);
-            let has_age =
-                segment.has_cached_retention_timestamp() && !self.has_holes_in(offsets.start);
-            let age = has_age.then(|| segment.retention_timestamp(&self.dir).ok()).flatten();
-            let unknown = if segment.size == 0 { segment.created } else { Timestamp(i64::MAX) };
-            SegmentSummary {
-                size: segment.size,
-                retention_timestamp: age.unwrap_or(unknown),
-                created: segment.created,
-                is_active,
-                is_durable: !is_active && offsets.end <= self.recovery_point,
-                offsets,
-            }
+        let is_retained = |summary: &SegmentSummary| {
+            summary.offsets.end > summary.offsets.start.max(self.log_start_offset)
         };
-        let summaries = self.all_segments().map(summarize);
-        summaries
-            .filter(|it| it.offsets.end > it.offsets.start.max(self.log_start_offset))
+        self.all_segments()
+            .map(|segment| self.summarize_segment(segment))
+            .filter(is_retained)
             .collect()
+    }
+
+    fn summarize_segment(&self, segment: &Segment) -> SegmentSummary {
+        let is_active = segment.base_offset == self.active().base_offset;
+        let offsets = segment.base_offset..self.segment_end_offset(segment.base_offset);
+
+        // Records of unknown age must not expire.
+        let has_age = segment.has_cached_retention_timestamp() && !self.has_holes_in(offsets.start);
+        let known = if has_age { segment.retention_timestamp(&self.dir).ok() } else { None };
+        let fallback = if segment.size == 0 { segment.created } else { Timestamp(i64::MAX) };
+
+        SegmentSummary {
+            size: segment.size,
+            retention_timestamp: known.unwrap_or(fallback),
+            created: segment.created,
+            is_active,
+            is_durable: !is_active && offsets.end <= self.recovery_point,
+            offsets,
+        }
     }
 
     /// The log's [`BootCheckpoint`]. No deletion or move of the log may overlap with its use.
@@ -132,8 +144,9 @@ impl Log {
         SnapshotRead { dir: Arc::clone(&self.dir), path: self.snapshot_path(offset) }
     }
 
-    /// Schedules the checks that write the producer snapshot at a segment's base offset again.
+    /// Schedules the checks that rewrite the producer snapshot at a segment's base offset.
     pub fn rebuild_snapshot(&mut self, offset: Offset) {
+        // A check writes the snapshot at its segment's end, so check the previous segment.
         self.verify_txn_index(self.floor_base_offset(offset.plus(-1)));
     }
 
@@ -147,9 +160,14 @@ impl Log {
     pub fn start_with_producers(&mut self, producers: &dyn ProducerState) -> Result<(), Error> {
         assert_eq!(self.log_start_offset, self.log_end_offset, "the log must be empty");
         self.dir.before_write()?;
+
+        // The given state is complete. `write_snapshot` would skip an incomplete one.
         self.damage.has_incomplete_producer_state = false;
         self.write_snapshot(producers)?;
-        self.snapshots_unsynced.drain(..).try_for_each(|snapshot| snapshot.sync())?;
+
+        for snapshot in self.snapshots_unsynced.drain(..) {
+            snapshot.sync()?;
+        }
         self.sync_dir_entries()
     }
 }

@@ -32,8 +32,15 @@ pub struct TimestampSearch {
     target: Target,
     log_start_offset: Offset,
     segments: Vec<Segment>,
-    /// The end offset, the file and the position of each hole.
-    holes: Vec<(Offset, PathBuf, u64)>,
+    holes: Vec<HoleLocation>,
+}
+
+/// The end of a hole, and the file and position to report for it.
+#[derive(Debug)]
+struct HoleLocation {
+    end_offset: Offset,
+    path: PathBuf,
+    position: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -59,14 +66,20 @@ impl Log {
 
     fn search(&self, target: Target) -> TimestampSearch {
         let log_start_offset = self.log_start_offset;
+
         // Records below the log start offset stay on disk until retention runs, so skip their
         // segments.
         let first = self.segments.range(..=log_start_offset).next_back();
         let from = first.map_or(log_start_offset, |(base_offset, _)| *base_offset);
         let segments = self.segments.range(from..).map(|(_, segment)| &**segment);
-        let views = segments.filter(|segment| segment.size > 0).cloned().collect();
-        let holes = self.holes().map(|hole| (hole.offsets.end, self.path_of(&hole), hole.position));
-        TimestampSearch { target, log_start_offset, segments: views, holes: holes.collect() }
+        let segments = segments.filter(|segment| segment.size > 0).cloned().collect();
+
+        let holes = self.holes().map(|hole| HoleLocation {
+            end_offset: hole.offsets.end,
+            path: self.path_of(&hole),
+            position: hole.position,
+        });
+        TimestampSearch { target, log_start_offset, segments, holes: holes.collect() }
     }
 }
 
@@ -77,31 +90,41 @@ impl TimestampSearch {
     /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted a segment meanwhile),
     /// [`Error::LogDirOffline`].
     pub fn run(&self) -> Result<Option<TimestampOffset>, Error> {
-        let found = self.find()?;
-        match self.holes.iter().find(|(end, ..)| found.is_some_and(|found| found.offset == *end)) {
-            Some((_, path, position)) => {
-                let reason = "the first match may be among the lost records".to_owned();
-                Err(Error::Corrupt { path: path.clone(), position: *position, reason })
-            }
-            None => Ok(found),
+        let Some(found) = self.find()? else { return Ok(None) };
+
+        // If the match directly follows a hole, the lost records may have had an earlier one.
+        if let Some(hole) = self.holes.iter().find(|hole| hole.end_offset == found.offset) {
+            let reason = "the first match may be among the lost records".to_owned();
+            return Err(Error::Corrupt {
+                path: hole.path.clone(),
+                position: hole.position,
+                reason,
+            });
         }
+        Ok(Some(found))
     }
 
     fn find(&self) -> Result<Option<TimestampOffset>, Error> {
         match self.target {
             Target::AtOrAfter(timestamp) => self.first_at_or_after(timestamp, &self.segments),
-            Target::Max => {
-                let mut max: Option<(Timestamp, &Segment)> = None;
-                for segment in &self.segments {
-                    let timestamp = self.max_timestamp(segment)?;
-                    if timestamp > max.map_or_else(Timestamp::default, |(timestamp, _)| timestamp) {
-                        max = Some((timestamp, segment));
-                    }
-                }
-                let Some((timestamp, segment)) = max else { return Ok(None) };
-                self.first_at_or_after(timestamp, std::slice::from_ref(segment))
+            Target::Max => self.first_with_max_timestamp(),
+        }
+    }
+
+    fn first_with_max_timestamp(&self) -> Result<Option<TimestampOffset>, Error> {
+        // Among segments with the same largest timestamp, the first wins.
+        let mut max = Timestamp::default();
+        let mut max_segment = None;
+        for segment in &self.segments {
+            let timestamp = self.max_timestamp(segment)?;
+            if timestamp > max {
+                max = timestamp;
+                max_segment = Some(segment);
             }
         }
+
+        let Some(segment) = max_segment else { return Ok(None) };
+        self.first_at_or_after(max, std::slice::from_ref(segment))
     }
 
     fn first_at_or_after(
@@ -127,10 +150,13 @@ impl TimestampSearch {
         {
             return Ok(segment_max.timestamp);
         }
+
+        // The segment's largest timestamp may belong to a deleted record, so scan the other batches.
         let mut scan = segment.scan_from(self.log_start_offset)?;
         let mut max = Timestamp::default();
         while let Some((position, header)) = self.next_batch(segment, &mut scan)? {
             let mut latest = max_record_timestamp(&header);
+            // The header of a batch that spans the log start offset also counts deleted records.
             if header.base_offset < self.log_start_offset {
                 let batch = read_batch(segment, &mut scan, position, header)?;
                 latest = self.max_timestamp_in_batch(&header, &batch).unwrap_or(latest);
@@ -145,6 +171,7 @@ impl TimestampSearch {
         if last_offset < self.log_start_offset {
             return Ok(false);
         }
+
         let mut scan = segment.scan_from(last_offset)?;
         while let Some((_, header)) = self.next_batch(segment, &mut scan)? {
             if header.last_offset() >= last_offset {
@@ -154,6 +181,7 @@ impl TimestampSearch {
         Ok(false)
     }
 
+    /// The first retained record of a segment whose timestamp is at least `timestamp`.
     fn search_segment(
         &self,
         segment: &Segment,
@@ -161,10 +189,12 @@ impl TimestampSearch {
     ) -> Result<Option<TimestampOffset>, Error> {
         let from = last_offset_before(segment, timestamp)?;
         let mut scan = segment.scan_from(from.max(self.log_start_offset))?;
+
         while let Some((position, header)) = self.next_batch(segment, &mut scan)? {
             if header.max_timestamp < timestamp {
                 continue;
             }
+
             let batch = read_batch(segment, &mut scan, position, header)?;
             let found = self.first_in_batch(&header, &batch, timestamp);
             // A malformed batch that was stored without validation counts as its first record.
@@ -242,7 +272,8 @@ fn timestamp_offset(header: &BatchHeader, timestamp: Timestamp, offset: Offset) 
 
 /// An offset below which all records of a segment are older than `timestamp`.
 fn last_offset_before(segment: &Segment, timestamp: Timestamp) -> Result<Offset, Error> {
-    // An entry's timestamp is the maximum up to its batch. One that does not match its batch is damaged.
+    // A time index entry has the largest timestamp up to its batch. An entry that does not match its
+    // batch is damaged, and is ignored.
     Ok(match segment.time_index.view().floor(|entry| entry.timestamp < timestamp)? {
         Some(entry) if segment.has_matching_batch(entry)? => entry.offset,
         _ => segment.base_offset,

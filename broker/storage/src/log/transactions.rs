@@ -29,10 +29,12 @@ impl Log {
     /// the slices that are located before the log next changes, even if it is compacted afterwards.
     #[must_use]
     pub fn locate_aborted(&self, offsets: &Range<Offset>) -> AbortedLookup {
+        // A transaction is indexed in the segment of its abort marker, which may be any later one.
         let segments = self.segments.range(self.floor_base_offset(offsets.start)..);
         let segments = segments.take_while(|(base_offset, _)| {
             **base_offset < offsets.end || !bug!(AbortedListOmitsLaterSegments)
         });
+
         let indexes = segments.map(|(base_offset, segment)| (*base_offset, &segment.txn_index));
         AbortedLookup::new(
             indexes,
@@ -42,16 +44,19 @@ impl Log {
         )
     }
 
-    /// The end of the offsets in this range whose transactions have a known outcome.
+    /// The offset up to which all transactions in `offsets` have a known outcome.
     ///
     /// # Errors
-    /// [`Error::Corrupt`](crate::Error::Corrupt) if a hole may have held the marker of a transaction at its start.
+    /// [`Error::Corrupt`](crate::Error::Corrupt) if the range starts within a transaction whose
+    /// marker may have been in a hole.
     pub fn decided_end(&self, offsets: &Range<Offset>) -> Result<Offset, crate::Error> {
-        let in_doubt =
-            self.damage.transactions().in_doubt.iter().filter(|it| it.end > offsets.start);
-        let end = in_doubt.map(|it| it.start).fold(offsets.end, Offset::min);
+        let in_doubt = self.damage.transactions().in_doubt.iter();
+        let not_passed = in_doubt.filter(|range| range.end > offsets.start);
+        let end = not_passed.map(|range| range.start).fold(offsets.end, Offset::min);
+
+        let starts_in_doubt = end <= offsets.start && !offsets.is_empty();
         match self.hole_after(offsets.start) {
-            Some(hole) if end <= offsets.start && !offsets.is_empty() => Err(self.error_for(&hole)),
+            Some(hole) if starts_in_doubt => Err(self.error_for(&hole)),
             _ => Ok(end),
         }
     }

@@ -41,8 +41,9 @@ impl Log {
     pub(super) fn watch_truncations(&self) -> TruncationWatch {
         let count = Arc::clone(&self.truncation_count);
         // During a truncation every read must be outdated, so use a value that the count never has.
-        let then = if self.is_truncating() { u64::MAX } else { count.load(Ordering::Acquire) };
-        TruncationWatch { count, initial_count: then }
+        let initial_count =
+            if self.is_truncating() { u64::MAX } else { count.load(Ordering::Acquire) };
+        TruncationWatch { count, initial_count }
     }
 
     /// Returns a working copy to truncate outside the partition lock. Until [`Log::finish_truncation`],
@@ -77,7 +78,8 @@ impl Log {
     #[must_use]
     pub fn finish_replay(&mut self, mut copy: Self) -> Self {
         copy.start_reason = self.start_reason;
-        (copy.log_start_offset, copy.epochs) = (self.log_start_offset, self.epochs.clone());
+        copy.log_start_offset = self.log_start_offset;
+        copy.epochs = self.epochs.clone();
         self.finish_truncation(copy)
     }
 
@@ -97,49 +99,61 @@ impl Log {
             self.truncate_fully_and_start_at(offset, now)?;
             return Ok(offset);
         }
-        let (base_offset, (position, end)) =
-            (self.floor_base_offset(offset), self.truncation_point(offset)?);
+
+        // The steps that need free space come first. If one fails, the log still has all its records,
+        // and the truncation can be retried.
+        let base_offset = self.floor_base_offset(offset);
+        let (position, end) = self.truncation_point(offset)?;
         self.lower_checkpoints(end, end)?;
         let copy = self.copy_if_shared(base_offset, position)?;
         self.is_partially_truncated = true;
-        let was_active = self.active().base_offset == base_offset;
+
         // Remove the newest segments first, so that a crash leaves a prefix of the log.
+        let was_active = self.active().base_offset == base_offset;
         while self.active().base_offset > base_offset {
             let (_, segment) = self.segments.pop_last().expect("a log has at least one segment");
             self.remove_segment_files(&segment)?;
         }
+
         let dir = Arc::clone(&self.dir);
         let segment = self.active_mut();
         if !was_active {
-            // Recovery may have dropped index entries without a sync, and new batches will take their places.
+            // Recovery may have dropped index entries without a sync, and new batches will take their
+            // places.
             if !segment.indexes_synced {
                 segment.sync_indexes()?;
             }
             segment.activate()?;
         }
+
         if let Some(copy) = copy {
             segment.replace_log(&copy)?;
         }
         segment.truncate_to(position, end)?;
         segment.txn_index.truncate_to(&dir, end)?;
         self.dir_changes.changed += 1;
+
         self.end_truncation(end)?;
         Ok(end)
     }
 
-    /// The position and the end offset of a truncation at `offset`. One within a hole removes the hole.
+    /// The position and the end offset of a truncation at `offset`. A truncation within a hole removes
+    /// the whole hole.
     pub(super) fn truncation_point(&self, offset: Offset) -> Result<(u64, Offset), Error> {
         let base_offset = self.floor_base_offset(offset);
         let is_before =
             |hole: &&Hole| hole.segment == Some(base_offset) && hole.offsets.start <= offset;
-        match self.damage.holes.iter().rfind(is_before) {
-            Some(hole) if offset <= hole.offsets.end => Ok((hole.position, hole.offsets.start)),
-            hole => {
-                let resume =
-                    hole.and_then(|hole| Some((hole.resume?.position.into(), hole.offsets.end)));
-                self.segments[&base_offset].truncation_point(offset, resume)
-            }
+        let last_hole = self.damage.holes.iter().rfind(is_before);
+        if let Some(hole) = last_hole
+            && offset <= hole.offsets.end
+        {
+            return Ok((hole.position, hole.offsets.start));
         }
+
+        // The scan for the batch must start after the hole's damaged bytes.
+        let resume =
+            last_hole.and_then(|hole| Some((hole.resume?.position.into(), hole.offsets.end)));
+        self.segments[&base_offset].truncation_point(offset, resume)
     }
 
     /// Removes all records and restarts the log at `offset`. Used by a follower whose log lies
@@ -152,15 +166,19 @@ impl Log {
         offset: Offset,
         now: Timestamp,
     ) -> Result<(), Error> {
+        // As in `truncate_to`, a failure of these first steps leaves all records in place.
         self.lower_checkpoints(Offset(0), offset)?;
         let is_backwards = offset < self.first_base_offset();
         let copy = self.copy_if_shared(self.first_base_offset(), 0)?;
         self.is_partially_truncated = true;
-        // Its log start offset would make the new first segment look like the successor of a lost one.
+
+        // The log start offset in `partition.checksums` would make the new first segment look like the
+        // successor of a lost one.
         self.remove_file(&self.path.join(checksums::FILE_NAME))?;
-        self.empty_first_segment(copy)?;
-        // Remove the emptied first segment last. While it exists, recovery drops the later
+
+        // Empty the first segment first, and remove it last. While it exists, recovery drops the later
         // segments; without it, they would look like a valid log.
+        self.empty_first_segment(copy)?;
         while self.segments.len() > 1 {
             let (_, segment) = self.segments.pop_last().expect("the log has more than one segment");
             self.remove_segment_files(&segment)?;
@@ -171,21 +189,28 @@ impl Log {
         }
         self.remove_snapshots(|_, _| true)?;
         self.sync_dir_entries()?;
-        (self.log_start_offset, self.start_reason) = (offset, StartReason::Restart);
+
+        self.log_start_offset = offset;
+        self.start_reason = StartReason::Restart;
         if is_backwards {
+            // The old segments are gone, so replace the `Restarting` that `lower_checkpoints` stored.
             self.start_job(offset, StartReason::Restart).try_run()?;
         }
         self.try_store_start()?;
         self.set_synced_before_acks(false);
+
+        // Create the empty segment's file now: its name records the log end offset.
         let segment = Segment::new(&self.dir, &self.path, offset, now);
         segment.log.truncate(0)?;
         self.dir_changes.changed += 1;
         self.segments.insert(offset, Box::new(segment));
+
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.clear();
         self.tombstones_removed_before = Offset(0);
         self.forget_damage(|_| true);
         self.end_truncation(offset)?;
+
         self.recovery_point = offset;
         self.dir.set_recovery_point(&self.topic_partition, offset);
         Ok(())
@@ -202,8 +227,12 @@ impl Log {
         if !self.was_emptied() || self.epochs.latest().is_some() {
             return Ok(());
         }
+
         self.dir.before_write()?;
         self.epochs.assign(epoch, self.log_end_offset);
+
+        // Until the directory is synced, the checkpoint's content is unknown. If this returns early,
+        // the next sync therefore rewrites it.
         let path = self.path.join(leader_epoch_cache::FILE_NAME);
         let text = self.epochs.format();
         self.checkpointed_epochs = None;
@@ -225,6 +254,7 @@ impl Log {
         let is_active = self.segments.len() == 1;
         let mut first = self.segments.first_entry().expect("a log has at least one segment");
         let base_offset = *first.key();
+
         if !is_active {
             first.get_mut().activate()?;
         }
@@ -245,17 +275,18 @@ impl Log {
         if !log.pages().is_shared_from(len) || bug!(TruncationChangesSentBytes) {
             return Ok(None);
         }
+
         let copy = log.temporary()?;
         if let Err(error) = copy_range(log, &copy, 0..len, 0).and_then(|()| copy.sync()) {
-            // After a failure to remove it, the next attempt or the next start does.
+            // If this removal fails too, the next attempt or the next start cleans up.
             let _removed = self.dir.remove_if_exists(copy.path());
             return Err(error);
         }
         Ok(Some(copy))
     }
 
-    /// Whether a failed truncation only met damage, or ran out of space or file descriptors, before it
-    /// removed anything. The log is then intact, and the truncation can be retried.
+    /// Whether a failed truncation can be retried: it met damage, or ran out of space or file
+    /// descriptors, before it removed anything. The log is then intact.
     #[must_use]
     pub fn can_retry_truncation(&self, error: &Error) -> bool {
         let is_damage = matches!(error, Error::Corrupt { .. }) || error.is_not_found();
@@ -271,33 +302,45 @@ impl Log {
     ) -> Result<(), Error> {
         self.dir.before_write()?;
         self.sync_recovered()?;
+
+        // Announce the truncation before any record changes. Reads and syncs that began earlier
+        // discard their results.
         self.truncation_count.fetch_add(1, Ordering::AcqRel);
+
         self.leave_journal(recovery_point)?;
         self.recovery_point = self.recovery_point.min(recovery_point);
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;
         self.dir.lower_cleaner_offset(&self.topic_partition, recovery_point)?;
         self.dir.lower_log_start_offset(&self.topic_partition, log_start_offset)?;
+
         if log_start_offset < self.log_start_offset {
             self.stored_start = self.stored_start.min(log_start_offset);
+            // Without `Restarting`, recovery after a crash would report the offsets before the first
+            // segment as lost.
             let is_restart = log_start_offset < self.first_base_offset();
             let reason = if is_restart { StartReason::Restarting } else { self.start_reason };
             self.start_job(log_start_offset, reason).run()?;
         }
+
         // Records appended after the truncation may be uncommitted, so the old high watermark must
         // not cover them after a restart.
         let end = recovery_point.max(log_start_offset);
         self.dir.lower_high_watermark(&self.topic_partition, end)
     }
 
+    /// Brings the offsets, leader epochs and producer snapshots in line with segments that now end at
+    /// `end`, and syncs the directory.
     fn end_truncation(&mut self, end: Offset) -> Result<(), Error> {
         self.log_end_offset = end;
         self.recovery_point = self.recovery_point.min(end);
         self.log_start_offset = self.log_start_offset.min(end);
         self.epochs.truncate_from_end(end);
+
         self.active_mut().end_gap = crate::walk::EndGap::Accepted;
         self.forget_damage(|_| false);
         self.checksum_changes.changed += 1;
-        self.remove_snapshots(|_, at| at > end)?;
+
+        self.remove_snapshots(|_, offset| offset > end)?;
         self.sync_dir_entries()?;
         self.is_partially_truncated = false;
         Ok(())
