@@ -28,28 +28,38 @@ impl ReplicaManager {
     /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
     pub fn apply_delta<'a>(&'a self, newer: &'a Arc<ClusterImage>) -> BoxFuture<'a, Delta> {
         Box::pin(async move {
-            if self.cluster.metadata.index() < 0 {
+            // The first image reveals the replicas and topics that were removed while this broker
+            // was down.
+            let is_first_image = self.cluster.metadata.index() < 0;
+            if is_first_image {
                 self.log_dirs.delete_removed_replicas(newer).await;
-                let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
+
+                let log_dirs = Arc::clone(&self.log_dirs);
+                let image = Arc::clone(newer);
                 let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
                 strays.await.expect("renaming stray logs does not panic");
             }
+
             let delta = self.cluster.metadata.image().delta(newer);
+
             // The map is copied only if it changes.
             let mut hosted = self.partitions.hosted.load_full();
             self.remove_partitions(newer, &delta, &mut hosted).await;
             self.open_partitions(newer, &delta, &mut hosted).await;
             self.partitions.hosted.store(hosted);
             blocking::preemption_point().await;
+
             self.apply_assignments(newer, &delta);
             blocking::preemption_point().await;
+
             assignment_log::log_changes(self.cluster.node_id, &delta);
             self.apply_configs(newer, &delta);
             delta
         })
     }
 
-    /// Deletes the replicas of deleted topics, and those that a reassignment removed from this broker.
+    /// Deletes the replicas of deleted topics, and those that a reassignment removed from this
+    /// broker.
     async fn remove_partitions(
         &self,
         image: &ClusterImage,
@@ -60,24 +70,30 @@ impl ReplicaManager {
         for topic in delta.removed_topics.values() {
             keys.extend(topic.partitions().map(|(index, _)| (topic.id, index)));
         }
-        let (mut removed, mut unopened) = (Vec::new(), Vec::new());
+
+        let mut removed = Vec::new();
+        let mut unopened = Vec::new();
         for key in keys {
             removed.extend(Arc::make_mut(hosted).remove(&key));
             self.fetchers.remove_partition(key);
             let missing = self.partitions.missing().remove(&key);
             unopened.extend(missing.map(|(request, _)| request));
         }
+
+        // A log that failed to open may still have files.
         self.log_dirs.delete_unopened(unopened).await;
         if removed.is_empty() {
             return;
         }
+
         // Unpublish the partitions first, so that no request finds one that is being deleted.
         self.partitions.hosted.store(Arc::clone(hosted));
         self.log_dirs.delete_all(removed, DropReason::Unassigned).await;
     }
 
     /// Finds the replicas that a reassignment removed from this broker, and ends their leaderships.
-    /// Their waiting requests then fail with NOT_LEADER_OR_FOLLOWER, and not as for a deleted topic.
+    /// Their waiting requests then fail with NOT_LEADER_OR_FOLLOWER, and not with the
+    /// UNKNOWN_TOPIC_OR_PARTITION of a deleted topic.
     fn resign_removed_replicas(
         &self,
         image: &ClusterImage,
@@ -97,36 +113,46 @@ impl ReplicaManager {
         keys
     }
 
+    /// Opens or creates the logs of the replicas that the delta assigns to this broker, and adds
+    /// them to `hosted`.
     async fn open_partitions(
         &self,
         image: &Arc<ClusterImage>,
         delta: &Delta,
         hosted: &mut Arc<BTreeMap<Key, Arc<Partition>>>,
     ) {
-        let (mut requests, is_first) = (Vec::new(), self.cluster.metadata.index() < 0);
+        let node_id = self.cluster.node_id;
+        let is_first_image = self.cluster.metadata.index() < 0;
+
+        let mut requests = Vec::new();
         for (id, topic) in &delta.topics {
-            let name = &topic.topic.name;
+            // A log whose open is pending or will be retried is not opened here again.
             let missing = topic.partitions.iter().filter(|(index, partition)| {
-                partition.newer.replicas.contains(&self.cluster.node_id)
-                    && !hosted.contains_key(&(*id, **index))
-                    && !self.partitions.is_open_retriable(&(*id, **index))
+                let key = (*id, **index);
+                partition.newer.replicas.contains(&node_id)
+                    && !hosted.contains_key(&key)
+                    && !self.partitions.is_open_retriable(&key)
             });
             let mut missing = missing.peekable();
             if missing.peek().is_none() {
                 continue;
             }
+
+            let name = &topic.topic.name;
             let config = Arc::new(topic_config::resolve(&self.config, image, name.as_str()));
             for (index, partition) in missing {
                 let name = TopicPartition { topic: name.clone(), partition: *index };
-                let assigned_dir = partition.newer.directory(self.cluster.node_id);
-                let is_lost = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
-                let is_unavailable = (is_lost && !self.log_dirs.has_log(&name))
+                let assigned_dir = partition.newer.directory(node_id);
+                let has_dir_failed = assigned_dir.is_some_and(|dir| self.log_dirs.is_failed(dir));
+                let is_unavailable = (has_dir_failed && !self.log_dirs.has_log(&name))
                     || self.log_dirs.awaits_left_out_dir(&name, &partition.newer);
+
                 let request = OpenRequest {
                     name,
                     topic_id: *id,
                     config: Arc::clone(&config),
-                    is_expected: is_first && partition.newer.elr.contains(&self.cluster.node_id),
+                    // The controller counts on an ELR member's records, so a missing log is a loss.
+                    is_expected: is_first_image && partition.newer.elr.contains(&node_id),
                     has_peers: partition.newer.replicas.len() > 1,
                     recovery: storage::RecoveryConfig {
                         is_protected: partition.newer.is_protected(),
@@ -142,6 +168,7 @@ impl ReplicaManager {
                 }
             }
         }
+
         if !requests.is_empty() {
             self.open_all(requests, Arc::make_mut(hosted)).await;
         }
@@ -156,6 +183,7 @@ impl ReplicaManager {
         self.host(opened, hosted);
     }
 
+    /// Adds the opened logs to `hosted`, and records the others as missing.
     fn host(&self, opened: Opened, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
         let count = opened.len();
         for (request, opened) in opened {
@@ -170,6 +198,7 @@ impl ReplicaManager {
                 }
             }
         }
+
         info!(count, missing = self.partitions.missing().len(), "partitions opened");
     }
 
@@ -178,31 +207,32 @@ impl ReplicaManager {
     pub fn report_failed_replicas(&self) {
         let image = self.cluster.metadata.image();
         let changed = self.log_dirs.signals.partitions_to_check();
-        for partition in
-            changed.iter().filter(|it| it.is_offline_in_healthy_dir() && it.is_in_use())
-        {
+        let failed = changed
+            .iter()
+            .filter(|partition| partition.is_offline_in_healthy_dir() && partition.is_in_use());
+
+        for partition in failed {
             let (id, index) = partition.key();
             let registration = image.topics().by_id(id).and_then(|topic| topic.partition(index));
             if let Some(registration) = registration {
-                self.report_directory(
-                    &image,
-                    partition,
-                    registration.directory(self.cluster.node_id),
-                );
+                let assigned_dir = registration.directory(self.cluster.node_id);
+                self.report_directory(&image, partition, assigned_dir);
             }
         }
     }
 
+    /// Reports a replica's log directory to the controller, or that the replica is lost (KIP-858).
     fn report_directory(
         &self,
         image: &ClusterImage,
         partition: &Partition,
         assigned_dir: Option<DirectoryId>,
     ) {
-        // Without damage reports, a lost directory is how a replica leaves the ISR and the ELR.
-        if partition.is_offline_in_healthy_dir()
-            || (!image.compares_logs() && partition.has_unreported_loss())
-        {
+        // Before the `metadata.version` that has damage reports, a replica that has lost records
+        // leaves the ISR and the ELR by reporting its directory as lost.
+        let is_lost = partition.is_offline_in_healthy_dir()
+            || (!image.compares_logs() && partition.has_unreported_loss());
+        if is_lost {
             self.directory_assignments.report_lost(partition.key(), assigned_dir);
         } else {
             self.directory_assignments.maybe_report(partition, assigned_dir);
@@ -212,7 +242,7 @@ impl ReplicaManager {
     /// Retries the deletion of removed replicas, which may have failed on a full disk.
     pub fn retry_failed_deletions(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            // The search visits every log, and finds none that is open.
+            // The search visits every log but deletes no open one, so skip it if all are open.
             if self.log_dirs.log_count() != self.partitions.hosted.load().len() {
                 self.log_dirs.delete_removed_replicas(&self.cluster.metadata.owned_image()).await;
             }
@@ -226,10 +256,11 @@ impl ReplicaManager {
         Box::pin(async move {
             let requests: Vec<_> = {
                 let missing = self.partitions.missing();
-                let next = missing
-                    .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+                let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+                let next = missing.range((start, Bound::Unbounded));
                 let retriable =
                     next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
+
                 let image = self.cluster.metadata.image();
                 let config = |request: &OpenRequest| {
                     // The configuration may have changed since the first attempt.
@@ -242,6 +273,7 @@ impl ReplicaManager {
                     .collect()
             };
             let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;
+
             let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
             self.open_all(requests, &mut hosted).await;
             self.publish_late(hosted);
@@ -249,8 +281,8 @@ impl ReplicaManager {
         })
     }
 
-    /// Hosts the logs that a stalled directory has opened meanwhile, and deletes those that the metadata
-    /// has removed since. Returns whether there were any.
+    /// Hosts the logs that a stalled directory has opened meanwhile, and deletes those that the
+    /// metadata has removed since. Returns whether it hosted any.
     pub fn finish_pending_opens(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let is_awaited = |(request, _): &(OpenRequest, _)| {
@@ -258,25 +290,22 @@ impl ReplicaManager {
             };
             let (opened, removed): (Opened, Opened) =
                 self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
-            self.log_dirs
-                .delete_all(
-                    removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect(),
-                    DropReason::Unassigned,
-                )
-                .await;
+
+            let removed = removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect();
+            self.log_dirs.delete_all(removed, DropReason::Unassigned).await;
             if opened.is_empty() {
                 return false;
             }
+
             let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
             let image = self.cluster.metadata.owned_image();
             for partition in opened.iter().flat_map(|(_, partition)| partition) {
                 // The configuration may have changed since the open began.
-                partition.configure(Arc::new(topic_config::resolve(
-                    &self.config,
-                    &image,
-                    partition.topic().as_str(),
-                )));
+                let config =
+                    topic_config::resolve(&self.config, &image, partition.topic().as_str());
+                partition.configure(Arc::new(config));
             }
+
             self.host(opened, &mut hosted);
             self.publish_late(hosted);
             true
@@ -286,85 +315,104 @@ impl ReplicaManager {
     /// Publishes partitions that were opened after their metadata was applied.
     fn publish_late(&self, hosted: BTreeMap<Key, Arc<Partition>>) {
         self.partitions.hosted.store(Arc::new(hosted));
-        let (empty, image) = (ClusterImage::default(), self.cluster.metadata.owned_image());
+
+        // These partitions have missed their deltas, so the whole image is applied again.
+        let empty = ClusterImage::default();
+        let image = self.cluster.metadata.owned_image();
         self.apply_assignments(&image, &empty.delta(&image));
     }
 
     /// Applies the controller's decisions, in order: the active brokers, each replica's role, and
     /// the fetcher assignments.
     fn apply_assignments(&self, image: &ClusterImage, delta: &Delta) {
-        let (node_id, hosted) = (self.cluster.node_id, self.partitions.hosted.load());
+        let node_id = self.cluster.node_id;
+        let hosted = self.partitions.hosted.load();
         self.throttles.update(image, delta);
         let mut configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
 
+        // A follower may have caught up before this broker learned that it was unfenced.
         if !delta.brokers.is_empty() {
-            for partition in hosted.values().filter(|hosted| hosted.brokers_changed(&active)) {
-                self.alter_partition.schedule_isr_check(partition);
+            for partition in hosted.values() {
+                let may_expand_isr = partition.brokers_changed(&active);
+                if may_expand_isr {
+                    self.alter_partition.schedule_isr_check(partition);
+                }
             }
         }
+
         let mut following = Vec::new();
         for (id, topic) in &delta.topics {
             for (index, change) in &topic.partitions {
-                let Some(partition) = hosted.get(&(*id, *index)) else {
-                    let assigned_dir = change.newer.directory(node_id);
-                    // A failed directory is reported in the broker heartbeat instead.
-                    let has_failed = assigned_dir.is_some_and(|id| {
-                        self.log_dirs.is_failed(id) || self.log_dirs.is_left_out(id)
-                    });
-                    if self.partitions.has_open_failed_permanently(&(*id, *index)) && !has_failed {
-                        self.directory_assignments.report_lost((*id, *index), assigned_dir);
-                    } else if let Some(dir) = self.partitions.pending_dir(&(*id, *index)) {
-                        // The controller has to know that the replica is on the directory that hangs.
-                        self.directory_assignments.report((*id, *index), dir, assigned_dir);
-                    }
+                let key = (*id, *index);
+                let newer = &change.newer;
+                let Some(partition) = hosted.get(&key) else {
+                    self.report_unopened_replica(key, newer.directory(node_id));
                     continue;
                 };
-                if change.newer.replicas.contains(&node_id) {
-                    let config = configs.get(partition);
-                    if partition.assign(
-                        &change.newer,
-                        image.compares_logs(),
-                        config.as_deref(),
-                        &active,
-                    ) {
-                        self.alter_partition.schedule_isr_check(partition);
-                    }
-                    self.attach_remote_log(partition);
-                    self.report_directory(image, partition, change.newer.directory(node_id));
-                    // An idle fetcher would not notice when the replica takes its role later.
-                    let leader = change
-                        .newer
-                        .leader
-                        .filter(|leader| *leader != node_id && !partition.has_unreported_loss());
-                    let epoch = change.newer.leader_epoch;
-                    let followed = leader.map(|leader| LeaderAndEpoch { leader, epoch });
-                    following.push((Arc::clone(partition), followed));
+                if !newer.replicas.contains(&node_id) {
+                    continue;
                 }
-            }
-        }
-        self.fetchers.update_partitions(following, image, delta);
-    }
 
-    fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
-        if delta.configs.is_empty()
-            && delta.features.is_none()
-            && delta.remote_logs.is_empty()
-            && delta.mirror_topics.is_empty()
-        {
-            return;
-        }
-        let mut configs = ChangedConfigs::new(&self.config, image, delta);
-        let active = Arc::new(active_brokers(image));
-        for partition in self.partitions.hosted.load().values() {
-            if let Some(config) = configs.get(partition) {
-                partition.configure(config);
-                // `min.insync.replicas` decides whether the ISR needs a damaged replica.
-                if partition.brokers_changed(&active) {
+                let config = configs.get(partition);
+                let may_expand_isr =
+                    partition.assign(newer, image.compares_logs(), config.as_deref(), &active);
+                if may_expand_isr {
                     self.alter_partition.schedule_isr_check(partition);
                 }
                 self.attach_remote_log(partition);
+                self.report_directory(image, partition, newer.directory(node_id));
+
+                // A replica with an unreported loss takes its role only later, which an idle
+                // fetcher would not notice. It gets no fetcher until then.
+                let leader = newer
+                    .leader
+                    .filter(|leader| *leader != node_id && !partition.has_unreported_loss());
+                let epoch = newer.leader_epoch;
+                let followed = leader.map(|leader| LeaderAndEpoch { leader, epoch });
+                following.push((Arc::clone(partition), followed));
             }
+        }
+
+        self.fetchers.update_partitions(following, image, delta);
+    }
+
+    /// Reports a replica to the controller if the open of its log has failed permanently, or hangs.
+    fn report_unopened_replica(&self, key: Key, assigned_dir: Option<DirectoryId>) {
+        // A failed directory is reported in the broker heartbeat instead.
+        let has_dir_failed = assigned_dir
+            .is_some_and(|dir| self.log_dirs.is_failed(dir) || self.log_dirs.is_left_out(dir));
+
+        if self.partitions.has_open_failed_permanently(&key) && !has_dir_failed {
+            self.directory_assignments.report_lost(key, assigned_dir);
+        } else if let Some(dir) = self.partitions.pending_dir(&key) {
+            // The controller has to know that the replica is on the directory that hangs.
+            self.directory_assignments.report(key, dir, assigned_dir);
+        }
+    }
+
+    /// Reconfigures the hosted partitions whose topic configuration the delta may have changed.
+    fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
+        let affects_no_topic = delta.configs.is_empty()
+            && delta.features.is_none()
+            && delta.remote_logs.is_empty()
+            && delta.mirror_topics.is_empty();
+        if affects_no_topic {
+            return;
+        }
+
+        let mut configs = ChangedConfigs::new(&self.config, image, delta);
+        let active = Arc::new(active_brokers(image));
+        for partition in self.partitions.hosted.load().values() {
+            let Some(config) = configs.get(partition) else { continue };
+            partition.configure(config);
+
+            // `min.insync.replicas` decides whether the ISR needs a damaged replica.
+            let may_expand_isr = partition.brokers_changed(&active);
+            if may_expand_isr {
+                self.alter_partition.schedule_isr_check(partition);
+            }
+            self.attach_remote_log(partition);
         }
     }
 
@@ -382,7 +430,14 @@ struct ChangedConfigs<'a> {
     delta: &'a Delta,
     all_topics: bool,
     /// The result for the last topic, which its further partitions share.
-    last: Option<(TopicId, Option<Arc<TopicConfig>>)>,
+    last: Option<ResolvedTopic>,
+}
+
+/// A result of [`ChangedConfigs::get`].
+struct ResolvedTopic {
+    topic_id: TopicId,
+    /// `None` if the delta has not changed the configuration.
+    config: Option<Arc<TopicConfig>>,
 }
 
 impl<'a> ChangedConfigs<'a> {
@@ -394,22 +449,29 @@ impl<'a> ChangedConfigs<'a> {
 
     /// The configuration of a partition's topic, if it may have changed.
     fn get(&mut self, partition: &Partition) -> Option<Arc<TopicConfig>> {
-        let id = partition.key().0;
-        if self.last.as_ref().is_none_or(|(last, _)| *last != id) {
-            self.last = Some((id, self.resolve(partition).map(Arc::new)));
+        let (topic_id, _) = partition.key();
+        if self.last.as_ref().is_none_or(|last| last.topic_id != topic_id) {
+            let config = self.resolve(partition).map(Arc::new);
+            self.last = Some(ResolvedTopic { topic_id, config });
         }
-        self.last.as_ref()?.1.clone()
+        self.last.as_ref()?.config.clone()
     }
 
     fn resolve(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
-        let has_changed = self.all_topics
-            || (topic_config::depends_on_other_topics(topic)
-                && (!self.delta.configs.is_empty() || self.delta.features.is_some()))
-            || self.delta.remote_logs.contains(&partition.key().0)
-            || self.delta.mirror_topics.contains(&partition.key().0)
+        let (topic_id, _) = partition.key();
+        let is_affected_by_other_topics = topic_config::depends_on_other_topics(topic)
+            && (!self.delta.configs.is_empty() || self.delta.features.is_some());
+        let may_have_changed = self.all_topics
+            || is_affected_by_other_topics
+            || self.delta.remote_logs.contains(&topic_id)
+            || self.delta.mirror_topics.contains(&topic_id)
             || self.delta.configs.contains_key(&ConfigResource::topic(topic));
-        has_changed.then(|| topic_config::resolve(self.config, self.image, topic))
+        if !may_have_changed {
+            return None;
+        }
+
+        Some(topic_config::resolve(self.config, self.image, topic))
     }
 }
 

@@ -83,9 +83,10 @@ pub struct Partition {
     topic_id: TopicId,
     log_dir: CurrentLogDir,
     state: Mutex<PartitionState>,
-    /// Held during each job but a roll.
+    /// Held during every job except a roll.
     maintenance_lock: Arc<tokio::sync::Mutex<()>>,
-    /// Held while appends must wait: during a roll, a truncation, a switch, closing and deletion.
+    /// Held while appends must wait: during a roll, a truncation, a switch to another log
+    /// directory, closing and deletion.
     roll_lock: tokio::sync::Mutex<()>,
     /// Held during a whole cleaning round or repair, and taken before the other two.
     rewrite_lock: Arc<tokio::sync::Mutex<()>>,
@@ -104,11 +105,14 @@ pub(crate) struct StateGuard<'a> {
 }
 
 impl Drop for StateGuard<'_> {
-    /// Every change of the state ends here, so none can escape the assertions or the periodic checks.
+    /// Every change of the state ends here, so none can escape the assertions or the periodic
+    /// checks.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.state.assert_invariants();
         }
+
+        // The periodic checks skip idle partitions, so a partition that has work requests them.
         if !self.state.has_requested_checks && self.state.needs_periodic_check() {
             self.state.has_requested_checks = true;
             self.partition.log_dir.signals().request_checks(Weak::clone(&self.partition.this));
@@ -201,9 +205,11 @@ impl Partition {
         let state = self.state();
         state.replica.check_leader_epoch(current_leader_epoch)?;
         state.replica.leader()?;
+
         state.replica.epoch_end_offset_for_client(epoch, state.log.epochs())
     }
 
+    /// Locks the state. A panic under the lock takes the replica offline.
     pub(crate) fn state(&self) -> StateGuard<'_> {
         let state = self.state.lock_or_reset(|state| {
             error!(
@@ -215,15 +221,15 @@ impl Partition {
         StateGuard { state, partition: self, _no_wait: NoWaitScope::enter() }
     }
 
-    /// Returns whether the partition still needs the periodic checks. If not, it requests them again
-    /// when it does.
+    /// Returns whether the partition still needs the periodic checks. If it does not, the guard of
+    /// its state requests them again once it does.
     pub(crate) fn renew_check_request(&self) -> bool {
         let mut state = self.state();
         state.has_requested_checks = state.needs_periodic_check();
         state.has_requested_checks
     }
 
-    /// Wakes the repairer for the log's due checks and its holes.
+    /// Wakes the repairer, which runs the log's due checks and fills its holes.
     fn request_work(&self) {
         self.log_dir.signals().request_work(self.key());
     }
@@ -242,14 +248,17 @@ impl StateGuard<'_> {
             && error.is_not_found()
             && (self.replica.phase() == Phase::Switching || !path.starts_with(log_dir.path()))
         {
-            // The log has just left that directory. The client retries, and then reads from the new one.
+            // The log has just left that directory. The client retries, and then reads from the new
+            // one.
             return ErrorCode::NotLeaderOrFollower;
         }
+
         if log_dir.is_offline() {
             self.take_offline();
         } else if let Some(code) = self.handle_damage(error) {
             return code;
         }
+
         error!(partition = %name, error = %error, "storage failed");
         error_code_for(error)
     }
@@ -259,13 +268,22 @@ impl StateGuard<'_> {
         result.map_err(|error| self.handle_storage_error(&error)).or(Err(Refusal::Failed))
     }
 
-    /// Like [`Self::handle_storage_error`], for an append, a roll or a sync. Heartbeats report a full disk.
+    /// Like [`Self::handle_storage_error`], for an append, a roll or a sync. A lasting failure is
+    /// reported to the controller, so that another replica can lead.
     fn handle_write_error(&mut self, error: &storage::Error) -> ErrorCode {
-        let (partition, now, code) = (self.partition, self.age(), self.handle_storage_error(error));
-        if self.replica.is_online()
-            && partition.log_dir.disk_space_state() == DiskSpaceState::Normal
-            && self.replica.damage_mut().write_errors_mut().failed(now)
+        let partition = self.partition;
+        let now = self.age();
+        let code = self.handle_storage_error(error);
+
+        // An offline replica is reported separately, and so is a full disk, in the heartbeats.
+        if !self.replica.is_online()
+            || partition.log_dir.disk_space_state() != DiskSpaceState::Normal
         {
+            return code;
+        }
+
+        let has_become_lasting = self.replica.damage_mut().write_errors_mut().failed(now);
+        if has_become_lasting {
             warn!(partition = %partition.name, %error, "writes to the log keep failing; another in-sync replica leads if it can");
             partition.report_damage();
             partition.request_work();
@@ -273,6 +291,7 @@ impl StateGuard<'_> {
         code
     }
 
+    /// Like [`Self::check`], for an append, a roll or a sync.
     fn check_write<T>(&mut self, result: Result<T, storage::Error>) -> Result<T, Refusal> {
         result.map_err(|error| self.handle_write_error(&error)).or(Err(Refusal::Failed))
     }
@@ -280,7 +299,8 @@ impl StateGuard<'_> {
 
 #[cfg(test)]
 mod tests {
-    /// The allocator's next size class would add 512 bytes to every replica. Box a new field that is rarely used.
+    /// The allocator's next size class would add 512 bytes to every replica. Box a new field that
+    /// is rarely used.
     #[test]
     fn partition_with_its_reference_counts_fits_in_2_kib() {
         let bytes = size_of::<super::Partition>() + 2 * size_of::<usize>();

@@ -34,8 +34,9 @@ pub struct FollowerFetch {
 /// The reason why a follower cannot fetch a partition now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchBlocked {
-    /// The replica waits for the device: for a sync of records that the fetch would acknowledge, or
-    /// for a truncation, during which its role may be out of date, or for a file system that hangs.
+    /// The replica waits for the device in one of three cases: a sync of records that the fetch
+    /// would acknowledge; a truncation, during which its role may be out of date; a hung file
+    /// system.
     WaitingForDisk,
     /// The replica does not follow that leader, or is offline.
     NotFollowing,
@@ -75,35 +76,38 @@ impl Partition {
             state.take_offline();
         }
         state.fetchers.register(changed);
-        // The controller has taken a replica on a hung file system out of the ISR. A fetch would rejoin it.
-        let is_hung = || {
-            state.replica.assignment().is_some()
-                && !state.replica.is_in_isr()
-                && self.log_dir.is_hung()
+
+        let is_waiting_for_disk = match state.replica.admit(Operation::Replicate) {
+            Err(refusal) => refusal == Refusal::Busy,
+            // The controller takes a replica on a hung file system out of the ISR. A fetch would
+            // make it rejoin.
+            Ok(()) => {
+                state.replica.assignment().is_some()
+                    && !state.replica.is_in_isr()
+                    && self.log_dir.is_hung()
+            }
         };
-        if state
-            .replica
-            .admit(Operation::Replicate)
-            .map_or_else(|it| it == Refusal::Busy, |()| is_hung())
-        {
+        if is_waiting_for_disk {
             return Err(FetchBlocked::WaitingForDisk);
         }
+
         let position = state.replica.fetch_position().filter(|position| position.leader == leader);
-        // Both checks run under one lock. If a sync finished between them, the fetcher would see
-        // `NotFollowing` and never retry.
-        let position = position.ok_or_else(|| match state.is_fetch_blocked_on_sync() {
-            true => FetchBlocked::WaitingForDisk,
-            false => FetchBlocked::NotFollowing,
-        })?;
+        let Some(position) = position else {
+            // The position and the sync are checked under one lock. If a sync finished in between,
+            // the fetcher would see `NotFollowing` and never retry.
+            if state.is_fetch_blocked_on_sync() {
+                return Err(FetchBlocked::WaitingForDisk);
+            }
+            return Err(FetchBlocked::NotFollowing);
+        };
+
         let log = state.replica.log();
-        Ok(FollowerFetch {
-            position,
-            last_fetched_epoch: state.log.last_epoch().unwrap_or_default(),
-            log_start_offset: state
-                .replica
-                .tier()
-                .map_or(log.log_start_offset, |it| it.fetch_start_offset(log)),
-        })
+        let last_fetched_epoch = state.log.last_epoch().unwrap_or_default();
+        let log_start_offset = match state.replica.tier() {
+            Some(tier) => tier.fetch_start_offset(log),
+            None => log.log_start_offset,
+        };
+        Ok(FollowerFetch { position, last_fetched_epoch, log_start_offset })
     }
 
     /// Processes a fetch response without an error: appends its records, or truncates to its
@@ -124,65 +128,83 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), Refusal> {
         let leader_start = data.log_start_offset;
+
         if data.diverging_epoch != EpochEndOffset::default() {
             sometimes!("a fetch response has a diverging epoch");
             // Ignore the response's high watermark: the local records below it may be the ones that
             // diverge (KAFKA-14704).
             let leader_end = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
-            return self
-                .truncate(DropReason::Diverged { fetch, leader_end, leader_start }, None, now)
-                .await;
+            let reason = DropReason::Diverged { fetch, leader_end, leader_start };
+            return self.truncate(reason, None, now).await;
         }
-        if data.tombstones_removed_before > fetch.offset
-            && !self.inherit_removed_tombstones(&fetch, data.tombstones_removed_before)?
-        {
-            return self
-                .truncate(DropReason::MissedTombstones { fetch, leader_start }, None, now)
-                .await;
+
+        // The leader's compaction may have removed a tombstone that this replica has not fetched.
+        // The records that it deletes would then stay here forever.
+        if data.tombstones_removed_before > fetch.offset {
+            let has_inherited =
+                self.inherit_removed_tombstones(&fetch, data.tombstones_removed_before)?;
+            if !has_inherited {
+                let reason = DropReason::MissedTombstones { fetch, leader_start };
+                return self.truncate(reason, None, now).await;
+            }
         }
-        let mut records = data.records.take().unwrap_or_default();
+
         // On a full disk, drop the records but keep fetching: the leader's high watermark and log
         // start offset let this replica delete segments.
+        let mut records = data.records.take().unwrap_or_default();
         let has_space =
             records.is_empty() || self.log_dir.disk_space_state() > DiskSpaceState::Full;
         if !has_space {
             records.clear();
         }
-        let base_offset =
-            first_base_offset(&records).map_or(fetch.offset, |it| it.min(fetch.offset));
+
         // Verify the CRCs outside the lock, because that is slow.
-        let checked = FetchedBatches::check(records, base_offset, fetch.leader_epoch);
-        let fetched = checked.map_err(|error| {
-            sometimes!("a follower refuses a corrupt batch");
-            let (partition, leader) = (&self.name, fetch.leader);
-            error!(%partition, %leader, %error, "fetched records are invalid; not appending them");
-            Refusal::Failed
-        })?;
+        let base_offset =
+            first_base_offset(&records).map_or(fetch.offset, |first| first.min(fetch.offset));
+        let fetched = match FetchedBatches::check(records, base_offset, fetch.leader_epoch) {
+            Ok(fetched) => fetched,
+            Err(error) => {
+                sometimes!("a follower refuses a corrupt batch");
+                let partition = &self.name;
+                let leader = fetch.leader;
+                error!(%partition, %leader, %error, "fetched records are invalid; not appending them");
+                return Err(Refusal::Failed);
+            }
+        };
+
+        // Batches are stored whole, so one that starts before the fetch offset replaces the end of
+        // the local log.
         if base_offset < fetch.offset {
-            self.truncate(
-                DropReason::OverlappingBatch { fetch, base_offset, leader_start },
-                None,
-                now,
-            )
-            .await?;
+            let reason = DropReason::OverlappingBatch { fetch, base_offset, leader_start };
+            self.truncate(reason, None, now).await?;
+            // This truncation must not make its own response stale.
             fetch.truncations += 1;
         }
-        let is_current = move |it: &Replica, offset| {
-            it.can_apply_fetch_response(&FetchPosition { offset, ..fetch })
+
+        // The lock is released between the steps below, so each checks that no election or
+        // truncation has made the response stale.
+        let is_current = move |replica: &Replica, offset| {
+            replica.can_apply_fetch_response(&FetchPosition { offset, ..fetch })
         };
         let end = self.append_fetched(&fetched, base_offset, is_current, now).await?;
-        let has_deleted = match self.state() {
-            state if !is_current(&state.replica, end) => return Err(Refusal::Obsolete),
-            mut state => state.follow_offsets(&data)?,
+
+        let must_store_log_start = {
+            let mut state = self.state();
+            if !is_current(&state.replica, end) {
+                return Err(Refusal::Obsolete);
+            }
+            state.follow_offsets(&data)?
         };
-        if has_deleted {
+        if must_store_log_start {
             // The next fetch acknowledges the deletion.
             Box::pin(self.store_log_start()).await?;
         }
+
         if has_space { Ok(()) } else { Err(Refusal::Failed) }
     }
 
-    /// Returns whether the log is copied after the leader's removal of tombstones, and so lacks their records too.
+    /// Adopts the offset before which the leader has removed tombstones, if this log was copied
+    /// after that removal and so lacks the deleted records too. Returns whether it was.
     fn inherit_removed_tombstones(
         &self,
         fetch: &FetchPosition,
@@ -192,16 +214,19 @@ impl Partition {
         if !state.replica.can_apply_fetch_response(fetch) {
             return Err(Refusal::Obsolete);
         }
-        let is_later =
+
+        let is_copied_after_removal =
             state.log.size_in_bytes() == 0 || state.log.tombstones_removed_before() >= before;
-        if is_later {
+        if is_copied_after_removal {
             state.log.inherit_tombstones_removed_before(before);
         }
-        Ok(is_later)
+        Ok(is_copied_after_removal)
     }
 
-    /// Appends the batches of a leader or of a mirror's source at `end`, with rolls where needed, as long as
-    /// `is_current` holds for the replica and that end. Returns the new end.
+    /// Appends the batches of a leader or of a mirror's source at `end`, and rolls the log where
+    /// needed. Returns the new log end offset.
+    ///
+    /// Before each write, `is_current` must hold for the replica and the expected log end offset.
     pub(super) async fn append_fetched(
         self: &Arc<Self>,
         fetched: &FetchedBatches,
@@ -212,19 +237,28 @@ impl Partition {
         if fetched.is_empty() {
             return Ok(end);
         }
+
+        // Each run of batches is written to one segment.
         let bytes_max = usize::try_from(self.state().config.segment_bytes).unwrap_or(usize::MAX);
         for (bytes, headers) in fetched.runs(bytes_max) {
             end = loop {
-                match self.state() {
-                    state if !is_current(&state.replica, end) => return Err(Refusal::Obsolete),
-                    mut state if state.can_append(headers, now) => {
+                {
+                    let mut state = self.state();
+                    if !is_current(&state.replica, end) {
+                        return Err(Refusal::Obsolete);
+                    }
+                    if state.can_append(headers, now) {
                         break state.write_fetched(bytes, headers, now)?;
                     }
-                    _ => {}
                 }
+
+                // A roll waits for the device, so it runs without the lock.
                 let headers = headers.to_vec();
-                self.roll(move |it| {
-                    is_current(&it.replica, end).then(|| it.begin_roll_for(&headers, now))?
+                self.roll(move |state| {
+                    if !is_current(&state.replica, end) {
+                        return None;
+                    }
+                    state.begin_roll_for(&headers, now)
                 })
                 .await?;
             };
@@ -248,24 +282,28 @@ impl Partition {
 }
 
 impl StateGuard<'_> {
-    /// Takes over the leader's high watermark and log start offset. Returns whether a DeleteRecords has to be stored.
+    /// Adopts the leader's high watermark and log start offset. Returns whether a DeleteRecords has
+    /// moved the log start offset, and the new one is not stored yet.
     fn follow_offsets(&mut self, data: &PartitionData) -> Result<bool, Refusal> {
         self.leader_high_watermark = Some(data.high_watermark);
         self.last_leader_high_watermark = Some((self.replica.leader_epoch(), data.high_watermark));
         let advance = self.replica.update_high_watermark_from_leader(data.high_watermark);
         self.complete_delayed_requests(advance);
+
         if data.log_start_offset > self.log.log_start_offset() {
-            match self.drop_records(&DropReason::LeaderStart(
-                data.log_start_offset,
-                data.log_start_reason.into(),
-            )) {
+            let reason =
+                DropReason::LeaderStart(data.log_start_offset, data.log_start_reason.into());
+            match self.drop_records(&reason) {
                 Ok(_) | Err(Refusal::MustKeep) => {}
                 Err(refusal) => return Err(refusal),
             }
         }
+
+        // A log that had lost its end may have caught up by now.
         self.check_lost_tail();
-        Ok(self.log.start_reason() == StartReason::DeleteRecords
-            && self.log.begin_storing_start().is_some())
+
+        let is_deletion = self.log.start_reason() == StartReason::DeleteRecords;
+        Ok(is_deletion && self.log.begin_storing_start().is_some())
     }
 
     /// Appends batches to one segment, and returns the log end offset.
@@ -277,17 +315,22 @@ impl StateGuard<'_> {
     ) -> Result<Offset, Refusal> {
         let partition = self.partition;
         let _watched = partition.log_dir.begin_append(bytes.len());
+
+        // Idle followers' fetches count against the old log end, so they are recorded first.
         self.record_idle_fetches();
         let result = self.append_fetched(bytes, headers, now);
         self.check_write(result)?;
+
+        // A leader appends fetched batches only for a mirror topic. They count as produced.
         if self.replica.leader().is_ok() {
             self.followers.progress_in_turn(bytes.len());
-            headers
-                .iter()
-                .for_each(|it| partition.count_produced(it.size_in_bytes(), it.record_count));
+            for header in headers {
+                partition.count_produced(header.size_in_bytes(), header.record_count);
+            }
         } else {
             partition.count_replicated(bytes.len());
         }
+
         self.request_due_syncs();
         Ok(self.log.log_end_offset())
     }

@@ -46,15 +46,17 @@ use crate::{
 /// The backoff after a first failure. It doubles up to `replica.fetch.backoff.ms`.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
-/// The same after an error from the leader, which often learns of its election just after its followers.
+/// The first backoff after an error from the leader. It is short, because a leader often learns of
+/// its election just after its followers do.
 const LEADER_ERROR_BACKOFF_MIN: Duration = Duration::from_millis(2);
 
 /// The first Fetch version that has both topic ids and the follower's broker epoch (KIP-903). At an
 /// older version, the leader would treat the request as a consumer's.
 const FETCH_VERSION_MIN: i16 = 15;
 
-/// The interval of the fetches without records that a waiting reassignment throttle sends. Their
-/// responses report the bytes produced meanwhile, which the throttle allows on top of its rate.
+/// The interval of probes: fetches without records, sent while the reassignment throttle admits no
+/// fetch. Their responses report the bytes produced meanwhile, which the throttle allows on top of
+/// its rate.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Fetches from one leader.
@@ -96,8 +98,8 @@ struct PendingFetch {
 #[derive(Clone, Copy, Debug)]
 struct PartitionBackoff {
     until: Instant,
-    /// Counted at one fetch offset. A replica that has restarted at the tiered offset must fetch from
-    /// there before the leader's local retention passes it.
+    /// The failures at `offset`. The count restarts at a new fetch offset, because a replica that
+    /// has restarted at the tiered offset must fetch before the leader's local retention passes it.
     failures: u32,
     offset: Offset,
     /// The backoff applies only within this leader epoch.
@@ -114,7 +116,7 @@ impl PartitionBackoff {
 enum Readiness {
     Fetchable(FollowerFetch),
     RetryAt(Instant),
-    /// The partition reports it if that changes.
+    /// No retry is needed: the partition reports a change of its role.
     NotFollowing,
 }
 
@@ -124,16 +126,15 @@ impl ReplicaFetcher {
         leader: BrokerId,
         partitions: Arc<FetcherPartitions>,
     ) -> Self {
-        let (connection, session) = (None, FetchSessionHandler::default());
         Self {
             context,
             leader,
             fetchable: BTreeMap::new(),
-            // After a panic, this fetcher replaces one that has taken the changes.
+            // Check all partitions: after a panic, the previous fetcher has consumed their changes.
             to_check: partitions.keys(),
             partitions,
-            connection,
-            session,
+            connection: None,
+            session: FetchSessionHandler::default(),
             was_cancelled: false,
             throttled_fetch_at: None,
             failures: 0,
@@ -150,14 +151,17 @@ impl ReplicaFetcher {
             for (key, fetched, outcome) in self.pending.finished().await {
                 self.handle_outcome(key, fetched, outcome);
             }
+
             let next_retry = self.update_session();
             let is_idle = self.fetchable.is_empty() && self.stalls.is_empty();
+
             if is_idle && next_retry.is_none() {
                 // The session's id is kept, so that the next fetch frees its slot on the leader.
                 self.disconnect();
                 self.warnings.end();
                 self.partitions.wait_for_added().await;
             } else if is_idle {
+                // No partition can be fetched before the next retry.
                 let pause = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
                 let _added =
                     timeout(pause.unwrap_or_default(), self.partitions.wait_for_added()).await;
@@ -175,45 +179,65 @@ impl ReplicaFetcher {
         let throttles = Arc::clone(&self.context.throttles);
         let is_probe_due = kind == ThrottleKind::Reassignment
             && self.throttled_fetch_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
+
+        // The permit is held until the fetch has ended.
         let admitted = throttles.get(Side::Follower, kind).admit(self.leader);
         let bytes_max = match &admitted {
             Ok(permit) => permit.bytes_max(),
             Err(_) if is_probe_due => 0,
             Err(pause) => return sleep(*pause).await,
         };
+
         self.fetch(next_retry, bytes_max).await;
         self.throttled_fetch_at = Some(Instant::now());
     }
 
-    /// Checks the partitions that may have changed. Returns the earliest time at which a delayed one is
-    /// retried.
+    /// Checks the partitions that may have changed, and adds them to the session or removes them.
+    /// Returns the earliest time at which a delayed partition is retried.
     fn update_session(&mut self) -> Option<Instant> {
-        let (now, mut next_retry) = (Instant::now(), None::<Instant>);
+        let now = Instant::now();
         let changed = self.partitions.take_changed(&mut self.to_check);
         trace!(leader = %self.leader, count = changed.len(), "checking partitions before a fetch");
+
+        let mut next_retry: Option<Instant> = None;
         for (key, partition) in changed {
-            match partition.map(|partition| (self.check(key, &partition, now), partition)) {
-                Some((Readiness::Fetchable(fetch), partition)) => {
+            let Some(partition) = partition else {
+                // The partition was removed, or belongs to another fetcher now.
+                self.delayed.remove(&key);
+                self.remove_from_session(key);
+                continue;
+            };
+
+            match self.check(key, &partition, now) {
+                Readiness::Fetchable(fetch) => {
                     self.session.set(key, fetch);
                     self.fetchable.insert(key, partition);
-                    continue;
                 }
-                Some((Readiness::RetryAt(at), _)) => {
+                Readiness::RetryAt(at) => {
                     self.to_check.insert(key);
                     next_retry = Some(next_retry.map_or(at, |other| other.min(at)));
+                    self.remove_from_session(key);
                 }
-                Some((Readiness::NotFollowing, _)) | None => drop(self.delayed.remove(&key)),
+                Readiness::NotFollowing => {
+                    self.delayed.remove(&key);
+                    self.remove_from_session(key);
+                }
             }
-            self.session.remove(key);
-            self.fetchable.remove(&key);
         }
         next_retry
     }
 
+    fn remove_from_session(&mut self, key: Key) {
+        self.session.remove(key);
+        self.fetchable.remove(&key);
+    }
+
     fn check(&mut self, key: Key, partition: &Arc<Partition>, now: Instant) -> Readiness {
+        // The next fetch offset is unknown until the previous response is written.
         if self.pending.contains(&key) {
             return Readiness::RetryAt(now + BACKOFF_MIN);
         }
+
         match partition.follower_fetch(self.leader, self.partitions.changed()) {
             Ok(fetch) => match self.delayed.get(&key) {
                 Some(backoff) if backoff.is_active(fetch.position.leader_epoch, now) => {
@@ -234,8 +258,11 @@ impl ReplicaFetcher {
 
     /// Reports a sync that found the disk full, at the pace of the partition's backoff.
     fn report_sync_stall(&mut self, key: Key, stall: Stall, now: Instant) {
-        if !self.delayed.get(&key).is_some_and(|backoff| backoff.is_active(stall.leader_epoch, now))
-        {
+        let is_backing_off = self
+            .delayed
+            .get(&key)
+            .is_some_and(|backoff| backoff.is_active(stall.leader_epoch, now));
+        if !is_backing_off {
             self.delay_partition(key, stall.leader_epoch, stall.offset, BACKOFF_MIN);
             self.stalls.insert(key, stall);
         }
@@ -244,6 +271,8 @@ impl ReplicaFetcher {
     /// Sends one fetch for at most `bytes_max`, and processes its response.
     async fn fetch(&mut self, next_retry: Option<Instant>, bytes_max: usize) {
         let request = self.build_request(next_retry, bytes_max);
+
+        // Never cancel two fetches in a row, or the existing partitions could starve.
         let partitions = Arc::clone(&self.partitions);
         let may_cancel = !std::mem::take(&mut self.was_cancelled);
         let result = tokio::select! {
@@ -256,6 +285,7 @@ impl ReplicaFetcher {
                 return;
             }
         };
+
         let responses = match result {
             Ok(response) => {
                 self.session.handle_response(response).map_err(|error| error.to_string())
@@ -265,6 +295,7 @@ impl ReplicaFetcher {
                 Err(error)
             }
         };
+
         match responses {
             Ok(responses) => {
                 self.failures = 0;
@@ -277,6 +308,7 @@ impl ReplicaFetcher {
                 } else {
                     debug!(leader = %self.leader, reason, "replica fetch failed; retrying");
                 }
+
                 let pause = self.backoff(BACKOFF_MIN, self.failures);
                 self.failures = self.failures.saturating_add(1);
                 let _added = timeout(pause, self.partitions.wait_for_added()).await;
@@ -287,11 +319,14 @@ impl ReplicaFetcher {
     fn build_request(&mut self, next_retry: Option<Instant>, bytes_max: usize) -> FetchRequest {
         let config = &self.context.config;
         let bytes = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
+
         // Shorten the long poll, so that idle partitions do not postpone the retry of a delayed
         // one.
         let until_next_retry = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
         let max_wait = config.replica_fetch_wait_max.min(until_next_retry.unwrap_or(Duration::MAX));
+        // The fetch after a cancelled one cannot be cancelled, so it must not wait.
         let max_wait = if self.was_cancelled { Duration::ZERO } else { max_wait };
+
         let stalled = |((topic_id, partition), Stall { leader_epoch, offset })| StalledPartition {
             topic_id,
             partition,
@@ -310,10 +345,12 @@ impl ReplicaFetcher {
             stalled_partitions: std::mem::take(&mut self.stalls).into_iter().map(stalled).collect(),
             ..FetchRequest::default()
         };
+
         self.session.build_request(bytes(config.replica_fetch_bytes_max), &mut request);
         request
     }
 
+    /// Sends a request, over a new connection if the previous one has ended.
     async fn call(&mut self, request: &FetchRequest) -> Result<FetchResponse, String> {
         let connection = match self.connection.clone().filter(|open| open.ended().is_none()) {
             Some(connection) => connection,
@@ -323,6 +360,7 @@ impl ReplicaFetcher {
                 connection
             }
         };
+
         let versions = FETCH_VERSION_MIN..=*FetchRequest::VERSIONS.end();
         let response = async {
             let version = connection.version_within::<FetchRequest>(versions)?;
@@ -332,7 +370,8 @@ impl ReplicaFetcher {
     }
 
     async fn connect(&self) -> Result<Connection, String> {
-        let (image, config) = (self.context.cluster.metadata.owned_image(), &self.context.config);
+        let image = self.context.cluster.metadata.owned_image();
+        let config = &self.context.config;
         let options = ConnectionOptions {
             client_id: Some(format!("broker-{}-fetcher", self.context.cluster.node_id)),
             connect_timeout: config.connection_setup_timeout,
@@ -340,6 +379,7 @@ impl ReplicaFetcher {
             in_flight_max: 1,
             ..ConnectionOptions::default()
         };
+
         let registration = image.brokers().get(self.leader);
         let endpoint =
             registration.and_then(|leader| leader.endpoint(&config.inter_broker_listener_name));
@@ -347,8 +387,11 @@ impl ReplicaFetcher {
             "the leader is not registered, or has no inter-broker listener, in this broker's \
              metadata",
         )?;
-        let (net, at) = (&*self.context.net, (endpoint.host.as_str(), endpoint.port));
-        let opened = self.context.cluster.connect_to_broker(net, self.leader, at, &options).await;
+
+        let net = &*self.context.net;
+        let address = (endpoint.host.as_str(), endpoint.port);
+        let opened =
+            self.context.cluster.connect_to_broker(net, self.leader, address, &options).await;
         opened.map_err(|error| error.to_string())
     }
 
@@ -365,10 +408,12 @@ impl ReplicaFetcher {
         let mut budget = YieldBudget::start();
         for (key, requested, data) in responses {
             let Some(partition) = self.fetchable.get(&key).cloned() else { continue };
-            if !self.to_check.insert(key) {
-                continue; // Ignore a partition that the response repeats.
+            let is_repeated = !self.to_check.insert(key);
+            if is_repeated {
+                continue;
             }
             budget.maybe_yield().await;
+
             let fetched = PendingFetch {
                 partition: Arc::clone(&partition),
                 leader_epoch: requested.position.leader_epoch,
@@ -377,20 +422,27 @@ impl ReplicaFetcher {
             };
             let now = self.context.clock.now();
             let write = Self::process_partition(partition, requested, data, now);
-            if let Some((fetched, outcome)) = self.pending.run(key, fetched, Box::pin(write)).await
-            {
+
+            // A write that has to wait for the device continues on its own task, so that it holds
+            // up no other partition.
+            let finished = self.pending.run(key, fetched, Box::pin(write)).await;
+            if let Some((fetched, outcome)) = finished {
                 unsynced.extend(self.handle_outcome(key, fetched, outcome));
             }
         }
+
         for (key, fetched, outcome) in self.pending.finished().await {
             unsynced.extend(self.handle_outcome(key, fetched, outcome));
         }
+
+        // All syncs are requested by now, so these waits overlap.
         for partition in unsynced {
             partition.wait_for_sync().await;
         }
     }
 
-    /// Handles the result of a partition's response. Returns the partition if its next fetch waits for a sync.
+    /// Handles the result of a partition's response. Returns the partition if its next fetch waits
+    /// for a sync.
     fn handle_outcome(
         &mut self,
         key: Key,
@@ -402,8 +454,11 @@ impl ReplicaFetcher {
         if let Some(response) = response {
             self.partitions.record_response(key, leader_epoch, response, &self.context.throttles);
         }
+
         match outcome {
-            FetchOutcome::Processed => drop(self.delayed.remove(&key)),
+            FetchOutcome::Processed => {
+                self.delayed.remove(&key);
+            }
             // An error from the leader is not a stall of this replica.
             FetchOutcome::Failed if response.is_none() => {
                 self.delay_partition(key, leader_epoch, offset, LEADER_ERROR_BACKOFF_MIN);
@@ -413,8 +468,9 @@ impl ReplicaFetcher {
                 self.stalls.insert(key, partition.append_stall(leader_epoch));
             }
         }
-        let waits = partition.maybe_request_sync() && self.partitions.may_wait_for_sync(key);
-        waits.then_some(partition)
+
+        let needs_sync = partition.maybe_request_sync();
+        if needs_sync && self.partitions.may_wait_for_sync(key) { Some(partition) } else { None }
     }
 
     async fn process_partition(
@@ -431,6 +487,7 @@ impl ReplicaFetcher {
                 partition.handle_out_of_range(requested.position, data.log_start_offset, now).await
             }
             ErrorCode::OffsetMovedToTieredStorage => {
+                // The restart runs on its own task, and the partition backs off meanwhile.
                 partition.restart_as_follower(requested.position, data.tiered_start);
                 FetchOutcome::Failed
             }
@@ -447,6 +504,8 @@ impl ReplicaFetcher {
         }
     }
 
+    /// Starts a partition's backoff. It is `first` after one failure, and grows with each further
+    /// failure in the same leader epoch and at the same offset.
     fn delay_partition(
         &mut self,
         key: Key,
@@ -457,8 +516,9 @@ impl ReplicaFetcher {
         let before = self
             .delayed
             .get(&key)
-            .filter(|it| it.leader_epoch == leader_epoch && it.offset == offset);
+            .filter(|backoff| backoff.leader_epoch == leader_epoch && backoff.offset == offset);
         let failures = before.map_or(0, |backoff| backoff.failures.saturating_add(1));
+
         let until = Instant::now() + self.backoff(first, failures);
         self.delayed.insert(key, PartitionBackoff { until, failures, offset, leader_epoch });
     }

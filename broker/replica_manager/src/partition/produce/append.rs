@@ -1,5 +1,5 @@
-//! The leader's append of one batch: it assigns the offsets, writes the batch, and starts the wait for
-//! its acknowledgement.
+//! The leader's append of one batch: it assigns the offsets, writes the batch, and starts the wait
+//! for its acknowledgement.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ pub struct AppendResult {
     pub wait: Option<PendingAck>,
 }
 
-/// The terms on which a validated batch is appended.
+/// The parameters of a validated batch's append.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Append {
     acks: Acks,
@@ -61,7 +61,7 @@ pub(crate) struct Append {
 }
 
 impl Append {
-    /// The terms of a batch that the broker writes itself.
+    /// The parameters for a batch that the broker writes itself.
     pub(crate) fn internal(acks: Acks, origin: AppendOrigin, now: Timestamp) -> Self {
         Self { acks, origin, follows_refused: false, now }
     }
@@ -83,12 +83,14 @@ impl Partition {
             state.replica.admit(Operation::Produce).map_err(ErrorCode::from)?;
             Arc::clone(&state.config)
         };
+
         if self.log_dir.disk_space_state() < DiskSpaceState::Normal {
             // Reads, replication and deletion continue, so that space can be freed.
             let message = "The broker's disk is almost full: produce requests are refused until space is \
                  freed.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
+
         let ProduceContext {
             zstd_allowed,
             follows_refused,
@@ -97,17 +99,16 @@ impl Partition {
             request_bytes,
             schemas,
         } = context;
+
+        // Validation may wait, so it runs without the lock. `try_append` checks the role again.
         let batch = validator.check(batch, Arc::clone(&config), zstd_allowed, now).await?;
         if let Some((ids, schemas)) = batch.schema_ids.as_ref().zip(schemas) {
             schemas.check(self.topic(), &config, ids).await?;
         }
+
         let origin = AppendOrigin::Client { protocol, verification };
-        self.append_or_roll(
-            batch,
-            Append { acks, origin, follows_refused, now },
-            Some(request_bytes),
-        )
-        .await
+        let append = Append { acks, origin, follows_refused, now };
+        self.append_or_roll(batch, append, Some(request_bytes)).await
     }
 
     /// Appends a validated batch, after a roll if the log needs one. A producer's batch comes with
@@ -118,6 +119,7 @@ impl Partition {
         append: Append,
         request_bytes: Option<usize>,
     ) -> Result<AppendResult, RefusedBatch> {
+        // Another append may fill the new segment first, so one roll is not always enough.
         loop {
             {
                 let mut state = self.state();
@@ -125,6 +127,7 @@ impl Partition {
                     // The coordinator's queued batches have the next offsets.
                     return Err(ErrorCode::RequestTimedOut.into());
                 }
+
                 let base_offset = state.log.log_end_offset();
                 if let Some(result) = self.try_append(&mut state, &mut batch, append)? {
                     if let Some(request_bytes) = request_bytes {
@@ -138,12 +141,14 @@ impl Partition {
                     return Ok(result);
                 }
             }
+
             // Boxed, to keep the future of a produce request small.
             Box::pin(self.roll_for_leader(batch.header, append.now)).await?;
         }
     }
 
-    /// Keeps the batch that was just appended at `base_offset`, and is part of a buffer of `buffer_bytes`.
+    /// Keeps the batch that was just appended at `base_offset` in memory for the followers'
+    /// fetches, unless it is already committed. The batch is part of a buffer of `buffer_bytes`.
     pub(crate) fn keep_for_followers(
         &self,
         state: &mut StateGuard<'_>,
@@ -154,12 +159,8 @@ impl Partition {
         // The range is empty for a duplicate.
         let offsets = base_offset..state.log.log_end_offset();
         if !offsets.is_empty() && state.replica.high_watermark() < offsets.end {
-            state.unreplicated.keep(
-                offsets,
-                batch,
-                buffer_bytes,
-                self.log_dir.unreplicated_memory(),
-            );
+            let budget = self.log_dir.unreplicated_memory();
+            state.unreplicated.keep(offsets, batch, buffer_bytes, budget);
         }
     }
 
@@ -170,6 +171,7 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), ErrorCode> {
         let rolled = self.roll(move |state| {
+            // Leadership may have moved during the wait for the roll lock.
             state.replica.leader().ok()?;
             let header = BatchHeader { base_offset: state.log.log_end_offset(), ..header };
             state.begin_roll_for(&[header], now)
@@ -184,23 +186,30 @@ impl Partition {
         batch: &mut ProducedBatch,
         Append { acks, origin, follows_refused, now }: Append,
     ) -> Result<Option<AppendResult>, RefusedBatch> {
-        let (bytes, mut header) = (&mut batch.bytes, batch.header);
+        let bytes = &mut batch.bytes;
+        let mut header = batch.header;
         let log_append_time = batch.log_append_time;
-        let is_checked = match origin {
+
+        let needs_admission = match origin {
+            // A queued batch has already passed its checks in this leader epoch.
             AppendOrigin::Admitted => false,
             AppendOrigin::Marker(_) => !bug!(MirrorAcceptsLocalMarkers),
             AppendOrigin::Client { .. } | AppendOrigin::Coordinator { .. } => true,
         };
-        if is_checked && let Err(refusal) = state.replica.admit(Operation::AppendLocal) {
+        if needs_admission && let Err(refusal) = state.replica.admit(Operation::AppendLocal) {
             return Err(match (refusal, state.replica.mirror()) {
                 (Refusal::ReadOnly, Some(mirror)) => RefusedBatch::read_only(mirror.record()),
                 _ => ErrorCode::from(refusal).into(),
             });
         }
+
         let decision = state.replica.append(&header, acks, origin)?;
+        // An unknown producer may start at any sequence, so its batch could overtake the refused
+        // one.
         if follows_refused && !state.replica.producers().contains(header.producer_id) {
             return Err(ErrorCode::OutOfOrderSequenceNumber.into());
         }
+
         let wait = decision.wait(&header, acks);
         let mut appended = AppendInfo {
             base_offset: decision.base_offset(),
@@ -209,23 +218,31 @@ impl Partition {
         };
         match decision {
             AppendDecision::New { base_offset, leader_epoch } => {
-                (header.base_offset, header.partition_leader_epoch) = (base_offset, leader_epoch);
+                header.base_offset = base_offset;
+                header.partition_leader_epoch = leader_epoch;
                 if !state.can_append(std::slice::from_ref(&header), now) {
                     return Ok(None);
                 }
+
+                // The CRC covers neither field, so the batch stays valid.
                 set_base_offset(bytes, base_offset);
                 set_partition_leader_epoch(bytes, leader_epoch);
+
                 let _watched = self.log_dir.begin_append(bytes.len());
                 state
                     .append_as_leader(bytes, &header, batch.marker, now)
                     .map_err(|error| state.handle_write_error(&error))?;
+
                 self.count_produced(bytes.len(), header.record_count);
                 state.request_due_syncs();
             }
             AppendDecision::Duplicate { batch, .. } => {
+                // A retry gets the offset and the append time of the original batch.
                 appended.log_append_time = log_append_time.map(|_| batch.timestamp);
             }
         }
+
+        // Respond now if `acks` is already satisfied. Otherwise the acknowledgement is queued.
         let wait = match (acks, state.replica.completion(&wait)) {
             (Acks::None, _) => None,
             (_, Some(Ok(()))) => {
