@@ -168,8 +168,11 @@ impl Draft {
             );
             return Err(ErrorCode::PolicyViolation);
         }
+
         self.bytes += bytes;
         self.batch.records.extend(packed.records);
+
+        // A record's events depend on the image before it, so they are derived before its replay.
         for record in records {
             self.events.extend(self.scratch.events(record));
             self.scratch.replay(record);
@@ -184,9 +187,9 @@ struct DecidedBatch {
     proposal: Proposal,
     events: Vec<Event>,
     /// The applied index at the time of the decision; `None` if there are no records.
-    after: Option<i64>,
+    decided_after: Option<i64>,
     /// Whether the entry starts an epoch of the history.
-    has_epoch: bool,
+    starts_epoch: bool,
 }
 
 /// Creates the request queue.
@@ -200,9 +203,11 @@ impl QuorumLoop {
     pub(crate) async fn run(mut self, mut queue: Queue) {
         let quorum = Arc::clone(&self.quorum);
         let _panic_guard = quorum.panic_guard("the quorum loop");
+
         let mut drained = Vec::new();
         while queue.recv_many(&mut drained, REQUESTS_PER_PROPOSAL_MAX.get()).await > 0 {
             let mut requests: Requests = drained.drain(..).collect();
+            // The drained requests may need more than one entry.
             while !requests.is_empty() {
                 self.process_batch(&mut requests).await;
             }
@@ -214,43 +219,40 @@ impl QuorumLoop {
         let Some(term) = self.quorum.leading_term() else {
             return respond_all(std::mem::take(requests), Err(ErrorCode::NotController));
         };
-        let DecidedBatch { requests: mut decided, proposal, events, after, has_epoch } =
+
+        let DecidedBatch { requests: mut decided, proposal, events, decided_after, starts_epoch } =
             self.decide(requests, term);
         if bug!(PublishUncommittedMetadata) {
-            self.acknowledge(std::mem::take(&mut decided), after);
+            self.acknowledge(std::mem::take(&mut decided), decided_after);
         }
+
         if let Err(error) = self.propose(proposal).await {
             return respond_all(decided, Err(error));
         }
-        if has_epoch {
+
+        // Only an entry that was applied counts for the history, the metrics and the log.
+        if starts_epoch {
             self.history_term = Some(term);
         }
         for event in &events {
             self.decision_counter.count(event);
         }
         log_elections(&events);
-        self.acknowledge(decided, after);
+        self.acknowledge(decided, decided_after);
     }
 
-    fn acknowledge(&self, requests: Requests, after: Option<i64>) {
-        if let Some(after) = after {
-            self.observer.acknowledged(self.node, after);
+    fn acknowledge(&self, requests: Requests, decided_after: Option<i64>) {
+        if let Some(index) = decided_after {
+            self.observer.acknowledged(self.node, index);
         }
         respond_all(requests, Ok(()));
     }
 
+    /// Decides requests from the front of `requests` until the entry is full. The rest stay there.
     fn decide(&self, requests: &mut Requests, term: u64) -> DecidedBatch {
         let applied = self.published.current();
         let mut draft = Draft::new(ClusterImage::clone(&applied.image));
-        if draft.scratch.features().level(MetadataVersion::FEATURE) == 0 {
-            // The initial users come last, and need the level that the other records finalise.
-            let is_user = |it: &MetadataRecord| matches!(it, MetadataRecord::ScramCredential(_));
-            for records in self.bootstrap.chunk_by(|a, b| is_user(a) == is_user(b)) {
-                draft.add(records).expect("the bootstrap records are below the size limit");
-            }
-        }
-        let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
-        draft.add(minimum.as_slice()).expect("one config record is below the size limit");
+        self.add_initial_records(&mut draft);
 
         let mut context = DecideContext {
             applied: applied.index(),
@@ -268,40 +270,58 @@ impl QuorumLoop {
                 Err(error) => request.respond(Err(error)),
             }
         }
-        // An upgrade of `metadata.version` may start the history within a term.
-        let is_started =
+
+        // The first entry of a term starts an epoch of the history, by which brokers recognise a
+        // restored controller. An upgrade of `metadata.version` may start the history within a
+        // term.
+        let has_current_epoch =
             self.history_term == Some(term) && draft.scratch.position(0).epoch != Uuid::ZERO;
-        let epoch = (!is_started && !draft.batch.records.is_empty())
-            .then(|| {
-                draft.scratch.start_history_epoch(
-                    self.entropy.uuid(),
-                    &applied.image,
-                    applied.index(),
-                )
-            })
-            .flatten();
-        let has_epoch = epoch.is_some();
+        let epoch = if has_current_epoch || draft.batch.records.is_empty() {
+            None
+        } else {
+            draft.scratch.start_history_epoch(self.entropy.uuid(), &applied.image, applied.index())
+        };
+        let starts_epoch = epoch.is_some();
         draft
             .add(epoch.map(MetadataRecord::from).as_slice())
             .expect("the history is below the size limit");
+
         let Draft { batch, events, .. } = draft;
         let stamp = Stamp { at: self.clock.now(), by: self.node };
-        let after = (!batch.records.is_empty()).then(|| applied.index());
+        let decided_after = if batch.records.is_empty() { None } else { Some(applied.index()) };
         let proposal = Proposal { base: applied.changed, batch, stamp };
-        DecidedBatch { requests: decided, proposal, events, after, has_epoch }
+        DecidedBatch { requests: decided, proposal, events, decided_after, starts_epoch }
     }
 
+    /// Adds the records that must precede every decision, if the image lacks them.
+    fn add_initial_records(&self, draft: &mut Draft) {
+        let is_new_cluster = draft.scratch.features().level(MetadataVersion::FEATURE) == 0;
+        if is_new_cluster {
+            // The initial users come last. They are added separately, because their encoding needs
+            // the `metadata.version` that the other records finalise.
+            let is_user =
+                |record: &MetadataRecord| matches!(record, MetadataRecord::ScramCredential(_));
+            for records in self.bootstrap.chunk_by(|left, right| is_user(left) == is_user(right)) {
+                draft.add(records).expect("the bootstrap records are below the size limit");
+            }
+        }
+
+        // The ELR is safe only if leaders use the controller's `min.insync.replicas` (KIP-966).
+        let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
+        draft.add(minimum.as_slice()).expect("one config record is below the size limit");
+    }
+
+    /// Commits and applies a proposal. For one without records, it only confirms leadership.
     async fn propose(&self, proposal: Proposal) -> Result<(), ErrorCode> {
         if proposal.batch.records.is_empty() {
             // A read-only response is valid only if leadership is confirmed after the read, because
             // the process may have been paused before it.
-            return self
-                .quorum
-                .confirm_leadership()
-                .await
-                .map(drop)
-                .ok_or(ErrorCode::NotController);
+            return match self.quorum.confirm_leadership().await {
+                Some(_term) => Ok(()),
+                None => Err(ErrorCode::NotController),
+            };
         }
+
         sometimes!("a controller proposes records");
         let outcome = tokio::select! {
             biased;
@@ -310,6 +330,7 @@ impl QuorumLoop {
             // determines whether it applies.
             () = self.quorum.wait_for_replacement() => Err(Rejected::NotLeader),
         };
+
         match outcome {
             Ok(Outcome::Replayed) => Ok(()),
             Ok(Outcome::Stale) => {

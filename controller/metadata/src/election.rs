@@ -9,8 +9,8 @@
 //! 4. If unclean election is enabled, any available replica.
 //!
 //! In the last two cases records may be lost, so the leader starts in the recovering state. From
-//! `metadata.version` 5 they apply only if there is no choice. Otherwise the partition stays without a
-//! leader until [`crate::log_comparison`] has the replicas' reports.
+//! `metadata.version` 5 these cases apply only if there is a single candidate. Otherwise the
+//! partition stays without a leader until [`crate::log_comparison`] has the replicas' reports.
 
 use std::collections::BTreeSet;
 
@@ -66,15 +66,17 @@ impl ElectionTrigger {
     pub(crate) fn may_lead(&self, brokers: &Brokers, partition: &Partition, id: BrokerId) -> bool {
         let Some(broker) = brokers.get(id) else { return false };
         let directory = partition.directory(id).unwrap_or_default();
+
+        // The image does not include the trigger yet, so the trigger overrides its broker's state.
         let is_active = match self {
-            Self::BrokerInactive(out)
-            | Self::UncleanShutdown(out)
-            | Self::DirectoriesLost(out, _)
-                if *out == id =>
+            Self::BrokerInactive(leaving)
+            | Self::UncleanShutdown(leaving)
+            | Self::DirectoriesLost(leaving, _)
+                if *leaving == id =>
             {
                 false
             }
-            Self::BrokerUnfenced(back) if *back == id => true,
+            Self::BrokerUnfenced(unfenced) if *unfenced == id => true,
             _ => broker.is_active(),
         };
         is_active && broker.has_online(directory)
@@ -123,7 +125,9 @@ impl ClusterImage {
         let mut records = Vec::new();
         for trigger in triggers {
             let changes = image.partition_changes(trigger, settings);
-            changes.iter().for_each(|change| image.replay(change));
+            for change in &changes {
+                image.replay(change);
+            }
             records.extend(changes);
         }
         records
@@ -135,11 +139,17 @@ impl ClusterImage {
         trigger: &ElectionTrigger,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        let is_affected = |it: &Partition| trigger.affects(it) && !self.awaits_log_reports(it);
-        let mut affected = topic.partitions().filter(|(_, it)| is_affected(it)).peekable();
+        // After a disaster recovery, only the brokers' log reports elect a partition's first
+        // leader.
+        let is_affected = |partition: &Partition| {
+            trigger.affects(partition) && !self.awaits_log_reports(partition)
+        };
+        let mut affected =
+            topic.partitions().filter(|(_, partition)| is_affected(partition)).peekable();
         if affected.peek().is_none() {
             return Vec::new();
         }
+
         let config = self.topic_config(topic, settings);
         affected
             .flat_map(|(index, before)| self.changes_of(topic.id, index, before, &config, trigger))
@@ -165,14 +175,29 @@ impl ClusterImage {
                 .elect_leader(isr, trigger.excluded_from_elr())
                 .into_record(topic_id, index, partition)
         };
+
         let mut after = before.clone();
-        let first = elect(&after).inspect(|record| after.change(record));
-        // If that change emptied the ISR and ELR, a second election can now pick the last known leader.
-        let second = if first.is_some() && after.leader.is_none() { elect(&after) } else { None };
-        second.iter().for_each(|record| after.change(record));
+        let mut records = Vec::new();
+
+        if let Some(first) = elect(&after) {
+            after.change(&first);
+            records.push(first);
+
+            // If that change emptied the ISR and ELR, a second election can pick the last known
+            // leader.
+            if after.leader.is_none()
+                && let Some(second) = elect(&after)
+            {
+                after.change(&second);
+                records.push(second);
+            }
+        }
+
+        // The new ISR may allow a reassignment to complete.
         let reassignment =
             Reassignment { topic_id, index, partition: &after, config, may_lead: &may_lead };
-        first.into_iter().chain(second).chain(reassignment.complete()).collect()
+        records.extend(reassignment.complete());
+        records
     }
 
     /// Resolves a topic's configuration on the controller, without per-broker overrides.
@@ -189,7 +214,7 @@ pub(crate) struct Election<'a> {
     pub(crate) min_insync_replicas: usize,
     /// Whether unclean leader election is allowed.
     pub(crate) unclean: bool,
-    /// Whether `metadata.version` leaves a choice between incomplete replicas to their log reports.
+    /// Whether `metadata.version` lets log reports decide between replicas that may lack records.
     pub(crate) compares_logs: bool,
     pub(crate) may_lead: &'a dyn Fn(BrokerId) -> bool,
 }
@@ -226,8 +251,11 @@ impl<'a> Election<'a> {
     pub(crate) fn elect_preferred(&self) -> Option<ElectionResult> {
         let partition = self.partition;
         let preferred = *partition.replicas.first()?;
-        let may_lead = partition.isr.contains(&preferred) && (self.may_lead)(preferred);
-        may_lead.then(|| ElectionResult {
+        if !partition.isr.contains(&preferred) || !(self.may_lead)(preferred) {
+            return None;
+        }
+
+        Some(ElectionResult {
             isr: partition.isr.clone(),
             elr: partition.elr.clone(),
             last_known_elr: partition.last_known_elr.clone(),
@@ -252,10 +280,16 @@ impl<'a> Election<'a> {
             leader: None,
             leader_recovery_state: partition.leader_recovery_state,
         };
-        let was_complete = |id: &BrokerId| partition.isr.contains(id) || partition.elr.contains(id);
-        outcome
-            .former_elr
-            .extend(excluded_from_elr.filter(|id| self.compares_logs && was_complete(id)));
+
+        // The excluded replica had all committed records until now. A later comparison of the logs
+        // uses that to recognise uncommitted records in the others.
+        if let Some(excluded) = excluded_from_elr
+            && self.compares_logs
+            && partition.is_electable(excluded)
+        {
+            outcome.former_elr.push(excluded);
+        }
+
         if let Some(leader) = self.pick_leader(&outcome.isr) {
             outcome.leader = Some(leader);
         } else if let Some(leader) = self.pick_leader(&outcome.elr) {
@@ -265,15 +299,17 @@ impl<'a> Election<'a> {
             outcome.elr.retain(|replica| *replica != leader);
             outcome.isr = vec![leader];
             outcome.leader = Some(leader);
-        } else if let Some(leader) =
-            self.pick_unclean_leader(&outcome).filter(|_| !self.has_choice())
+        } else if let Some(leader) = self.pick_unclean_leader(&outcome)
+            && !self.has_choice()
         {
+            // This log becomes the reference, so no other replica counts as complete any more.
             outcome.isr = vec![leader];
             outcome.elr.clear();
             outcome.former_elr.clear();
             outcome.leader = Some(leader);
             outcome.leader_recovery_state = LeaderRecoveryState::Recovering;
         }
+
         self.finish(&mut outcome);
         outcome
     }
@@ -286,8 +322,8 @@ impl<'a> Election<'a> {
         leader.or_else(|| self.partition.replicas.iter().copied().find(may_lead))
     }
 
-    /// Whether an election that may lose records has to wait for log reports. An unclean one chooses
-    /// among the available replicas, and any other among all.
+    /// Whether an election that may lose records has several candidates, and so waits for their log
+    /// reports. An unclean election chooses among the available replicas, and any other among all.
     fn has_choice(&self) -> bool {
         let replicas = self.partition.replicas.iter();
         let is_unclean = self.unclean || bug!(UncleanElectionWhileDisabled);
@@ -300,19 +336,21 @@ impl<'a> Election<'a> {
     fn pick_unclean_leader(&self, outcome: &ElectionResult) -> Option<BrokerId> {
         // Use the state before this change. A single record that both elects a leader and clears
         // the ELR would be classified as an unclean election by `ElectionKind`.
-        let no_clean_candidate = self.partition.has_no_complete_replica();
-        let last_known = outcome.last_known_elr.first().copied();
-        let last_known = last_known.filter(|id| no_clean_candidate && (self.may_lead)(*id));
+        if self.partition.has_no_complete_replica()
+            && let Some(&last_known) = outcome.last_known_elr.first()
+            && (self.may_lead)(last_known)
+        {
+            return Some(last_known);
+        }
+
+        let is_unclean = self.unclean || bug!(UncleanElectionWhileDisabled);
+        if !is_unclean {
+            return None;
+        }
+
         // Both lists rank a replica with an empty log last.
-        let any_replica = || {
-            let last_known = outcome.last_known_elr.iter().copied();
-            last_known
-                .chain(self.partition.replicas_with_empty_last())
-                .find(|id| (self.may_lead)(*id))
-        };
-        last_known.or_else(|| {
-            if self.unclean || bug!(UncleanElectionWhileDisabled) { any_replica() } else { None }
-        })
+        let last_known = outcome.last_known_elr.iter().copied();
+        last_known.chain(self.partition.replicas_with_empty_last()).find(|id| (self.may_lead)(*id))
     }
 
     /// Computes the new ELR: the former ISR and ELR members outside the new ISR. They have all
@@ -324,6 +362,7 @@ impl<'a> Election<'a> {
         {
             return Vec::new();
         }
+
         let candidates = self.partition.elr.iter().chain(&self.partition.isr);
         let mut eligible: Vec<_> = candidates
             .filter(|id| !isr.contains(id) && Some(**id) != excluded_from_elr)
@@ -344,15 +383,18 @@ impl<'a> Election<'a> {
         }
         outcome.elr.sort();
         outcome.former_elr.retain(|id| !outcome.isr.contains(id));
+
         // The last known leader is recorded when the partition loses its leader. If it was already
         // leaderless and none is recorded, use the last ISR or ELR member, which had all committed
         // records until now.
         if outcome.isr.is_empty() {
             let Partition { leader, isr, elr, .. } = self.partition;
-            let last_member = || isr.first().or_else(|| elr.first()).copied();
-            let is_known = !outcome.last_known_elr.is_empty();
-            if let Some(last) = leader.or_else(|| if is_known { None } else { last_member() }) {
-                outcome.last_known_elr = vec![last];
+            if let Some(leader) = leader {
+                outcome.last_known_elr = vec![*leader];
+            } else if outcome.last_known_elr.is_empty()
+                && let Some(last_member) = isr.first().or_else(|| elr.first())
+            {
+                outcome.last_known_elr = vec![*last_member];
             }
         }
     }
@@ -369,18 +411,25 @@ impl ElectionResult {
         let record = PartitionChangeRecord {
             topic_id,
             partition: index,
-            leader: (self.leader != before.leader).then(|| self.leader.unwrap_or_default()),
-            isr: (self.isr != before.isr).then_some(self.isr),
-            elr: (self.elr != before.elr).then_some(self.elr),
-            last_known_elr: (self.last_known_elr != before.last_known_elr)
-                .then_some(self.last_known_elr),
-            former_elr: (self.former_elr != before.former_elr).then_some(self.former_elr),
-            leader_recovery_state: (self.leader_recovery_state != before.leader_recovery_state)
-                .then_some(self.leader_recovery_state),
+            // In a record, broker id -1 means that the partition has no leader.
+            leader: if_changed(self.leader, &before.leader).map(Option::unwrap_or_default),
+            isr: if_changed(self.isr, &before.isr),
+            elr: if_changed(self.elr, &before.elr),
+            last_known_elr: if_changed(self.last_known_elr, &before.last_known_elr),
+            former_elr: if_changed(self.former_elr, &before.former_elr),
+            leader_recovery_state: if_changed(
+                self.leader_recovery_state,
+                &before.leader_recovery_state,
+            ),
             ..PartitionChangeRecord::default()
         };
-        (!record.is_empty()).then_some(record)
+        if record.is_empty() { None } else { Some(record) }
     }
+}
+
+/// The field of a change record: the new value, or `None` if it is the same as before.
+fn if_changed<T: PartialEq>(after: T, before: &T) -> Option<T> {
+    if after == *before { None } else { Some(after) }
 }
 
 fn without(ids: &[BrokerId], removed: Option<BrokerId>) -> Vec<BrokerId> {

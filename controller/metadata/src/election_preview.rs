@@ -1,4 +1,4 @@
-//! The outcome of an unclean election before it is held, where the controller compares no logs.
+//! Predicts the winner of an unclean election in which the controller compares no logs.
 
 use protocol::BrokerId;
 

@@ -90,18 +90,20 @@ impl ClusterImage {
     #[must_use]
     pub fn leader_change(&self, record: &MetadataRecord) -> Option<LeaderChange> {
         let MetadataRecord::PartitionChange(record) = record else { return None };
+        // Only a record that sets the leader starts a leader epoch.
         record.leader?;
+
         let topic = self.topics().by_id(record.topic_id)?;
         let before = topic.partition(record.partition)?;
         let mut after = before.clone();
         after.change(record);
+
+        let classify = |leader| ElectionKind::classify(leader, before, record.comparison);
         Some(LeaderChange {
             topic: topic.name.clone(),
             partition: record.partition,
             from: before.leader,
-            to: after
-                .leader
-                .map(|leader| (leader, ElectionKind::classify(leader, before, record.comparison))),
+            to: after.leader.map(|leader| (leader, classify(leader))),
             leader_epoch: after.leader_epoch,
             partition_epoch: after.partition_epoch,
         })

@@ -1,8 +1,9 @@
-//! Elections that compare logs, when no available replica is known to be complete (KIP-966's unclean
-//! recovery).
+//! Elections that compare logs, when no available replica is known to be complete (KIP-966's
+//! unclean recovery).
 //!
-//! Every replica of a partition without a leader reports the end of its log. A report counts only for
-//! the leader epoch and the broker registration in which it was taken, so the log has not changed since.
+//! Every replica of a partition without a leader reports the end of its log. A report counts only
+//! for the leader epoch and the broker registration in which it was taken, so the log has not
+//! changed since.
 //!
 //! | ISR and ELR | unclean election | awaited | after the time limit |
 //! |---|---|---|---|
@@ -10,8 +11,9 @@
 //! | any | enabled | the available replicas | the best report wins |
 //! | not empty | disabled | a member | nothing |
 //!
-//! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only for its crash then
-//! shows that the best reported log is complete, and no other replica is awaited.
+//! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only
+//! because it crashed then proves that the best reported log is complete, and no other replica is
+//! awaited.
 
 use std::{
     cmp::Reverse,
@@ -35,14 +37,14 @@ use crate::{
     record::{DamageKind, LogComparison, PartitionChangeRecord},
 };
 
-/// An election that could go on without the missing reports.
+/// An election that waits for missing reports, and proceeds without them after its time limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ElectionWait {
     /// The partition's topic.
     pub topic_id: TopicId,
     /// The partition's index.
     pub partition: PartitionIndex,
-    /// The leader epoch in which it has no leader.
+    /// The leader epoch in which the partition has no leader.
     pub leader_epoch: LeaderEpoch,
     /// Whether it is an unclean election, which waits only for available replicas.
     pub is_unclean: bool,
@@ -65,40 +67,66 @@ pub struct ReplicaLog<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Conflict {
     Certain,
-    /// The two may have the same batch, one of them with a damaged leader epoch. A third log may tell which.
+    /// The two logs may have the same batch, with a damaged leader epoch in one of them. A third
+    /// log may show in which.
     InDoubt,
+}
+
+/// The replica that a comparison of the logs has chosen.
+#[derive(Clone, Copy, Debug)]
+struct Winner {
+    leader: BrokerId,
+    comparison: LogComparison,
 }
 
 impl ReplicaLog<'_> {
     /// Whether this log has all records that are committed in `other`, as far as their epochs show.
     fn has_committed_of(&self, other: &Self) -> bool {
-        let end = other.position.high_watermark;
-        let epoch =
-            |log: &Self| log.epochs.iter().rfind(|it| it.start_offset < end).map(|it| it.epoch);
-        self.position.rank() == other.position.rank()
-            || (self.position.log_end_offset >= end
-                && epoch(self).is_some_and(|it| Some(it) == epoch(other)))
+        // Logs of equal rank have the same records.
+        if self.position.rank() == other.position.rank() {
+            return true;
+        }
+
+        // Otherwise both must have the last committed record, in the same leader epoch.
+        let committed_end = other.position.high_watermark;
+        let last_committed_epoch = |log: &Self| {
+            let start = log.epochs.iter().rfind(|start| start.start_offset < committed_end);
+            start.map(|start| start.epoch)
+        };
+        self.position.log_end_offset >= committed_end
+            && last_committed_epoch(self)
+                .is_some_and(|epoch| Some(epoch) == last_committed_epoch(other))
     }
 
-    /// The later epoch with which this log continues, uncommitted, where `complete` has other records.
-    /// A stale high watermark cannot reveal those, and they may rank highest.
+    /// This log's first epoch after the last one of `complete`, if it is uncommitted and starts at
+    /// an offset where `complete` has other records.
+    ///
+    /// Such an epoch may give this log the highest rank, and a stale high watermark in `complete`
+    /// cannot reveal the conflict.
     fn conflicting_epoch(&self, complete: &Self) -> Option<&EpochStart> {
         let LogPosition { last_epoch, log_end_offset, .. } = complete.position;
-        // If those records are committed, `complete` was restored from before they were written.
-        self.epochs.iter().find(|it| it.epoch > last_epoch).filter(|later| {
-            last_epoch >= LeaderEpoch(0)
-                && (self.position.high_watermark..log_end_offset).contains(&later.start_offset)
-        })
+        let later = self.epochs.iter().find(|start| start.epoch > last_epoch)?;
+
+        // An epoch that starts below this log's high watermark is committed. In that case
+        // `complete` was restored from a copy that predates it.
+        let has_records = last_epoch >= LeaderEpoch(0);
+        let uncommitted_overlap = self.position.high_watermark..log_end_offset;
+        if has_records && uncommitted_overlap.contains(&later.start_offset) {
+            Some(later)
+        } else {
+            None
+        }
     }
 
+    /// Whether the leader epoch of the record at `offset` is known to be undamaged.
     fn confirms_epoch_at(&self, offset: Offset) -> bool {
         self.unconfirmed_from.is_none_or(|from| offset < from)
     }
 }
 
 impl Partition {
-    /// The replica with the most complete of these logs. Among equal logs, one without damage wins, and
-    /// then the first in the assignment.
+    /// The replica with the most complete of these logs. Among equal logs, one without damage wins,
+    /// and then the first in the assignment.
     #[must_use]
     pub fn most_complete(&self, logs: &[ReplicaLog<'_>]) -> Option<BrokerId> {
         self.best_logs(logs).first().copied()
@@ -109,39 +137,57 @@ impl Partition {
         // The log with the lowest last epoch conflicts with none, so there is a candidate.
         let candidates: Vec<_> =
             logs.iter().filter(|log| self.conflicts(log, logs).next().is_none()).collect();
-        let rank = best_rank(&candidates.iter().map(|log| log.position).collect::<Vec<_>>());
+
+        let positions: Vec<_> = candidates.iter().map(|log| log.position).collect();
+        let rank = best_rank(&positions);
         let best = candidates.iter().filter(|log| Some(log.position.rank()) == rank);
+
         let mut best: Vec<_> = best.map(|log| log.broker).collect();
-        best.sort_by_key(|id| (self.is_damaged(*id), self.replicas.iter().position(|it| it == id)));
+        best.sort_by_key(|id| {
+            let preference = self.replicas.iter().position(|replica| replica == id);
+            (self.is_damaged(*id), preference)
+        });
         best
     }
 
-    /// The conflicts of `log` with the former ELR members among `logs`. Either of two members may lead, so an epoch
-    /// that may be damaged yields to a confirmed one. A stale log may really lack a committed batch.
+    /// The conflicts of `log` with the former ELR members among `logs`.
+    ///
+    /// If `log` is a former member too, either may lead, so a leader epoch that may be damaged
+    /// yields to a confirmed one. A stale log has no such benefit: it may really lack a committed
+    /// batch.
     fn conflicts(
         &self,
         log: &ReplicaLog<'_>,
         logs: &[ReplicaLog<'_>],
     ) -> impl Iterator<Item = Conflict> {
-        let was_complete = |it: &ReplicaLog<'_>| self.former_elr.contains(&it.broker);
+        let was_complete = |report: &ReplicaLog<'_>| self.former_elr.contains(&report.broker);
         // A log that has lost its end may be an older copy.
         let may_be_stale = !was_complete(log) || self.has_damage(log.broker, DamageKind::LostTail);
-        logs.iter().filter(move |it| was_complete(it)).filter_map(move |complete| {
+
+        logs.iter().filter(move |other| was_complete(other)).filter_map(move |complete| {
             let later = log.conflicting_epoch(complete)?;
             if complete.confirms_epoch_at(later.start_offset) || may_be_stale {
                 return Some(Conflict::Certain);
             }
+
+            // The epoch in `complete` may be damaged. The later epoch stands if this log's own
+            // files or a third log confirm it.
             let is_confirmed = log.confirms_epoch_at(later.start_offset)
-                || logs.iter().any(|it| it.broker != log.broker && it.epochs.contains(later));
-            (!is_confirmed).then_some(Conflict::InDoubt)
+                || logs
+                    .iter()
+                    .any(|other| other.broker != log.broker && other.epochs.contains(later));
+            if is_confirmed { None } else { Some(Conflict::InDoubt) }
         })
     }
 }
 
 /// The current reports of one partition's replicas.
 pub(crate) struct Reports<'a> {
+    /// The logs that their brokers could read.
     logs: Vec<ReplicaLog<'a>>,
+    /// All reports, including those of unreadable logs.
     reported: BTreeMap<BrokerId, &'a ReportedLog>,
+    /// The highest offset that any reporting replica knows to be committed.
     committed_end: Offset,
 }
 
@@ -151,11 +197,13 @@ impl<'a> Reports<'a> {
         key: (TopicId, PartitionIndex),
         partition: &Partition,
     ) -> Self {
+        // A log may have changed since a report from an earlier leader epoch.
         let is_current = |id: &BrokerId, log: &ReportedLog| {
             partition.replicas.contains(id) && log.leader_epoch == partition.leader_epoch
         };
         let current =
             || survey.logs.get(&key).into_iter().flatten().filter(|(id, log)| is_current(id, log));
+
         let logs = current().filter_map(|(broker, log)| {
             let ReportedLog { position, ref epochs, unconfirmed_from, .. } = **log;
             Some(ReplicaLog { broker: *broker, position: position?, epochs, unconfirmed_from })
@@ -178,7 +226,8 @@ impl<'a> Reports<'a> {
         partition.most_complete(&available.copied().collect::<Vec<_>>())
     }
 
-    /// An available replica with the most complete log. One that has missed a DeleteRecords comes last.
+    /// An available replica whose log is the most complete of all reported logs. Among equals, a
+    /// damaged replica comes last, and before it one that has missed a DeleteRecords.
     fn best(&self, image: &ClusterImage, partition: &Partition) -> Option<BrokerId> {
         let best =
             partition.best_logs(&self.logs).into_iter().filter(|id| image.may_lead(partition, *id));
@@ -187,19 +236,23 @@ impl<'a> Reports<'a> {
         })
     }
 
-    /// If not, the election is recorded as lossy, which also ends the refusal of a follower.
+    /// Whether `leader` has every record that a reporting replica knows to be committed.
+    ///
+    /// If not, its election is recorded as lossy. A follower that refuses to truncate committed
+    /// records then gives them up.
     fn has_all_committed(&self, partition: &Partition, leader: BrokerId) -> bool {
-        let mut refusing = self
+        let Some(log) = self.of_replica(leader) else { return false };
+        let mut refusing_followers = self
             .logs
             .iter()
-            .filter(|it| partition.has_damage(it.broker, DamageKind::MissingOnLeader));
-        self.of_replica(leader).is_some_and(|log| {
-            log.position.log_end_offset >= self.committed_end
-                && refusing.all(|it| log.has_committed_of(it))
-        })
+            .filter(|other| partition.has_damage(other.broker, DamageKind::MissingOnLeader));
+
+        log.position.log_end_offset >= self.committed_end
+            && refusing_followers.all(|follower| log.has_committed_of(follower))
     }
 
-    /// A replica that must have all committed records, although another has not reported.
+    /// A replica that must have all committed records, although another replica has not reported.
+    /// The proof is a former ELR member that has synced every record that it acknowledged.
     fn best_of_synced(
         &self,
         image: &ClusterImage,
@@ -207,16 +260,20 @@ impl<'a> Reports<'a> {
         config: &TopicConfig,
     ) -> Option<BrokerId> {
         let is_complete = |id: &BrokerId| {
-            self.reported.get(id).is_some_and(|it| it.is_synced && !it.is_undecided)
+            self.reported.get(id).is_some_and(|report| report.is_synced && !report.is_undecided)
                 && !partition.is_damaged(*id)
         };
-        let mut conflicts = self.logs.iter().flat_map(|it| partition.conflicts(it, &self.logs));
+        let mut conflicts = self.logs.iter().flat_map(|log| partition.conflicts(log, &self.logs));
+
+        // With fewer replicas missing than the minimum ISR, each committed record has reached a
+        // replica that has reported. With none missing, `best_of_all` decides.
         let missing = partition.replicas.len() - self.logs.len();
         let is_certain = partition.is_protected()
             && (1..partition.effective_min_insync_replicas(config)).contains(&missing)
             && self.covers_available(image, partition)
             && partition.former_elr.iter().any(is_complete)
-            && conflicts.all(|it| it != Conflict::InDoubt);
+            && conflicts.all(|conflict| conflict != Conflict::InDoubt);
+
         self.best(image, partition).filter(|id| {
             is_certain && !partition.is_electable(*id) && self.has_all_committed(partition, *id)
         })
@@ -228,25 +285,21 @@ impl<'a> Reports<'a> {
         available.all(|id| self.of_replica(*id).is_some())
     }
 
-    /// The winner, if every replica has reported and one with the most complete log is available. An
-    /// unregistered broker will never report.
-    fn best_of_all(
-        &self,
-        image: &ClusterImage,
-        partition: &Partition,
-    ) -> Option<(BrokerId, LogComparison)> {
+    /// The winner, if every replica has reported and one with the most complete log is available.
+    fn best_of_all(&self, image: &ClusterImage, partition: &Partition) -> Option<Winner> {
+        // An unregistered broker will never report, so it is not awaited. An undecided log is,
+        // because it may still grow beyond its reported end.
         let mut missing = partition.replicas.iter().filter(|id| self.of_replica(**id).is_none());
-        if missing.clone().any(|id| image.brokers().get(*id).is_some())
-            || self.reported.values().any(|it| it.is_undecided)
-        {
+        let awaits_report = missing.clone().any(|id| image.brokers().get(*id).is_some());
+        if awaits_report || self.reported.values().any(|report| report.is_undecided) {
             return None;
         }
+
         let leader = self.best(image, partition)?;
         let is_complete = missing.next().is_none() && self.has_all_committed(partition, leader);
-        Some((
-            leader,
-            if is_complete { LogComparison::Complete } else { LogComparison::Incomplete },
-        ))
+        let comparison =
+            if is_complete { LogComparison::Complete } else { LogComparison::Incomplete };
+        Some(Winner { leader, comparison })
     }
 }
 
@@ -261,17 +314,18 @@ impl ClusterImage {
         ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id)
     }
 
-    /// The partitions in the survey that wait for an ordinary election.
+    /// The leaderless partitions in the survey, except those that wait for their first leader after
+    /// a disaster recovery.
     fn leaderless<'a>(
         &'a self,
         survey: &'a Survey<'_>,
     ) -> impl Iterator<Item = ((TopicId, PartitionIndex), &'a Partition)> {
         survey.logs.keys().filter_map(|&(topic_id, index)| {
             let partition = self.topics().partition(topic_id, index)?;
-            (self.compares_logs()
+            let needs_election = self.compares_logs()
                 && partition.leader.is_none()
-                && !self.awaits_log_reports(partition))
-            .then_some(((topic_id, index), partition))
+                && !self.awaits_log_reports(partition);
+            needs_election.then_some(((topic_id, index), partition))
         })
     }
 
@@ -285,10 +339,13 @@ impl ClusterImage {
     ) -> Decision<BTreeSet<ElectionWait>> {
         let survey = Survey::new(self, reports);
         let mut decision = Decision::unchanged(BTreeSet::new());
+
         for (key @ (topic_id, index), partition) in self.leaderless(&survey) {
             let Some(topic) = self.topics().by_id(topic_id) else { continue };
-            let (config, reports) =
-                (self.topic_config(topic, settings), Reports::of(&survey, key, partition));
+            let config = self.topic_config(topic, settings);
+            let reports = Reports::of(&survey, key, partition);
+
+            // A replica that is provably complete need not wait for the missing reports.
             if let Some(complete) = reports.best_of_synced(self, partition, &config) {
                 if decision.records.len() < ELECTIONS_PER_DECISION_MAX {
                     let changes = self.elect_as_eligible(key, partition, &config, complete);
@@ -296,44 +353,55 @@ impl ClusterImage {
                 }
                 continue;
             }
-            let (is_unclean, is_open) =
-                (config.unclean_leader_election_enable, partition.has_no_complete_replica());
+
+            let is_unclean = config.unclean_leader_election_enable;
+            let has_no_complete_replica = partition.has_no_complete_replica();
             let last_known = partition.last_known_elr.first().copied();
-            let last_known = last_known.filter(|id| is_open && self.may_lead(partition, *id));
+            let available_last_known =
+                last_known.filter(|id| has_no_complete_replica && self.may_lead(partition, *id));
             let wait = ElectionWait {
                 topic_id,
                 partition: index,
                 leader_epoch: partition.leader_epoch,
                 is_unclean,
             };
-            let winner = match reports.best_of_all(self, partition).filter(|_| is_open) {
-                Some((_, comparison)) if bug!(ElectionIgnoresLogs) => {
-                    last_known.map(|id| (id, comparison))
+
+            // A full comparison counts only if there is no ISR or ELR member to wait for.
+            let best_of_all =
+                reports.best_of_all(self, partition).filter(|_| has_no_complete_replica);
+            let winner = match best_of_all {
+                Some(winner) if bug!(ElectionIgnoresLogs) => {
+                    available_last_known.map(|leader| Winner { leader, ..winner })
                 }
                 Some(winner) => Some(winner),
-                None if !is_unclean && last_known.is_none() => None,
-                None if overdue.contains(&wait)
-                    || (is_unclean && reports.covers_available(self, partition)) =>
-                {
-                    let comparison =
-                        if is_unclean { LogComparison::None } else { LogComparison::Incomplete };
-                    decision.response.insert(wait);
-                    reports.best_available(self, partition).map(|id| (id, comparison))
-                }
+                // No time limit runs until an ELR member or the last known leader is back.
+                None if !is_unclean && available_last_known.is_none() => None,
                 None => {
                     decision.response.insert(wait);
-                    None
+
+                    let may_proceed = overdue.contains(&wait)
+                        || (is_unclean && reports.covers_available(self, partition));
+                    if !may_proceed {
+                        continue;
+                    }
+
+                    let comparison =
+                        if is_unclean { LogComparison::None } else { LogComparison::Incomplete };
+                    reports
+                        .best_available(self, partition)
+                        .map(|leader| Winner { leader, comparison })
                 }
             };
-            if let Some((leader, comparison)) = winner
+
+            if let Some(Winner { leader, comparison }) = winner
                 && decision.records.len() < ELECTIONS_PER_DECISION_MAX
                 && let Some(record) =
                     self.elect_incomplete(key, partition, &config, leader, comparison)
             {
+                // The election may allow a reassignment to complete.
                 let completion = self.completion_after(&record, settings);
-                decision
-                    .records
-                    .extend([record].into_iter().chain(completion).map(MetadataRecord::from));
+                decision.records.push(record.into());
+                decision.records.extend(completion.map(MetadataRecord::from));
             }
         }
         decision
@@ -356,26 +424,29 @@ impl ClusterImage {
         };
         let mut after = partition.clone();
         after.change(&record);
-        [
-            vec![record],
-            self.changes_of(topic_id, index, &after, config, &ElectionTrigger::Reevaluate),
-        ]
-        .concat()
+
+        let trigger = ElectionTrigger::Reevaluate;
+        let mut records = vec![record];
+        records.extend(self.changes_of(topic_id, index, &after, config, &trigger));
+        records
     }
 
     /// Whether an available replica of a partition without a leader has not reported its log yet.
     #[must_use]
     pub fn lacks_reports_of_available_replicas(&self, reports: &LogReports) -> bool {
         let survey = Survey::new(self, reports);
-        self.compares_logs()
-            && self.topics().iter().any(|topic| {
-                topic.partitions().filter(|(_, it)| it.leader.is_none()).any(
-                    |(index, partition)| {
-                        !Reports::of(&survey, (topic.id, index), partition)
-                            .covers_available(self, partition)
-                    },
-                )
+        if !self.compares_logs() {
+            return false;
+        }
+
+        self.topics().iter().any(|topic| {
+            let mut leaderless =
+                topic.partitions().filter(|(_, partition)| partition.leader.is_none());
+            leaderless.any(|(index, partition)| {
+                let reports = Reports::of(&survey, (topic.id, index), partition);
+                !reports.covers_available(self, partition)
             })
+        })
     }
 
     /// The record that makes a replica outside the ISR and the ELR the leader.
@@ -387,31 +458,37 @@ impl ClusterImage {
         leader: BrokerId,
         comparison: LogComparison,
     ) -> Option<PartitionChangeRecord> {
+        // An unclean election with `leader` as its only candidate yields the new ISR and ELR.
         let is_leader = |id| id == leader;
         let election =
             Election { unclean: true, ..Election::new(self, partition, config, &is_leader) };
         let mut outcome = election.elect_leader(partition.isr.clone(), None);
+
         let is_complete = comparison == LogComparison::Complete;
         if is_complete {
-            // The bucket may have more than the best log, unless an earlier leader has compared them, and a
-            // replica that was complete still has its log.
             let has_log = |id: &BrokerId| {
                 !partition.empty_replicas.contains(id)
                     && !partition.has_damage(*id, DamageKind::LostTail)
             };
             outcome.leader_recovery_state = match self.remote_logs().active(topic_id) {
+                // A replica that was complete still has its log. The leader need not compare its
+                // log with the bucket, unless an earlier leader has left that undone.
                 Some(_) if partition.former_elr.iter().any(has_log) => {
                     partition.leader_recovery_state
                 }
+                // The bucket may have more records than the best log.
                 Some(_) => LeaderRecoveryState::Recovering,
                 None => LeaderRecoveryState::Recovered,
             };
         }
-        let sets_aside =
+
+        // The topic has not opted into data loss, so followers set aside the records that this
+        // election makes them truncate.
+        let sets_records_aside =
             self.compares_logs() && !is_complete && !config.unclean_leader_election_enable;
         Some(PartitionChangeRecord {
             comparison,
-            lossy_epoch: sets_aside.then_some(LeaderEpoch(partition.leader_epoch.0 + 1)),
+            lossy_epoch: sets_records_aside.then_some(LeaderEpoch(partition.leader_epoch.0 + 1)),
             ..outcome.into_record(topic_id, index, partition)?
         })
     }

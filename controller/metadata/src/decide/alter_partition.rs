@@ -40,6 +40,7 @@ impl ClusterImage {
                 AlterPartitionResponse { error_code, ..AlterPartitionResponse::default() };
             return Decision::unchanged(response);
         }
+
         let mut decision = Decision::unchanged(AlterPartitionResponse::default());
         let mut named = BTreeSet::new();
         for requested in &request.topics {
@@ -47,6 +48,7 @@ impl ClusterImage {
             let topic =
                 self.topics().by_id(id).map(|topic| TopicContext::new(self, topic, settings));
             let topic = topic.ok_or(ErrorCode::UnknownTopicId);
+
             let mut partitions = Vec::with_capacity(requested.partitions.len());
             for partition in &requested.partitions {
                 let index = partition.partition_index;
@@ -59,11 +61,13 @@ impl ClusterImage {
                     Ok(topic) => topic.alter(index, &change, &mut decision.records),
                     Err(error_code) => Err(*error_code),
                 };
+
                 partitions.push(match altered {
                     Ok(after) => partition_result(index, &after, sender),
                     Err(error_code) => error_result(index, error_code),
                 });
             }
+
             let result = AlterPartitionTopicResult { topic_id: id, partitions };
             decision.response.topics.push(result);
         }
@@ -126,6 +130,7 @@ impl<'a> IsrChange<'a> {
         if distinct.len() != ids.len() || !are_replicas || !ids.contains(&self.sender) {
             return Err(ErrorCode::InvalidRequest);
         }
+
         let recovering = LeaderRecoveryState::Recovering;
         let state = LeaderRecoveryState::try_from(self.request.leader_recovery_state)
             .map_err(|_| ErrorCode::InvalidRequest)?;
@@ -161,10 +166,10 @@ impl<'a> TopicContext<'a> {
         let partition = self.topic.partition(index).ok_or(unknown)?;
         change.check_epochs(partition)?;
         let leader_recovery_state = change.check_state(partition)?;
+
         if !change.isr.iter().all(|member| self.is_eligible_for_isr(partition, member)) {
-            if change.isr.iter().any(|member| self.is_fenced(member))
-                && !bug!(StaleAlterPartitionExpandsIsr)
-            {
+            let has_fenced_member = change.isr.iter().any(|member| self.is_fenced(member));
+            if has_fenced_member && !bug!(StaleAlterPartitionExpandsIsr) {
                 // The leader will now commit without this replica. A delayed duplicate of the
                 // request could arrive after the broker is unfenced, so bump the partition epoch to
                 // make it stale.
@@ -173,6 +178,8 @@ impl<'a> TopicContext<'a> {
             sometimes!("AlterPartition names an ineligible replica");
             return Err(ErrorCode::IneligibleReplica);
         }
+
+        // An election over the proposed ISR computes the ELR that goes with it (KIP-966).
         let may_lead =
             |id| ElectionTrigger::Reevaluate.may_lead(self.image.brokers(), partition, id);
         let mut outcome = Election::new(self.image, partition, &self.config, &may_lead)
@@ -180,13 +187,21 @@ impl<'a> TopicContext<'a> {
         if outcome.leader == partition.leader {
             outcome.leader_recovery_state = leader_recovery_state;
         }
+
         let mut after = partition.clone();
         if let Some(record) = outcome.into_record(self.topic.id, index, partition) {
             after.change(&record);
             records.push(record.into());
         }
-        let (topic_id, config, may_lead) = (self.topic.id, &self.config, &may_lead);
-        let reassignment = Reassignment { topic_id, index, partition: &after, config, may_lead };
+
+        // The new ISR may allow a reassignment to complete.
+        let reassignment = Reassignment {
+            topic_id: self.topic.id,
+            index,
+            partition: &after,
+            config: &self.config,
+            may_lead: &may_lead,
+        };
         if let Some(record) = reassignment.complete() {
             // The response has no replica list. A leader that stays is given the state before the
             // completion, so that it still applies the completion from its metadata.
@@ -215,8 +230,9 @@ impl<'a> TopicContext<'a> {
     /// a new one. See also [`Partition::is_barred_from_isr`].
     fn is_eligible_for_isr(&self, partition: &Partition, member: &BrokerState) -> bool {
         let matches_epoch = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
-        let directory = partition.directory(member.broker_id).unwrap_or_default();
         let id = member.broker_id;
+        let directory = partition.directory(id).unwrap_or_default();
+
         self.image.brokers().get(id).is_some_and(|broker| {
             broker.is_active()
                 && (!partition.is_barred_from_isr(id) || partition.isr.contains(&id))
@@ -235,6 +251,7 @@ fn partition_result(
         // The change was applied, and it moved leadership away from the sender.
         return error_result(partition_index, ErrorCode::NewLeaderElected);
     }
+
     AlterPartitionPartitionResult {
         partition_index,
         error_code: ErrorCode::None,

@@ -1,8 +1,9 @@
-//! A broker reports the records that its replicas know they lack.
+//! Damage reports: a broker lists the records that its replicas know they lack.
 //!
-//! A replica with holes leaves the ISR and the ELR, unless it is their last member or writes would stop without
-//! it. A replica that has lost the end of its log always leaves. A leader hands over to a less impaired ISR
-//! member, and loses its role to a comparison of the logs if a follower has committed records that it lacks.
+//! A replica with holes leaves the ISR and the ELR, unless it is their last member or writes would
+//! stop without it. A replica that has lost the end of its log always leaves. A leader hands over
+//! to a less impaired ISR member. If it lacks committed records that a follower has, it loses its
+//! role, and a comparison of the logs elects the next leader.
 
 use std::collections::BTreeMap;
 
@@ -47,66 +48,93 @@ impl ClusterImage {
         if !self.compares_logs() || self.check_broker_epoch(id, epoch).is_err() {
             return decision;
         }
+
         let reported: BTreeMap<_, _> =
             logs.iter().map(|log| ((log.topic_id, log.partition), log)).collect();
         for topic in self.topics().iter() {
-            for (index, before) in topic.partitions().filter(|(_, it)| it.replicas.contains(&id)) {
-                let log = reported.get(&(topic.id, index));
+            let hosted =
+                topic.partitions().filter(|(_, partition)| partition.replicas.contains(&id));
+            for (index, before) in hosted {
+                let log = reported.get(&(topic.id, index)).copied();
                 if log.is_none() && before.damage.is_empty() {
                     continue;
                 }
+
                 let change = PartitionChangeRecord {
                     topic_id: topic.id,
                     partition: index,
                     ..Default::default()
                 };
-                let (mut after, config) = (before.clone(), self.topic_config(topic, settings));
+                let mut after = before.clone();
+                let config = self.topic_config(topic, settings);
+
+                // The damage is recorded first, because the elections below depend on it.
                 let damage = with_damage(before, id, log.map_or(&[], |log| &log.ranges));
                 if damage != before.damage {
                     let record = PartitionChangeRecord { damage: Some(damage), ..change.clone() };
                     after.change(&record);
                     decision.records.push(record.into());
                 }
-                let refuses_leader = after.has_damage(id, DamageKind::MissingOnLeader)
-                    && after.leader.is_some_and(|leader| leader != id)
-                    && log.is_some_and(|log| log.leader_epoch == after.leader_epoch);
-                let successor = self
-                    .less_impaired(&ElectionTrigger::Reevaluate, &after, id)
-                    .filter(|it| after.leader == Some(id) && has_free_space(&after, *it, full));
-                let changes = if refuses_leader {
-                    vec![start_comparison(&after, id, change)]
-                } else if must_leave(&after, id, &config) {
-                    self.changes_of(
-                        topic.id,
-                        index,
-                        &after,
-                        &config,
-                        &ElectionTrigger::UncleanShutdown(id),
-                    )
-                } else if successor.is_some() {
-                    vec![PartitionChangeRecord { leader: successor, ..change }]
-                } else if after.replica_to_verify() == Some(id)
-                    && log.is_some_and(|log| log.is_verified)
-                {
-                    let may_lead =
-                        &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), &after, id);
-                    let (topic_id, partition, config) = (topic.id, &after, &config);
-                    Vec::from_iter(
-                        Reassignment { topic_id, index, partition, config, may_lead }
-                            .complete_verified(),
-                    )
-                } else if after.is_reassigning() {
-                    self.changes_of(topic.id, index, &after, &config, &ElectionTrigger::Reevaluate)
-                } else {
-                    Vec::new()
-                };
+
+                let changes = self.changes_after_damage(change, &after, &config, id, log, full);
                 decision.records.extend(changes.into_iter().map(MetadataRecord::from));
             }
         }
         decision
     }
 
-    /// The least impaired ISR member that may lead, if it would serve clients better than replica `id`.
+    /// The changes of leader, ISR and assignment that follow from the report of replica `id`.
+    /// `partition` already has the reported damage, and `change` only names it.
+    fn changes_after_damage(
+        &self,
+        change: PartitionChangeRecord,
+        partition: &Partition,
+        config: &TopicConfig,
+        id: BrokerId,
+        log: Option<&DamagedLog>,
+        full: &FullLogDirs,
+    ) -> Vec<PartitionChangeRecord> {
+        let topic_id = change.topic_id;
+        let index = change.partition;
+        let reevaluate = ElectionTrigger::Reevaluate;
+
+        // A refusal from an earlier leader epoch says nothing about the current leader.
+        let refuses_leader = partition.has_damage(id, DamageKind::MissingOnLeader)
+            && partition.leader.is_some_and(|leader| leader != id)
+            && log.is_some_and(|log| log.leader_epoch == partition.leader_epoch);
+        if refuses_leader {
+            return vec![start_comparison(partition, id, change)];
+        }
+
+        // The replica leaves the ISR and the ELR, as it would after an unclean shutdown.
+        if must_leave(partition, id, config) {
+            let trigger = ElectionTrigger::UncleanShutdown(id);
+            return self.changes_of(topic_id, index, partition, config, &trigger);
+        }
+
+        if partition.leader == Some(id)
+            && let Some(successor) = self.less_impaired(&reevaluate, partition, id)
+            && has_free_space(partition, successor, full)
+        {
+            return vec![PartitionChangeRecord { leader: Some(successor), ..change }];
+        }
+
+        // A reassignment may have waited for this replica's verification, or for a repair.
+        if partition.replica_to_verify() == Some(id) && log.is_some_and(|log| log.is_verified) {
+            let may_lead = |id| reevaluate.may_lead(self.brokers(), partition, id);
+            let reassignment =
+                Reassignment { topic_id, index, partition, config, may_lead: &may_lead };
+            return Vec::from_iter(reassignment.complete_verified());
+        }
+        if partition.is_reassigning() {
+            return self.changes_of(topic_id, index, partition, config, &reevaluate);
+        }
+
+        Vec::new()
+    }
+
+    /// The least impaired ISR member that may lead, if it would serve clients better than replica
+    /// `id`.
     pub(crate) fn less_impaired(
         &self,
         trigger: &ElectionTrigger,
@@ -117,7 +145,8 @@ impl ClusterImage {
             partition.impairment(*other) < partition.impairment(id)
                 && trigger.may_lead(self.brokers(), partition, *other)
         };
-        partition.isr.iter().copied().filter(is_better).min_by_key(|it| partition.impairment(*it))
+        let better = partition.isr.iter().copied().filter(is_better);
+        better.min_by_key(|other| partition.impairment(*other))
     }
 }
 
@@ -127,16 +156,25 @@ fn with_damage(
     broker: BrokerId,
     ranges: &[ReplicaDamage],
 ) -> Vec<ReplicaDamage> {
-    let others = partition.damage.iter().filter(|it| it.broker != broker).copied();
-    let own = ranges.iter().take(DAMAGED_RANGES_MAX).map(|it| ReplicaDamage { broker, ..*it });
+    let others = partition.damage.iter().filter(|range| range.broker != broker).copied();
     let own =
-        own.filter_map(|it| if partition.is_protected() { Some(it) } else { it.unprotected() });
-    let mut damage: Vec<_> = others.chain(own).collect();
-    damage.sort_by_key(|it| it.broker);
+        ranges.iter().take(DAMAGED_RANGES_MAX).map(|range| ReplicaDamage { broker, ..*range });
+
+    // Below `metadata.version` 6, not every kind of damage can be recorded.
+    let recordable = |range: ReplicaDamage| {
+        if partition.is_protected() { Some(range) } else { range.unprotected() }
+    };
+
+    let mut damage: Vec<_> = others.chain(own.filter_map(recordable)).collect();
+    damage.sort_by_key(|range| range.broker);
     damage
 }
 
-/// Any follower whose high watermark lagged may have truncated its log, so none counts as complete any more.
+/// The change that removes the leader and empties the ISR and the ELR, so that the logs are
+/// compared.
+///
+/// Any follower whose high watermark lagged may have truncated its log, so none counts as complete
+/// any more.
 fn start_comparison(
     partition: &Partition,
     refusing: BrokerId,
@@ -153,15 +191,21 @@ fn start_comparison(
     }
 }
 
+/// Whether its damage takes replica `id` out of the ISR and the ELR.
 fn must_leave(partition: &Partition, id: BrokerId, config: &TopicConfig) -> bool {
     let Partition { isr, elr, .. } = partition;
-    let is_spare = match (isr.contains(&id), elr.contains(&id)) {
-        (true, _) if partition.is_protected() => {
-            isr.len() > partition.effective_min_insync_replicas(config)
-        }
-        (true, _) => isr.len() > 1,
-        (false, true) => isr.len() + elr.len() > 1,
-        (false, false) => return false,
+    let is_spare = if isr.contains(&id) {
+        let members_needed = if partition.is_protected() {
+            partition.effective_min_insync_replicas(config)
+        } else {
+            1
+        };
+        isr.len() > members_needed
+    } else if elr.contains(&id) {
+        isr.len() + elr.len() > 1
+    } else {
+        return false;
     };
+
     partition.has_damage(id, DamageKind::LostTail) || (partition.is_damaged(id) && is_spare)
 }

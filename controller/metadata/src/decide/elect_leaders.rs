@@ -33,7 +33,8 @@ pub const ELECTIONS_PER_ROUND_MAX: usize = 1000;
 enum ElectionType<'a> {
     /// Elect the first replica.
     Preferred,
-    /// Elect the available replica with the most complete log, even if it lacks acknowledged records.
+    /// Elect the available replica with the most complete log, even if it lacks acknowledged
+    /// records.
     Unclean(&'a Survey<'a>),
 }
 
@@ -56,12 +57,14 @@ impl ClusterImage {
                 return decision;
             }
         };
+
         let is_for_all = request.topic_partitions.is_none();
         for (topic, partitions) in self.requested_partitions(request) {
             let mut partition_result = Vec::new();
             for index in partitions {
                 let refusal = match self.elect_leader(&topic, index, election_type, settings) {
                     Ok(record) => {
+                        // The election may allow a reassignment to complete.
                         let completion = self.completion_after(&record, settings);
                         decision.records.push(record.into());
                         decision.records.extend(completion.map(MetadataRecord::from));
@@ -74,6 +77,7 @@ impl ClusterImage {
                 };
                 partition_result.push(result(index, refusal));
             }
+
             if !partition_result.is_empty() {
                 let results = &mut decision.response.replica_election_results;
                 results.push(ElectLeadersTopicResult { topic, partition_result });
@@ -98,11 +102,15 @@ impl ClusterImage {
         let preferred_has_space = |partition: &Partition| {
             partition.replicas.first().is_some_and(|id| has_free_space(partition, *id, full))
         };
-        let records: Vec<MetadataRecord> = self
-            .topics()
-            .iter()
-            .flat_map(|topic| topic.partitions().map(move |(index, of)| (topic, index, of)))
-            .filter(|(_, _, it)| !it.has_preferred_leader() && preferred_has_space(it))
+        let partitions = self.topics().iter().flat_map(|topic| {
+            topic.partitions().map(move |(index, partition)| (topic, index, partition))
+        });
+
+        // The election itself refuses a preferred replica that is slow or outside the ISR.
+        let records: Vec<MetadataRecord> = partitions
+            .filter(|(.., partition)| {
+                !partition.has_preferred_leader() && preferred_has_space(partition)
+            })
             .filter_map(|(topic, index, _)| {
                 let elected =
                     self.elect_leader(&topic.name, index, ElectionType::Preferred, settings);
@@ -110,6 +118,7 @@ impl ClusterImage {
             })
             .take(ELECTIONS_PER_ROUND_MAX)
             .collect();
+
         let response = records.len();
         Decision { records, response }
     }
@@ -120,18 +129,20 @@ impl ClusterImage {
         request: &ElectLeadersRequest,
     ) -> BTreeMap<TopicName, BTreeSet<PartitionIndex>> {
         let mut candidates: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        match &request.topic_partitions {
-            Some(named) => named.iter().for_each(|named| {
+        if let Some(requested) = &request.topic_partitions {
+            for named in requested {
                 candidates.entry(named.topic.clone()).or_default().extend(&named.partitions);
-            }),
-            None => candidates.extend(self.topics().iter().map(|topic| {
+            }
+        } else {
+            for topic in self.topics().iter() {
                 let partitions = topic.partitions().map(|(index, _)| index);
-                (topic.name.clone(), partitions.collect())
-            })),
+                candidates.insert(topic.name.clone(), partitions.collect());
+            }
         }
         candidates
     }
 
+    /// Holds one partition's election, or returns the error for its result.
     fn elect_leader(
         &self,
         name: &TopicName,
@@ -139,12 +150,13 @@ impl ClusterImage {
         election_type: ElectionType<'_>,
         settings: &Settings,
     ) -> Result<PartitionChangeRecord, Refusal> {
-        let unknown = |what| Refusal::new(ErrorCode::UnknownTopicOrPartition, what);
+        let unknown = |message| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self.topics().get(name.as_str());
         let topic = topic.ok_or_else(|| unknown(format!("No such topic as {name}")))?;
         let partition = topic.partition(index);
         let partition =
             partition.ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
+
         let is_needed = match election_type {
             ElectionType::Preferred => !partition.has_preferred_leader(),
             ElectionType::Unclean(_) => partition.leader.is_none(),
@@ -155,7 +167,9 @@ impl ClusterImage {
                 "Leader election not needed for topic partition.",
             ));
         }
-        let (key, config) = ((topic.id, index), self.topic_config(topic, settings));
+
+        let key = (topic.id, index);
+        let config = self.topic_config(topic, settings);
         let record = match election_type {
             ElectionType::Preferred => self.elect_preferred(key, partition, &config)?,
             ElectionType::Unclean(survey) => self.elect_uncleanly(key, partition, &config, survey),
@@ -163,6 +177,8 @@ impl ClusterImage {
         record.ok_or_else(|| not_available(election_type))
     }
 
+    /// Elects the preferred replica. `None` if it is outside the ISR or may not lead, and an error
+    /// if another ISR member would serve clients better.
     fn elect_preferred(
         &self,
         key: (TopicId, PartitionIndex),
@@ -170,26 +186,27 @@ impl ClusterImage {
         config: &TopicConfig,
     ) -> Result<Option<PartitionChangeRecord>, Refusal> {
         let trigger = ElectionTrigger::Reevaluate;
-        let preferred = partition.replicas.first().copied();
-        if let Some(id) = preferred.filter(|id| self.is_passed_over(&trigger, key, partition, *id))
+        if let Some(&preferred) = partition.replicas.first()
+            && self.is_passed_over(&trigger, key, partition, preferred)
         {
-            let message = match self.is_in_slow_dir(partition, id) {
-                true => "The preferred leader's log directory is slow.",
-                false if partition.impairment(id) != (false, false) => {
-                    "The preferred leader's log is damaged, or cannot be written."
-                }
-                false => {
-                    "The preferred leader is catching up with the metadata or a coordinator's view."
-                }
+            let message = if self.is_in_slow_dir(partition, preferred) {
+                "The preferred leader's log directory is slow."
+            } else if partition.impairment(preferred) != (false, false) {
+                "The preferred leader's log is damaged, or cannot be written."
+            } else {
+                "The preferred leader is catching up with the metadata or a coordinator's view."
             };
             return Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message));
         }
+
+        let (topic_id, index) = key;
         let may_lead = |id| trigger.may_lead(self.brokers(), partition, id);
         let outcome = Election::new(self, partition, config, &may_lead).elect_preferred();
-        Ok(outcome.and_then(|outcome| outcome.into_record(key.0, key.1, partition)))
+        Ok(outcome.and_then(|outcome| outcome.into_record(topic_id, index, partition)))
     }
 
-    /// Without a report of an available replica, this falls back on the order of the assignment.
+    /// Elects the available replica with the most complete log. If no available replica has
+    /// reported its log, this falls back on [`Partition::unclean_election_winner`].
     fn elect_uncleanly(
         &self,
         key: (TopicId, PartitionIndex),

@@ -24,6 +24,7 @@ impl ClusterImage {
         let partitions = self.topics().iter().flat_map(|topic| {
             topic.partitions().map(move |(index, partition)| (topic.id, index, partition))
         });
+
         let records: Vec<MetadataRecord> = partitions
             .filter(|(.., partition)| {
                 partition.leader == Some(id) && !has_free_space(partition, id, full)
@@ -40,10 +41,12 @@ impl ClusterImage {
             })
             .take(ELECTIONS_PER_ROUND_MAX)
             .collect();
+
         let response = records.len();
         Decision { records, response }
     }
 
+    /// The first ISR member, in replica order, that may lead and can accept produce requests.
     fn leader_with_free_space(
         &self,
         partition: &Partition,

@@ -25,7 +25,9 @@ impl ClusterImage {
         settings: &Settings,
     ) -> Decision<BrokerHeartbeatResponse> {
         let mut decision = self.change_broker_state(request, settings);
-        // Recorded together with the unfencing, so that no replica is placed in between.
+
+        // A cordon is recorded together with the unfencing, so that no replica is placed in a
+        // cordoned directory in between.
         if let Ok(broker) = self.check_broker_epoch(request.broker_id, request.broker_epoch)
             && let Some(reported) = &request.cordoned_log_dirs
             && let cordoned_log_dirs @ Some(_) = self.changed_cordon(broker, reported)
@@ -34,12 +36,15 @@ impl ClusterImage {
                 BrokerRegistrationChangeRecord { cordoned_log_dirs, ..registration_change(broker) };
             decision.records.push(change.into());
         }
+
         if decision.response.error_code.is_none() {
             decision.records.extend(self.complete_purges(&request.purged_remote_logs));
         }
         decision
     }
 
+    /// Decides the part of a heartbeat that can move leadership: a directory failure, or a
+    /// [`Transition`].
     fn change_broker_state(
         &self,
         request: &BrokerHeartbeatRequest,
@@ -53,39 +58,49 @@ impl ClusterImage {
                 return Decision::unchanged(response);
             }
         };
+
+        // A broker has caught up once it has applied its own registration.
         let is_caught_up = request.current_metadata_offset.0 > broker.registered_after;
-        let respond = |is_fenced, should_shut_down| BrokerHeartbeatResponse {
+        let response = BrokerHeartbeatResponse {
             is_caught_up,
-            is_fenced,
-            should_shut_down,
+            is_fenced: broker.fenced,
+            should_shut_down: false,
             ..BrokerHeartbeatResponse::default()
         };
+
         // A directory failure is handled on its own. Any state transition waits for the next
         // heartbeat.
         let online = still_online(broker, &request.offline_log_dirs);
         if online != broker.log_dirs {
             let records = self.fail_directories(broker, online, settings);
-            return Decision { records, response: respond(broker.fenced, false) };
+            return Decision { records, response };
         }
-        match Transition::for_heartbeat(broker, request, is_caught_up, || self.leads_any(broker.id))
-        {
-            Transition::Unchanged => Decision::unchanged(respond(broker.fenced, false)),
+
+        let leads_any = || self.leads_any(broker.id);
+        match Transition::for_heartbeat(broker, request, is_caught_up, leads_any) {
+            Transition::Unchanged => Decision::unchanged(response),
             Transition::Unfence => Decision {
                 records: self.unfence(broker, settings),
-                response: respond(false, false),
+                response: BrokerHeartbeatResponse { is_fenced: false, ..response },
             },
             Transition::Fence => Decision {
                 records: self.fence(broker, FenceReason::Wish, settings),
-                response: respond(true, false),
+                response: BrokerHeartbeatResponse { is_fenced: true, ..response },
             },
             Transition::StartControlledShutdown => Decision {
                 records: self.start_controlled_shutdown(broker, settings),
-                response: respond(false, false),
+                response: BrokerHeartbeatResponse { is_fenced: false, ..response },
             },
-            Transition::ShutDown if broker.fenced => Decision::unchanged(respond(true, true)),
+            Transition::ShutDown if broker.fenced => {
+                Decision::unchanged(BrokerHeartbeatResponse { should_shut_down: true, ..response })
+            }
             Transition::ShutDown => Decision {
                 records: self.fence(broker, FenceReason::ShutDown, settings),
-                response: respond(true, true),
+                response: BrokerHeartbeatResponse {
+                    is_fenced: true,
+                    should_shut_down: true,
+                    ..response
+                },
             },
         }
     }
@@ -133,9 +148,8 @@ impl ClusterImage {
         broker: &BrokerRegistration,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        let in_controlled_shutdown = Some(true);
         let change = BrokerRegistrationChangeRecord {
-            in_controlled_shutdown,
+            in_controlled_shutdown: Some(true),
             ..registration_change(broker)
         };
         self.change_broker(change, &ElectionTrigger::BrokerInactive(broker.id), settings)
@@ -155,6 +169,7 @@ impl ClusterImage {
         self.change_broker(change, &ElectionTrigger::DirectoriesLost(broker.id, lost), settings)
     }
 
+    /// The record of a broker's change, followed by the partition changes that it causes.
     fn change_broker(
         &self,
         change: BrokerRegistrationChangeRecord,
@@ -193,24 +208,30 @@ impl Transition {
     ) -> Self {
         // A controlled shutdown cannot be cancelled: the broker has to register again.
         let is_shutting_down = request.want_shut_down || broker.in_controlled_shutdown;
+
         if broker.fenced {
-            return match (is_shutting_down, request.want_fence) {
-                (true, _) => Self::ShutDown,
-                // A broker that has not caught up could act on a stale leader epoch.
-                (false, false) if is_caught_up => Self::Unfence,
-                _ => Self::Unchanged,
-            };
+            if is_shutting_down {
+                return Self::ShutDown;
+            }
+            // A broker that has not caught up could act on a stale leader epoch.
+            let may_unfence = !request.want_fence && is_caught_up;
+            return if may_unfence { Self::Unfence } else { Self::Unchanged };
         }
+
         if request.want_fence {
             return if is_shutting_down { Self::ShutDown } else { Self::Fence };
         }
         if !is_shutting_down {
             return Self::Unchanged;
         }
-        match (leads_any(), broker.in_controlled_shutdown) {
-            (false, _) => Self::ShutDown,
-            (true, true) => Self::Unchanged,
-            (true, false) => Self::StartControlledShutdown,
+
+        // The broker may stop once it leads no partition.
+        if !leads_any() {
+            Self::ShutDown
+        } else if broker.in_controlled_shutdown {
+            Self::Unchanged
+        } else {
+            Self::StartControlledShutdown
         }
     }
 }

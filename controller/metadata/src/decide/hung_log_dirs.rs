@@ -1,7 +1,8 @@
 //! Takes the replicas in a log directory whose file system hangs out of their ISRs.
 //!
-//! Their logs are intact, so they stay eligible below the minimum ISR. A replica leaves only for an ISR
-//! member whose own directory responds, so storage that stalls under all brokers shrinks no ISR.
+//! Their logs are intact, so they stay eligible below the minimum ISR. A replica leaves only for an
+//! ISR member whose own directory responds, so storage that stalls under all brokers shrinks no
+//! ISR.
 
 use protocol::{BrokerId, DirectoryId, bug};
 
@@ -10,8 +11,8 @@ use crate::{
 };
 
 impl ClusterImage {
-    /// Removes broker `id` from the ISRs of its replicas in the `hung` directories. `is_stalled` selects
-    /// the directories that cannot take over. The response is the number of partitions.
+    /// Removes broker `id` from the ISRs of its replicas in the `hung` directories. `is_stalled`
+    /// selects the directories that cannot take over. The response is the number of partitions.
     pub fn leave_hung_log_dirs(
         &self,
         id: BrokerId,
@@ -23,6 +24,8 @@ impl ClusterImage {
         if !self.compares_logs() || bug!(HungReplicaStaysInIsr) {
             return decision;
         }
+
+        // The logs are intact, so the replicas leave as if their broker were fenced.
         let trigger = ElectionTrigger::BrokerInactive(id);
         let must_leave = |partition: &Partition| {
             let can_take_over = |other: &BrokerId| {
@@ -33,8 +36,10 @@ impl ClusterImage {
                 && self.is_in_dirs(partition, id, &|dir| hung.contains(&dir))
                 && partition.isr.iter().any(can_take_over)
         };
+
         for topic in self.topics().iter() {
-            for (index, partition) in topic.partitions().filter(|(_, it)| must_leave(it)) {
+            let leaving = topic.partitions().filter(|(_, partition)| must_leave(partition));
+            for (index, partition) in leaving {
                 let config = self.topic_config(topic, settings);
                 let changes = self.changes_of(topic.id, index, partition, &config, &trigger);
                 decision.records.extend(changes.into_iter().map(MetadataRecord::from));

@@ -17,8 +17,8 @@ use crate::{
 };
 
 impl ClusterImage {
-    /// Replaces a broker's list of slow log directories, and moves leadership off them. The response
-    /// is the number of partitions moved, or `None` if the list stays as it is.
+    /// Replaces a broker's list of slow log directories, and moves leadership off them. The
+    /// response is the number of partitions moved, or `None` if the list stays as it is.
     pub fn set_slow_log_dirs(
         &self,
         id: BrokerId,
@@ -29,6 +29,7 @@ impl ClusterImage {
         let Ok(broker) = self.check_broker_epoch(id, epoch) else {
             return Decision::unchanged(None);
         };
+
         slow.retain(|directory| broker.log_dirs.contains(directory));
         slow.sort();
         slow.dedup();
@@ -36,12 +37,15 @@ impl ClusterImage {
         {
             return Decision::unchanged(None);
         }
+
         let change = MetadataRecord::from(BrokerRegistrationChangeRecord {
             broker_id: id,
             broker_epoch: epoch,
             slow_log_dirs: Some(slow),
             ..BrokerRegistrationChangeRecord::default()
         });
+
+        // Leadership moves in the same decision, on an image that has the new list.
         let mut after = self.clone();
         after.replay(&change);
         let Decision { mut records, response } = after.move_leaders_off_slow_dirs(full);
@@ -49,12 +53,13 @@ impl ClusterImage {
         Decision { records, response: Some(response) }
     }
 
-    /// Moves leadership from slow directories to ISR members in directories that are neither slow nor
-    /// full, for a limited number of partitions per call. The response is the number moved.
+    /// Moves leadership from slow directories to ISR members in directories that are neither slow
+    /// nor full, for a limited number of partitions per call. The response is the number moved.
     pub fn move_leaders_off_slow_dirs(&self, full: &FullLogDirs) -> Decision<usize> {
         if self.brokers().iter().all(|broker| broker.slow_log_dirs.is_empty()) {
             return Decision::unchanged(0);
         }
+
         let partitions = self.topics().iter().flat_map(|topic| {
             topic.partitions().map(move |(index, partition)| (topic.id, index, partition))
         });
@@ -75,13 +80,15 @@ impl ClusterImage {
             })
             .take(ELECTIONS_PER_ROUND_MAX)
             .collect();
+
         let response = records.len();
         Decision { records, response }
     }
 
-    /// Whether an election passes over replica `id`, because its directory is slow or its broker lags,
-    /// and another ISR member can lead. The current leader is replaced only by
-    /// [`Self::move_leaders_off_slow_dirs`], which also knows the full directories.
+    /// Whether an election passes over replica `id` for a better ISR member, because its directory
+    /// is slow, its broker lags, or its log is impaired. The current leader is never passed over:
+    /// it leaves a slow directory only through [`Self::move_leaders_off_slow_dirs`], which also
+    /// knows the full directories.
     pub(crate) fn is_passed_over(
         &self,
         trigger: &ElectionTrigger,
@@ -89,15 +96,18 @@ impl ClusterImage {
         partition: &Partition,
         id: BrokerId,
     ) -> bool {
+        if partition.leader == Some(id) {
+            return false;
+        }
+
         let is_better = |other: &BrokerId| {
             self.is_fast_candidate(trigger, partition, *other)
                 && !self.lags(*other, key)
                 && partition.impairment(*other) <= partition.impairment(id)
         };
         let is_slow = self.is_in_slow_dir(partition, id) || self.lags(id, key);
-        partition.leader != Some(id)
-            && ((is_slow && partition.isr.iter().any(is_better))
-                || self.less_impaired(trigger, partition, id).is_some())
+        let has_faster_member = is_slow && partition.isr.iter().any(is_better);
+        has_faster_member || self.less_impaired(trigger, partition, id).is_some()
     }
 
     /// Whether broker `id` keeps its replica of the partition in a slow directory.
@@ -107,6 +117,8 @@ impl ClusterImage {
         self.is_in_dirs(partition, id, &|directory| broker.slow_log_dirs.contains(&directory))
     }
 
+    /// Whether replica `id` is an ISR member that may lead, is not in a slow directory, and is no
+    /// more impaired than the current leader.
     fn is_fast_candidate(
         &self,
         trigger: &ElectionTrigger,
@@ -118,7 +130,7 @@ impl ClusterImage {
             && !self.is_in_slow_dir(partition, id)
             && partition
                 .leader
-                .is_none_or(|it| partition.impairment(id) <= partition.impairment(it))
+                .is_none_or(|leader| partition.impairment(id) <= partition.impairment(leader))
     }
 }
 

@@ -1,9 +1,9 @@
 //! Selects, from the logs of one partition, those that have every committed record.
 //!
 //! The log whose last record has the highest leader epoch, and then the longest, has all records
-//! that were committed up to that epoch. One case remains, as in figure 8 of the Raft paper: a later
-//! leader may have committed older records without writing one of its own, so that the highest
-//! epoch belongs to records that were never committed. High watermarks reveal that case.
+//! that were committed up to that epoch. One case remains, as in figure 8 of the Raft paper: a
+//! later leader may have committed older records without writing one of its own, so that the
+//! highest epoch belongs to records that were never committed. High watermarks reveal that case.
 
 use protocol::{LeaderEpoch, Offset};
 
@@ -21,7 +21,7 @@ protocol::wire_struct! {
 }
 
 impl LogPosition {
-    /// Orders logs by how much of the partition's history they have.
+    /// Orders logs by their last leader epoch, and then by their log end offset.
     #[must_use]
     pub fn rank(&self) -> (LeaderEpoch, Offset) {
         (self.last_epoch, self.log_end_offset)
@@ -33,6 +33,7 @@ impl LogPosition {
             // Retention has emptied the other log.
             return self.log_end_offset < other.high_watermark;
         }
+
         // If records of the higher epoch are committed, an unclean election has overruled `other`.
         let is_uncommitted = self.high_watermark <= self.last_epoch_start;
         self.last_epoch > other.last_epoch

@@ -46,9 +46,11 @@ protocol::wire_struct! {
         /// The highest offset that the replica knows to be committed. It is beyond the log end
         /// offset if the replica has lost committed records.
         committed_end: Offset { 0.., tag 2 },
-        /// Whether the log has batches after a torn write, which may still extend it beyond `position`.
+        /// Whether the log has batches after a torn write, which may still extend it beyond
+        /// `position`.
         is_undecided: bool { 0.., tag 3 },
-        /// Whether the replica has synced each record before acknowledging it, and knows of no loss since.
+        /// Whether the replica has synced each record before acknowledging it, and knows of no loss
+        /// since.
         is_synced: bool { 0.., tag 4 },
         log_start_offset: Offset { 0.., tag 5 },
         /// The base offset of the last batch, if its leader epoch may be damaged.
@@ -94,10 +96,15 @@ impl<'a> Survey<'a> {
     pub(crate) fn new(image: &ClusterImage, reports: &'a LogReports) -> Self {
         let mut survey = Self { reporters: Vec::new(), logs: BTreeMap::new() };
         let discarded = &image.recovery().discarded_topics;
+
         for (broker, logs) in reports.current(image) {
             survey.reporters.push(broker);
-            for log in logs.iter().filter(|log| !log.is_kept || !discarded.contains(&log.topic_id))
-            {
+            for log in logs {
+                if log.is_kept && discarded.contains(&log.topic_id) {
+                    continue;
+                }
+
+                // Only a broker's first log of a partition counts.
                 let holders = survey.logs.entry((log.topic_id, log.partition)).or_default();
                 if holders.last().is_none_or(|(last, _)| *last != broker) {
                     holders.push((broker, log));
@@ -148,23 +155,32 @@ impl ClusterImage {
         if !self.generation().is_recovered() || !self.awaited_brokers(reports).is_empty() {
             return Decision::unchanged(());
         }
+
         let survey = Survey::new(self, reports);
-        let (mut image, mut records) = (self.clone(), Vec::new());
+        let mut records = Vec::new();
+
+        // Adoptions are replayed on a copy of the image, so that the elections include them.
+        let mut image = self.clone();
         let mut reserved = self.recovery().reserved_names.clone();
         for (id, name) in survey.kept_topics() {
             let existing = image.topics().get(name.as_str()).map(|topic| topic.id);
             let is_internal = INTERNAL_TOPICS.contains(&name.as_str())
-                || name.as_str() == crate::SCHEMAS_TOPIC && image.has_registry();
-            // A topic never loses partitions, so further ones with its id were created later.
-            if existing == Some(id) || existing.is_none() && is_internal {
+                || (name.as_str() == crate::SCHEMAS_TOPIC && image.has_registry());
+
+            // A topic never loses partitions, so further partitions with its id were created later.
+            if existing == Some(id) || (existing.is_none() && is_internal) {
                 let adoption = image.adoption(&survey, id, name).unwrap_or_default();
-                adoption.iter().for_each(|record| image.replay(record));
+                for record in &adoption {
+                    image.replay(record);
+                }
                 records.extend(adoption);
             } else if existing.is_none() {
                 reserved.push(name.clone());
             }
         }
+
         records.extend(image.elections(&survey, settings));
+
         let recovery = RecoveryRecord {
             is_collecting: false,
             expected_brokers: Vec::new(),
@@ -192,34 +208,44 @@ impl ClusterImage {
                 partition: *index,
                 ..Default::default()
             };
-            // The bucket may have records that no log has.
+
+            // The bucket may have records that no log has. Without reporters the election is
+            // unclean, so the leader starts in the recovering state.
             let needs_bucket = self.remote_logs().active(*topic_id).is_some()
                 && (partition.leader_recovery_state == LeaderRecoveryState::Recovering
                     || holders.iter().filter_map(|(_, log)| log.position).all(is_empty));
             let reporters = if needs_bucket { &[] } else { &survey.reporters[..] };
             let mut changes = election(change, partition, holders, &best, reporters);
+
+            // The new assignment and leader together may allow a reassignment to complete.
             let leader = changes.last()?.leader;
-            let whole = PartitionChangeRecord { leader, ..changes.first()?.clone() };
-            changes.extend(self.completion_after(&whole, settings));
+            let combined = PartitionChangeRecord { leader, ..changes.first()?.clone() };
+            changes.extend(self.completion_after(&combined, settings));
             Some(changes)
         });
+
         elections.take(ELECTIONS_PER_DECISION_MAX).flatten().map(MetadataRecord::from).collect()
     }
 
     /// The active brokers that have the most complete log.
     pub(super) fn best_holders(&self, holders: &Holders<'_>) -> Result<Vec<BrokerId>, Obstacle> {
+        // An unreadable log may be the best one, so it blocks the election unless its broker is
+        // lost.
         let mut readable = Vec::new();
         for (id, log) in holders {
-            let is_online = self.brokers().get(*id).is_some_and(|it| it.has_online(log.directory));
+            let is_online =
+                self.brokers().get(*id).is_some_and(|broker| broker.has_online(log.directory));
             match log.position.filter(|_| is_online) {
                 Some(position) => readable.push((*id, position)),
                 None if self.recovery().lost_brokers.contains(id) => {}
                 None => return Err(Obstacle::Unreadable(*id)),
             }
         }
+
         let positions: Vec<_> = readable.iter().map(|(_, position)| *position).collect();
         let rank = best_rank(&positions).ok_or(Obstacle::NoLog)?;
         let best = readable.iter().filter(|(_, position)| position.rank() == rank);
+
         let (active, inactive): (Vec<_>, Vec<_>) =
             best.map(|(id, _)| *id).partition(|id| self.brokers().is_active(*id));
         match inactive.first() {
@@ -233,8 +259,8 @@ fn is_empty(log: LogPosition) -> bool {
     log.log_end_offset == Offset(0)
 }
 
-/// The changes that make one of `best` the leader. `change` only names the partition. The election is
-/// clean only if all replicas are among `reporters`.
+/// The changes that make one of `best` the leader. `change` only names the partition. The election
+/// is clean only if all replicas are among `reporters`.
 fn election(
     change: PartitionChangeRecord,
     partition: &Partition,
@@ -242,27 +268,36 @@ fn election(
     best: &[BrokerId],
     reporters: &[BrokerId],
 ) -> Vec<PartitionChangeRecord> {
-    let log_of = |id: BrokerId| holders.iter().find(|(at, _)| *at == id).map(|(_, log)| *log);
+    let log_of =
+        |id: BrokerId| holders.iter().find(|(holder, _)| *holder == id).map(|(_, log)| *log);
     let replicas = with_best_holders(partition, best, |id| log_of(id)?.position);
+    let isr: Vec<_> = replicas.iter().copied().filter(|id| best.contains(id)).collect();
+    let leader = isr.first().copied();
+
+    // The directory in a report is more recent than the one in the recovered metadata.
     let directory = |id: &BrokerId| match log_of(*id).filter(|log| log.position.is_some()) {
         Some(log) => log.directory,
         None => partition.directory(*id).unwrap_or_default(),
     };
-    let isr: Vec<_> = replicas.iter().copied().filter(|id| best.contains(id)).collect();
-    let leader = isr.first().copied();
-    // If the replicas have changed, a later reassignment has replaced the one in the metadata.
-    let is_replaced = replicas != partition.replicas;
-    let cleared = |ids: &[BrokerId]| (is_replaced && !ids.is_empty()).then(Vec::new);
     let assign = |replicas: &[BrokerId]| PartitionChangeRecord {
         replicas: Some(replicas.to_vec()),
         directories: Some(replicas.iter().map(directory).collect()),
         ..change.clone()
     };
+
     // As in a reassignment, a replica is removed last, under a leader and in a new leader epoch.
     let vacant = partition.replicas.iter().filter(|id| !replicas.contains(id));
     let with_vacant: Vec<_> = replicas.iter().chain(vacant).copied().collect();
-    let removal =
-        (with_vacant != replicas).then(|| PartitionChangeRecord { leader, ..assign(&replicas) });
+    let removal = if with_vacant == replicas {
+        None
+    } else {
+        Some(PartitionChangeRecord { leader, ..assign(&replicas) })
+    };
+
+    // If the replicas have changed, a later reassignment has replaced the one in the metadata.
+    let is_replaced = replicas != partition.replicas;
+    let cleared =
+        |ids: &[BrokerId]| if is_replaced && !ids.is_empty() { Some(Vec::new()) } else { None };
     let assignment = PartitionChangeRecord {
         adding_replicas: cleared(&partition.adding_replicas),
         removing_replicas: cleared(&partition.removing_replicas),
@@ -270,8 +305,9 @@ fn election(
         empty_replicas: cleared(&partition.empty_replicas),
         ..assign(&with_vacant)
     };
+
     let is_known = |id: &BrokerId| {
-        reporters.contains(id) && log_of(*id).is_none_or(|it| it.position.is_some())
+        reporters.contains(id) && log_of(*id).is_none_or(|log| log.position.is_some())
     };
     let mut changes = if replicas.iter().all(is_known) {
         // The ISR comes first, so that the election counts as a clean one.
@@ -290,8 +326,10 @@ fn election(
     changes
 }
 
-/// The replicas, changed so that they include one of `best`. A broker that a lost reassignment had
-/// added takes the place of one that it had removed, whose log is empty.
+/// The replicas, changed so that they include one of `best`.
+///
+/// The recovered metadata may lack a reassignment. A broker that it added then takes the place of a
+/// replica that it removed, which is recognised by its empty log.
 fn with_best_holders(
     partition: &Partition,
     best: &[BrokerId],
@@ -304,6 +342,8 @@ fn with_best_holders(
             *vacant = *holder;
         }
     }
+
+    // If there was no place to take, the replica set grows by one.
     if !replicas.iter().any(|id| best.contains(id)) {
         replicas.extend(best.first());
     }
