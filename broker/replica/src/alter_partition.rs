@@ -24,9 +24,10 @@ impl CommittedIsr {
 
     /// The assignment that the leader may apply now. `None` if it must wait for the metadata image.
     ///
-    /// The image brings the ISR together with the `min.insync.replicas` that the controller used, which
-    /// may be newer than the leader's. With a stale minimum, a smaller ISR could commit too much. So could
-    /// an ISR that expands from below the minimum: under a higher one, another replica is still in the ELR.
+    /// The image brings the ISR together with the `min.insync.replicas` that the controller used,
+    /// which may be newer than the leader's. With a stale minimum, a smaller ISR could commit too
+    /// much. So could an ISR that expands from below the minimum: under a higher one, another
+    /// replica is still in the ELR.
     #[must_use]
     pub fn early_assignment(
         self,
@@ -36,8 +37,11 @@ impl CommittedIsr {
         let Self { leader_epoch, partition_epoch, isr } = self;
         let is_shrink = current.isr.iter().any(|replica| !isr.contains(replica));
         let was_under_min_isr = current.isr.len() < min_insync_replicas;
-        (current.leader_epoch == leader_epoch && !is_shrink && !was_under_min_isr)
-            .then(|| Assignment { partition_epoch, isr, ..current.clone() })
+        if current.leader_epoch != leader_epoch || is_shrink || was_under_min_isr {
+            return None;
+        }
+
+        Some(Assignment { partition_epoch, isr, ..current.clone() })
     }
 }
 

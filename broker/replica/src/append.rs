@@ -67,13 +67,16 @@ impl Append {
     /// it.
     #[must_use]
     pub fn wait(&self, header: &BatchHeader, acks: Acks) -> ProduceWait {
-        let (end, leader_epoch) = match self {
+        match *self {
             Self::New { base_offset, leader_epoch } => {
-                (base_offset.plus(i64::from(header.last_offset_delta) + 1), *leader_epoch)
+                let end = base_offset.plus(i64::from(header.last_offset_delta) + 1);
+                ProduceWait { end, leader_epoch, acks }
             }
-            Self::Duplicate { batch, leader_epoch } => (batch.last_offset.plus(1), *leader_epoch),
-        };
-        ProduceWait { end, leader_epoch, acks }
+            // The original batch may not be committed yet, so its duplicate waits for it.
+            Self::Duplicate { batch, leader_epoch } => {
+                ProduceWait { end: batch.last_offset.plus(1), leader_epoch, acks }
+            }
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use protocol::{
 
 use crate::Assignment;
 use follower::Follower;
+pub(crate) use isr::LagLimit;
 pub use isr::{IsrProposal, IsrRejection};
 
 /// The brokers eligible for the ISR (neither fenced nor shutting down), with their broker epochs.
@@ -29,10 +30,10 @@ pub struct Leader {
     isr: BTreeSet<BrokerId>,
     /// The ISR proposed through AlterPartition, until the controller commits or rejects it.
     pending_isr: Option<BTreeSet<BrokerId>>,
-    /// Boxed, because the map allocates room for eleven.
+    /// Boxed, because a `BTreeMap` node allocates space for eleven values.
     followers: BTreeMap<BrokerId, Box<Follower>>,
     replication_factor: usize,
-    /// Whether neither the followers nor the quorum reach this leader.
+    /// Whether this leader has lost contact with both its followers and the controller quorum.
     pub(crate) is_cut_off: bool,
 }
 
@@ -44,16 +45,17 @@ impl Leader {
         epoch_start_offset: Offset,
         now: Duration,
     ) -> Self {
+        // The ISR members start as caught up, so that they have time to send their first fetch.
         let followers = assignment
             .isr
             .iter()
             .map(|broker| (*broker, Box::new(Follower::in_sync(now))))
             .collect();
-        let isr = BTreeSet::new();
+
         let mut leader = Self {
             local,
             epoch_start_offset,
-            isr,
+            isr: BTreeSet::new(),
             pending_isr: None,
             followers,
             replication_factor: 0,
@@ -66,14 +68,23 @@ impl Leader {
     /// Updates the replica set and the ISR within the same leader epoch, keeping follower progress.
     pub(crate) fn update_assignment(&mut self, assignment: &Assignment) {
         assert!(assignment.isr.contains(&self.local), "the ISR must contain the leader");
+
+        // A follower that the controller has removed must fetch again before it can rejoin.
         let isr: BTreeSet<_> = assignment.isr.iter().copied().collect();
-        for dropped in self.isr.difference(&isr) {
-            self.followers.entry(*dropped).and_modify(|it| it.on_excluded_from_isr());
+        for removed in self.isr.difference(&isr) {
+            if let Some(follower) = self.followers.get_mut(removed) {
+                follower.on_excluded_from_isr();
+            }
         }
+
+        // The newer partition epoch settles a pending proposal: it is either committed or stale.
         self.isr = isr;
         self.pending_isr = None;
+
+        // Adding replicas don't raise the effective minimum ISR until their reassignment completes.
         self.replication_factor =
             assignment.replicas.len().saturating_sub(assignment.adding_replicas.len());
+
         let mut previous = std::mem::take(&mut self.followers);
         self.followers = assignment
             .replicas
@@ -115,16 +126,20 @@ impl Leader {
     #[must_use]
     pub fn is_confirmed_since(&self, since: Duration, min_insync_replicas: usize) -> bool {
         let has_fetched = |broker: BrokerId| {
-            let confirmed_at = self.followers.get(&broker).and_then(|it| it.confirmed_at());
+            let confirmed_at =
+                self.followers.get(&broker).and_then(|follower| follower.confirmed_at());
             broker == self.local || confirmed_at >= Some(since)
         };
         self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(has_fetched)
     }
 
+    /// Whether a follower's last fetch arrived at or after `since`. For an ISR member that hasn't
+    /// fetched yet, the election counts as its last fetch.
     pub(crate) fn has_fetched_since(&self, broker: BrokerId, since: Duration) -> bool {
-        self.followers.get(&broker).and_then(|it| it.last_seen_at()) >= Some(since)
+        self.followers.get(&broker).and_then(|follower| follower.last_seen_at()) >= Some(since)
     }
 
+    /// Records that a follower sent a fetch after `sent_after`, and so still followed this leader.
     pub(crate) fn confirm(&mut self, broker: BrokerId, sent_after: Duration) {
         if let Some(follower) = self.followers.get_mut(&broker) {
             follower.confirm(sent_after);
@@ -142,18 +157,22 @@ impl Leader {
     ) -> Result<(), ErrorCode> {
         // The leader epochs match but the replica is unknown, so the local metadata is stale.
         let follower = self.followers.get_mut(&broker).ok_or(ErrorCode::UnknownLeaderEpoch)?;
+
         // A fetch from before the broker's last restart may claim records that it has lost
         // (KAFKA-15221).
         if broker_epoch < follower.broker_epoch {
             sometimes!("a fetch from before a restart is refused");
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+
         follower.update_fetch_state(broker_epoch, fetch_offset, leader_end_offset, now);
-        self.is_cut_off &= !self.isr.contains(&broker);
+        if self.isr.contains(&broker) {
+            self.is_cut_off = false;
+        }
         Ok(())
     }
 
-    /// Records a fetch that left a follower's offset unchanged, and was not read.
+    /// Records a fetch at an unchanged offset, for which the caller did not read the log.
     pub(crate) fn update_idle_follower(
         &mut self,
         broker: BrokerId,
@@ -174,7 +193,8 @@ impl Leader {
             })
     }
 
-    /// A follower reports that it cannot append at an offset. A report from before its last restart is ignored.
+    /// Records that a follower cannot append at `offset`. A report from before its last restart is
+    /// ignored.
     pub(crate) fn follower_stalled(
         &mut self,
         broker: BrokerId,
@@ -232,14 +252,18 @@ impl Leader {
         {
             return None;
         }
-        let isr_followers = self.maximal_isr().filter(|broker| *broker != self.local);
-        let end = isr_followers
-            .map(|broker| self.follower_end_offset(broker))
-            .try_fold(local_end, |end, follower| Some(end.min(follower?)))?;
-        let isr_candidates = self
+
+        // Any member of the maximal ISR may be elected, so each must have every committed record.
+        let mut replicated_end = local_end;
+        for broker in self.maximal_isr().filter(|broker| *broker != self.local) {
+            replicated_end = replicated_end.min(self.follower_end_offset(broker)?);
+        }
+
+        let candidate_ends = self
             .followers
             .values()
-            .filter(|follower| follower.is_isr_candidate && !bug!(HighWatermarkIgnoresPendingIsr));
-        Some(isr_candidates.filter_map(|follower| follower.log_end_offset).fold(end, Offset::min))
+            .filter(|follower| follower.is_isr_candidate && !bug!(HighWatermarkIgnoresPendingIsr))
+            .filter_map(|follower| follower.log_end_offset);
+        Some(candidate_ends.fold(replicated_end, Offset::min))
     }
 }

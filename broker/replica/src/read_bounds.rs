@@ -19,10 +19,12 @@ pub enum FetchIsolation {
 impl FetchIsolation {
     /// The isolation of a request. A negative replica id is a consumer; any other is a replica.
     pub fn for_request(replica: BrokerId, isolation_level: i8) -> Self {
-        match (replica >= BrokerId(0), isolation_level) {
-            (true, _) => Self::LogEnd,
-            (false, 1) => Self::ReadCommitted,
-            (false, _) => Self::ReadUncommitted,
+        if replica >= BrokerId(0) {
+            Self::LogEnd
+        } else if isolation_level == 1 {
+            Self::ReadCommitted
+        } else {
+            Self::ReadUncommitted
         }
     }
 }

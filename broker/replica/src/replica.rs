@@ -88,7 +88,7 @@ impl From<&TopicConfig> for ReplicaConfig {
             first_local_epoch: config
                 .mirror
                 .as_ref()
-                .map(|it| it.first_local_epoch)
+                .map(|mirror| mirror.first_local_epoch)
                 .unwrap_or_default(),
         }
     }
@@ -185,6 +185,7 @@ impl Replica {
             tier: None,
             mirror: None,
         };
+
         replica.set_producers(producers);
         replica.assert_invariants();
         replica
@@ -227,7 +228,7 @@ impl Replica {
     /// The partition epoch of the latest assignment.
     #[must_use]
     pub fn partition_epoch(&self) -> Option<PartitionEpoch> {
-        self.assignment.as_ref().map(|it| it.partition_epoch)
+        self.assignment.as_ref().map(|assignment| assignment.partition_epoch)
     }
 
     /// The assignment that the role comes from.
@@ -253,7 +254,7 @@ impl Replica {
         self.tier.as_deref_mut()
     }
 
-    /// The tier, as long as that term lasts.
+    /// The tier, or [`Refusal::NotLeader`] once `term` has ended.
     pub fn tier_in(&self, term: &Term) -> Result<&Tier, Refusal> {
         self.tier().filter(|tier| tier.is_in(term)).ok_or(Refusal::NotLeader)
     }
@@ -284,9 +285,12 @@ impl Replica {
     /// the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
+        // In a mirror, a skipped range may have held the abort marker of an earlier transaction.
         let before_gap = self.producers.unstable_until_deleted().map(|offsets| offsets.start);
-        let first_unstable = before_gap.or_else(|| self.producers.first_unstable_offset());
-        let first_unstable = first_unstable.unwrap_or(self.high_watermark);
+        let first_unstable = before_gap
+            .or_else(|| self.producers.first_unstable_offset())
+            .unwrap_or(self.high_watermark);
+
         first_unstable.max(self.log.log_start_offset).min(self.high_watermark)
     }
 
@@ -335,7 +339,7 @@ impl Replica {
         header: &BatchHeader,
         marker: Option<EndTransactionMarker>,
     ) -> Appended {
-        let LogOffsets { log_end_offset, .. } = self.log;
+        let log_end_offset = self.log.log_end_offset;
         match self.role {
             Role::Leader(_) if !self.producers.is_mirrored(header) => {
                 assert_eq!(
@@ -344,26 +348,35 @@ impl Replica {
                 );
                 assert_eq!(header.partition_leader_epoch, self.leader_epoch);
             }
-            // A follower or a mirror may see offset gaps, because the log that it copies may be compacted.
+            // A follower or a mirror may see offset gaps, because it may copy a compacted log.
             _ => assert!(header.base_offset >= log_end_offset, "offsets must increase"),
         }
+
         let before = self.visible_offsets();
         self.log.log_end_offset = header.next_offset();
+
+        // A follower keeps the producer state too, so that it can detect duplicates once elected.
         let is_leader = matches!(self.role, Role::Leader(_));
-        let completed = match is_leader || !bug!(ProducerStateNotRebuilt) {
-            true => self.producers.replay(header, marker),
-            false => None,
+        let completed = if is_leader || !bug!(ProducerStateNotRebuilt) {
+            self.producers.replay(header, marker)
+        } else {
+            None
         };
-        if header.attributes.is_transactional() {
-            // A marker voids the producer's guard, and an open transaction needs none.
-            if let Some(verifications) = &mut self.verifications {
-                verifications.end(header.producer_id);
-            }
+
+        // A marker voids the producer's guard, and an open transaction needs none.
+        if header.attributes.is_transactional()
+            && let Some(verifications) = &mut self.verifications
+        {
+            verifications.end(header.producer_id);
         }
+
         if completed.is_some() && bug!(LastStableOffsetMovesOnAppend) {
             self.producers.on_high_watermark_updated(self.log.log_end_offset);
         }
-        Appended { advance: self.maybe_increment_high_watermark(before), completed }
+
+        // A leader that is alone in the ISR may commit the batch at once.
+        let advance = self.maybe_increment_high_watermark(before);
+        Appended { advance, completed }
     }
 
     /// Records that the log is synced up to `synced_end`.
@@ -385,11 +398,13 @@ impl Replica {
                 return Some(Err(error));
             }
         };
+
         // After a leader election, the batch may have been truncated and replaced by another.
         if wait.leader_epoch != self.leader_epoch {
             sometimes!("a leader starts a new epoch while a produce waits");
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
+
         match wait.acks {
             Acks::None => Some(Ok(())),
             Acks::Leader => (self.acknowledged_end() >= wait.end).then_some(Ok(())),
@@ -410,11 +425,13 @@ impl Replica {
     /// [`Replica::check_leader_epoch`] and [`Replica::admit`] whether this replica may serve it.
     #[must_use]
     pub fn read_bounds(&self, up_to: FetchIsolation) -> ReadBounds {
-        let (log_end_offset, high_watermark) = (self.log.log_end_offset, self.high_watermark);
         // A follower reads only the local log.
         let is_local = up_to == FetchIsolation::LogEnd;
         let log_start_offset =
             if is_local { self.log.log_start_offset } else { self.log_start_offset() };
+
+        let log_end_offset = self.log.log_end_offset;
+        let high_watermark = self.high_watermark;
         let last_stable_offset = self.last_stable_offset();
         let up_to = match up_to {
             FetchIsolation::LogEnd => log_end_offset,
@@ -422,6 +439,7 @@ impl Replica {
             FetchIsolation::ReadCommitted if bug!(ReadCommittedUpToHighWatermark) => high_watermark,
             FetchIsolation::ReadCommitted => last_stable_offset,
         };
+
         ReadBounds {
             log_start_offset,
             log_end_offset,
@@ -439,19 +457,23 @@ impl Replica {
         self.producers.set_first_local_epoch(config.first_local_epoch);
     }
 
-    /// Starts, updates or ends the tier and the mirror. Returns whether the remote log is another one.
-    /// The caller runs [`Replica::update_role`] next.
+    /// Starts, updates or ends the tier and the mirror. Returns whether the remote log was added,
+    /// removed or replaced. The caller runs [`Replica::update_role`] next.
     pub fn set_features(&mut self, config: &TopicConfig) -> bool {
         match (&mut self.mirror, &config.mirror) {
             (Some(mirror), Some(record)) => mirror.update(record),
-            (mirror, record) => *mirror = record.as_ref().map(|it| Box::new(Mirror::new(it))),
+            (None, Some(record)) => self.mirror = Some(Box::new(Mirror::new(record))),
+            (_, None) => self.mirror = None,
         }
-        let log = config.remote_log.as_ref().filter(|_| self.phase() != Phase::Closed);
-        let is_other = self.tier().map(|it| it.log().generation) != log.map(|it| it.generation);
-        if is_other {
-            self.tier = log.map(|it| Box::new(Tier::new(it)));
+
+        // `close` has dropped the tier, and a later configuration must not bring it back.
+        let remote_log = config.remote_log.as_ref().filter(|_| self.phase() != Phase::Closed);
+        let current_generation = self.tier().map(|tier| tier.log().generation);
+        let has_changed = current_generation != remote_log.map(|log| log.generation);
+        if has_changed {
+            self.tier = remote_log.map(|log| Box::new(Tier::new(log)));
         }
-        is_other
+        has_changed
     }
 
     /// Applies a changed topic configuration.
@@ -471,6 +493,7 @@ impl Replica {
     }
 
     fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
+        // `leader` chooses the error code, which depends on the phase.
         self.leader()?;
         match &mut self.role {
             Role::Leader(leader) => Ok(leader),

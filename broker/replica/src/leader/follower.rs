@@ -24,8 +24,9 @@ pub(super) struct Follower {
     /// Whether the follower is keeping up. The high watermark then waits for it even outside the
     /// ISR, so that it can join.
     pub(super) is_isr_candidate: bool,
-    /// The offset that it has reported it cannot get past. Only progress clears this, so a follower whose disk
-    /// stays full does not rejoin the ISR, even while the high watermark stands still at that offset.
+    /// The offset at which the follower has reported that it cannot append. Only progress clears
+    /// this, so a follower whose disk stays full does not rejoin the ISR, even while the high
+    /// watermark stands still at that offset.
     stalled_at: Option<Offset>,
 }
 
@@ -58,14 +59,21 @@ impl Follower {
             Some(now)
         } else {
             // A fetch from before a restart may be arbitrarily far behind the log end.
-            let last = self.last_fetch.filter(|_| broker_epoch == self.broker_epoch);
-            let last = last.filter(|last| offset >= last.leader_end_offset);
-            last.map(|last| last.at)
+            let is_same_broker_epoch = broker_epoch == self.broker_epoch;
+            self.last_fetch
+                .filter(|last| is_same_broker_epoch && offset >= last.leader_end_offset)
+                .map(|last| last.at)
         };
-        self.stalled_at = self.stalled_at.filter(|at| *at == offset && offset < leader_end_offset);
+
+        // A stall ends once the follower fetches from another offset, or has nothing left to fetch.
+        if self.stalled_at != Some(offset) || offset >= leader_end_offset {
+            self.stalled_at = None;
+        }
+
         self.is_isr_candidate = caught_up_at.is_some() && !self.is_stalled();
         self.may_rejoin = true;
         self.caught_up_at = self.caught_up_at.max(caught_up_at);
+
         if bug!(QueuedFetchesConfirmLeadership) {
             self.confirmed_at = self.last_fetch.map(|last| last.at);
         }
@@ -74,17 +82,18 @@ impl Follower {
         self.log_end_offset = Some(offset);
     }
 
-    /// Records a fetch at an unchanged offset, which may be reported late and more than once. It counts
-    /// only at the log end, where it is the same as [`Self::update_fetch_state`] for an ISR member.
+    /// Records a fetch at an unchanged offset, which may be reported late and more than once. It
+    /// counts only at the log end, where it is the same as [`Self::update_fetch_state`] for an ISR
+    /// member.
     pub(super) fn update_idle_fetch_state(
         &mut self,
         broker_epoch: BrokerEpoch,
         leader_end_offset: Offset,
         at: Duration,
     ) {
-        if (self.broker_epoch, self.log_end_offset) == (broker_epoch, Some(leader_end_offset))
-            && self.last_fetch.is_some_and(|last| last.at < at)
-        {
+        let is_at_log_end = self.log_end_offset == Some(leader_end_offset);
+        let is_newer = self.last_fetch.is_some_and(|last| last.at < at);
+        if self.broker_epoch == broker_epoch && is_at_log_end && is_newer {
             self.caught_up_at = Some(at);
             self.last_fetch = Some(LastFetch { at, leader_end_offset });
         }
@@ -93,17 +102,19 @@ impl Follower {
     /// The controller removed the follower from the ISR or rejected it. Until its next fetch, it
     /// neither holds back the high watermark nor appears in a proposal.
     pub(super) fn on_excluded_from_isr(&mut self) {
-        (self.may_rejoin, self.is_isr_candidate) = (false, false);
+        self.may_rejoin = false;
+        self.is_isr_candidate = false;
     }
 
     /// Records that the follower cannot append at this offset.
     pub(super) fn mark_stalled(&mut self, offset: Offset) {
-        (self.stalled_at, self.is_isr_candidate) = (Some(offset), false);
+        self.stalled_at = Some(offset);
+        self.is_isr_candidate = false;
     }
 
     /// The time of the last fetch, or of the election for an ISR member without one.
     pub(super) fn last_seen_at(&self) -> Option<Duration> {
-        self.last_fetch.map(|it| it.at).or(self.caught_up_at)
+        self.last_fetch.map(|last| last.at).or(self.caught_up_at)
     }
 
     pub(super) fn is_stalled(&self) -> bool {

@@ -8,7 +8,7 @@ use std::{
 
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, bug};
 
-use super::{ActiveBrokers, Leader};
+use super::{ActiveBrokers, Follower, Leader};
 
 /// A proposed ISR change: the content of an AlterPartition request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +53,14 @@ impl IsrRejection {
     }
 }
 
+/// The lag that a follower may have at the time of an ISR check.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LagLimit {
+    pub(crate) now: Duration,
+    /// `replica.lag.time.max.ms`.
+    pub(crate) lag_time_max: Duration,
+}
+
 impl Leader {
     /// The ISR to propose. `None` if it equals the current ISR, or if a proposal is pending.
     pub(crate) fn target_isr(
@@ -60,18 +68,28 @@ impl Leader {
         log_end_offset: Offset,
         high_watermark: Offset,
         active: &ActiveBrokers,
-        (now, lag_time_max): (Duration, Duration),
+        lag_limit: LagLimit,
     ) -> Option<BTreeMap<BrokerId, BrokerEpoch>> {
+        // A second proposal would lose track of replicas that the first may have added.
         if self.pending_isr.is_some() {
             return None;
         }
+
         let mut isr = self.isr.clone();
-        self.maybe_shrink_isr(&mut isr, log_end_offset, (now, lag_time_max));
+        self.maybe_shrink_isr(&mut isr, log_end_offset, lag_limit);
         self.maybe_expand_isr(&mut isr, high_watermark, active);
-        let with_epoch = |broker: &BrokerId| {
-            (*broker, self.followers.get(broker).map(|it| **it).unwrap_or_default().broker_epoch)
-        };
-        (isr != self.isr).then(|| isr.iter().map(with_epoch).collect())
+        if isr == self.isr {
+            return None;
+        }
+
+        // The epochs let the controller refuse a broker that restarted after its fetch (KIP-903).
+        let with_epoch = |broker| (broker, self.follower_or_default(broker).broker_epoch);
+        Some(isr.into_iter().map(with_epoch).collect())
+    }
+
+    /// A follower's progress. Any other broker, such as the leader, counts as never having fetched.
+    fn follower_or_default(&self, broker: BrokerId) -> Follower {
+        self.followers.get(&broker).map(|follower| **follower).unwrap_or_default()
     }
 
     /// Whether the members of the ISR are at the log end, and no other follower is fetching.
@@ -79,10 +97,11 @@ impl Leader {
         let is_idle = |broker: &BrokerId| {
             *broker == self.local || self.is_follower_idle(*broker, log_end_offset)
         };
-        self.isr.iter().all(is_idle)
-            && self.followers.iter().all(|(broker, it)| {
-                self.isr.contains(broker) || !(it.may_rejoin || it.is_isr_candidate)
-            })
+        let is_fetching = |follower: &Follower| follower.may_rejoin || follower.is_isr_candidate;
+
+        let mut outside_isr =
+            self.followers.iter().filter(|(broker, _)| !self.isr.contains(*broker));
+        self.isr.iter().all(is_idle) && !outside_isr.any(|(_, follower)| is_fetching(follower))
     }
 
     pub(crate) fn has_pending_isr(&self) -> bool {
@@ -94,11 +113,11 @@ impl Leader {
         &self,
         isr: &mut BTreeSet<BrokerId>,
         log_end_offset: Offset,
-        (now, lag_time_max): (Duration, Duration),
+        lag_limit: LagLimit,
     ) {
         isr.retain(|broker| {
             *broker == self.local
-                || !self.is_follower_out_of_sync(*broker, log_end_offset, (now, lag_time_max))
+                || !self.is_follower_out_of_sync(*broker, log_end_offset, lag_limit)
         });
     }
 
@@ -109,10 +128,11 @@ impl Leader {
         high_watermark: Offset,
         active: &ActiveBrokers,
     ) {
-        let followers = self.followers.keys().copied();
-        isr.extend(
-            followers.filter(|broker| self.needs_expand_isr(*broker, high_watermark, active)),
-        );
+        for &broker in self.followers.keys() {
+            if self.needs_expand_isr(broker, high_watermark, active) {
+                isr.insert(broker);
+            }
+        }
     }
 
     /// Whether a follower qualifies for the ISR. It must:
@@ -129,6 +149,7 @@ impl Leader {
     ) -> bool {
         let Some(follower) = self.followers.get(&broker) else { return false };
         let Some(end) = follower.log_end_offset else { return false };
+
         !self.isr.contains(&broker)
             && self.pending_isr.is_none()
             && follower.may_rejoin
@@ -143,8 +164,7 @@ impl Leader {
         high_watermark: Offset,
         active: &ActiveBrokers,
     ) -> bool {
-        let mut followers = self.followers.keys();
-        followers.any(|broker| self.needs_expand_isr(*broker, high_watermark, active))
+        self.followers.keys().any(|broker| self.needs_expand_isr(*broker, high_watermark, active))
     }
 
     /// Whether local metadata shows that the controller would reject a follower: its broker is
@@ -164,8 +184,11 @@ impl Leader {
             .map(|(broker, _)| *broker)
             .filter(|broker| should_remove(self, *broker))
             .collect();
+
         for broker in removed {
-            self.followers.entry(broker).and_modify(|follower| follower.is_isr_candidate = false);
+            if let Some(follower) = self.followers.get_mut(&broker) {
+                follower.is_isr_candidate = false;
+            }
         }
     }
 
@@ -174,12 +197,13 @@ impl Leader {
         &self,
         broker: BrokerId,
         log_end_offset: Offset,
-        (now, lag_time_max): (Duration, Duration),
+        lag_limit: LagLimit,
     ) -> bool {
-        let follower = self.followers.get(&broker).map(|it| **it).unwrap_or_default();
-        !follower.is_caught_up(log_end_offset, now, lag_time_max)
+        let follower = self.follower_or_default(broker);
+        !follower.is_caught_up(log_end_offset, lag_limit.now, lag_limit.lag_time_max)
     }
 
+    /// Records a proposal as pending, until the controller commits or rejects it.
     pub(crate) fn propose_isr(&mut self, isr: BTreeSet<BrokerId>) {
         assert!(isr.contains(&self.local), "the ISR must contain the leader");
         // A second proposal would lose track of replicas that the first may have added.
@@ -193,7 +217,9 @@ impl Leader {
     pub(crate) fn clear_pending_isr(&mut self) {
         let rejected = self.pending_isr.take().unwrap_or_default();
         for broker in rejected.difference(&self.isr) {
-            self.followers.entry(*broker).and_modify(|it| it.on_excluded_from_isr());
+            if let Some(follower) = self.followers.get_mut(broker) {
+                follower.on_excluded_from_isr();
+            }
         }
     }
 

@@ -25,10 +25,16 @@ impl Leader {
         is_eligible: impl Fn(BrokerId) -> bool,
     ) -> Option<BrokerId> {
         let candidates = self.followers.iter().filter_map(|(broker, follower)| {
-            let (start, end) = (follower.log_start_offset?, follower.log_end_offset?);
-            let can_serve = self.isr.contains(broker) && (start..=end).contains(&offset);
-            (can_serve && !follower.is_stalled() && is_eligible(*broker)).then_some((end, *broker))
+            let start = follower.log_start_offset?;
+            let end = follower.log_end_offset?;
+            let can_serve = self.isr.contains(broker)
+                && (start..=end).contains(&offset)
+                && !follower.is_stalled()
+                && is_eligible(*broker);
+            can_serve.then_some((end, *broker))
         });
+
+        // Among logs of equal length, the highest broker id wins.
         candidates.max().map(|(_, broker)| broker)
     }
 }

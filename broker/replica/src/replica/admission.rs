@@ -30,8 +30,8 @@ impl Replica {
         self.append_behind([], header, acks, origin)
     }
 
-    /// Like [`Replica::append`], for a coordinator's batch that will follow the `queued` ones, which
-    /// are admitted but not written yet. The result's offset does not count them.
+    /// Like [`Replica::append`], for a coordinator's batch that will follow the `queued` ones,
+    /// which are admitted but not written yet. The result's offset does not count them.
     ///
     /// # Errors
     /// As [`Replica::append`].
@@ -43,24 +43,31 @@ impl Replica {
         origin: AppendOrigin,
     ) -> Result<Append, ErrorCode> {
         let leader = self.leader()?;
+
+        // The high watermark stands still below the minimum ISR, so the batch could not commit.
         if acks == Acks::All && !leader.has_min_isr(self.config.min_insync_replicas) {
             sometimes!("a produce gets NOT_ENOUGH_REPLICAS");
             return Err(ErrorCode::NotEnoughReplicas);
         }
+
         let leader_epoch = self.leader_epoch;
         let is_transactional = header.attributes.is_transactional();
         let producer = || self.producers.transaction_status(header.producer_id, queued);
+
         match origin {
             AppendOrigin::Client { protocol, verification } => {
-                let sequence = self.producers.check(header);
-                if let Ok(SequenceCheck::Duplicate(batch)) = sequence {
+                // A duplicate appends nothing, so it needs no open or verified transaction.
+                let sequence_check = self.producers.check(header);
+                if let Ok(SequenceCheck::Duplicate(batch)) = sequence_check {
                     return Ok(Append::Duplicate { batch, leader_epoch });
                 }
+
+                // The transaction's errors take precedence over those of the sequence check.
                 if is_transactional {
                     self.check_transaction(header, producer(), protocol, verification)?;
                     self.check_first_sequence(header, protocol)?;
                 }
-                sequence?;
+                sequence_check?;
             }
             AppendOrigin::Coordinator { protocol, verification } if is_transactional => {
                 self.check_transaction(header, producer(), protocol, verification)?;
@@ -68,11 +75,12 @@ impl Replica {
             AppendOrigin::Marker(marker) => marker.check(producer())?,
             AppendOrigin::Coordinator { .. } | AppendOrigin::Admitted => {}
         }
+
         Ok(Append::New { base_offset: self.log.log_end_offset, leader_epoch })
     }
 
-    /// Takes the guard for a producer's verification with its coordinator. `None` if its transaction
-    /// is open in this partition, and needs no verification.
+    /// Takes the guard for a producer's verification with its coordinator. `None` if its
+    /// transaction is open in this partition, and needs no verification.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, INVALID_PRODUCER_EPOCH.
@@ -84,6 +92,7 @@ impl Replica {
         now: Timestamp,
     ) -> Result<Option<VerificationGuard>, ErrorCode> {
         self.leader()?;
+
         let producer = self.producers.transaction_status(producer_id, []);
         if epoch < producer.epoch {
             return Err(ErrorCode::InvalidProducerEpoch);
@@ -91,9 +100,16 @@ impl Replica {
         if producer.is_open_in(epoch) {
             return Ok(None);
         }
-        let last_marker = producer.coordinator_epoch;
+
         let verifications = self.verifications.get_or_insert_default();
-        Ok(Some(verifications.start(producer_id, epoch, first_sequence, last_marker, now)))
+        let guard = verifications.start(
+            producer_id,
+            epoch,
+            first_sequence,
+            producer.coordinator_epoch,
+            now,
+        );
+        Ok(Some(guard))
     }
 
     /// Checks that a transactional batch continues an open transaction, or starts a verified one.
@@ -113,18 +129,26 @@ impl Replica {
         if producer.is_open_in(header.producer_epoch) {
             return Ok(());
         }
+
+        // The batch would open a transaction, which the coordinator must have confirmed (KIP-890).
         let Some(guard) = verification.filter(|_| header.has_producer_id()) else {
             return Err(ErrorCode::InvalidTxnState);
         };
-        let status = self.verifications.as_ref().map(|it| it.status(header.producer_id, guard));
-        let is_voided = match status.unwrap_or(GuardStatus::Voided) {
-            // The retry verifies again.
+
+        // A marker since that confirmation, written or only queued, may have ended the transaction.
+        let status = match &self.verifications {
+            Some(verifications) => verifications.status(header.producer_id, guard),
+            None => GuardStatus::Voided,
+        };
+        let is_voided = match status {
+            // The client retries after this error, and the retry is verified again.
             GuardStatus::Dropped => return Err(ErrorCode::NotLeaderOrFollower),
             GuardStatus::Voided => true,
             GuardStatus::Valid => producer.has_queued_marker,
         };
         let is_voided = is_voided && !bug!(VerificationSurvivesMarker);
         sometimes!("a marker overtakes a verified batch", is_voided);
+
         if protocol.is_v2() && (is_voided || producer.is_open) {
             // This transaction's own marker would have bumped the epoch. So the marker that voided
             // the guard, or that is still missing, is the previous transaction's (KAFKA-18575).
@@ -145,12 +169,13 @@ impl Replica {
         if self.producers.contains(producer_id) {
             return Ok(());
         }
-        let is_out_of_order = match protocol.is_v2() {
-            true => base_sequence != Sequence(0),
-            false => self
-                .verifications
-                .as_ref()
-                .is_some_and(|it| it.has_earlier_batch(producer_id, producer_epoch, base_sequence)),
+
+        let is_out_of_order = if protocol.is_v2() {
+            base_sequence != Sequence(0)
+        } else {
+            self.verifications.as_ref().is_some_and(|verifications| {
+                verifications.has_earlier_batch(producer_id, producer_epoch, base_sequence)
+            })
         };
         if is_out_of_order { Err(ErrorCode::OutOfOrderSequenceNumber) } else { Ok(()) }
     }

@@ -26,6 +26,7 @@ impl Replica {
         let is_same = leader == Some(position.leader)
             && self.leader_epoch == position.leader_epoch
             && self.truncations == position.truncations;
+
         self.admit(Operation::Replicate).is_ok()
             && (is_same || bug!(AppendStaleFetchResponse))
             && self.log.log_end_offset == position.offset

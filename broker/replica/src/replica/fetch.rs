@@ -32,14 +32,16 @@ pub struct Fetch {
 #[derive(Clone, Copy, Debug)]
 pub struct Served {
     pub bounds: ReadBounds,
-    /// The epoch and its end offset at which the fetcher's log diverges (KIP-595). It then gets no records.
+    /// The epoch and its end offset at which the fetcher's log diverges (KIP-595). It then gets no
+    /// records.
     pub diverging: Option<(LeaderEpoch, Offset)>,
-    /// The offset that now counts as the follower's log end, and the result of that.
+    /// The offset that now counts as the follower's log end, and the advance that this caused.
     pub acknowledged: Option<(Offset, Option<Advance>)>,
 }
 
 impl Replica {
-    /// Checks a consumer's fetch. `leader_high_watermark` is the one in the leader's latest response to a follower.
+    /// Checks a consumer's fetch. On a follower, `leader_high_watermark` comes from the leader's
+    /// latest fetch response.
     pub fn serve_consumer(
         &self,
         fetch: &Fetch,
@@ -51,10 +53,13 @@ impl Replica {
         if self.is_cut_off() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if fetch.served_by != ServedBy::InSyncReplica || self.leader().is_ok() {
+
+        let is_follower_read = fetch.served_by == ServedBy::InSyncReplica && self.leader().is_err();
+        if !is_follower_read {
             return self.serve(fetch, |epoch| self.epoch_end_offset_for_client(epoch, epochs));
         }
-        // Only the leader can report a divergence: a follower does not know the epochs without records.
+
+        // Only the leader can report a divergence: a follower doesn't know epochs without records.
         let mut bounds = self.read_bounds(fetch.isolation);
         bounds.check_on_follower(fetch.offset, leader_high_watermark)?;
         if bug!(FollowerServesBeyondHighWatermark) {
@@ -63,8 +68,9 @@ impl Replica {
         Ok(Served { bounds, diverging: None, acknowledged: None })
     }
 
-    /// Checks a replica's fetch. With a `sender`, and a time after which it certainly sent the request, the fetch
-    /// offset acknowledges the records before it. `skips_tiered` is as for [`tiering::follower_start`].
+    /// Checks a replica's fetch. With a `sender`, the fetch offset acknowledges the records before
+    /// it. `sender` includes a time after which the request was certainly sent, if one is known.
+    /// `skips_tiered` is as for [`tiering::follower_start`].
     pub fn serve_follower(
         &mut self,
         fetch: &Fetch,
@@ -78,6 +84,8 @@ impl Replica {
             self.check_leader_epoch(fetch.current_leader_epoch)?;
         }
         self.admit(Operation::Read(fetch.served_by))?;
+
+        // A follower copies only the local log, so it may have to restart after the remote log.
         let log = FollowerLog {
             offsets: fetch.log_start_offset..fetch.offset,
             last_epoch: fetch.last_fetched_epoch,
@@ -87,28 +95,34 @@ impl Replica {
             FollowerStart::Restart(_) => return Err(ErrorCode::OffsetMovedToTieredStorage),
             FollowerStart::Wait => return Err(ErrorCode::ReplicaNotAvailable),
         }
+
         let end_of = |epoch| {
-            Ok(if checks_epochs {
-                self.epoch_end_offset(epoch, epochs)
+            if checks_epochs {
+                Ok(self.epoch_end_offset(epoch, epochs))
             } else {
-                (epoch, fetch.offset)
-            })
+                Ok((epoch, fetch.offset))
+            }
         };
         let served = self.serve(fetch, end_of)?;
         let Some((Follower { broker, epoch }, sent_after)) = sender else { return Ok(served) };
+
+        // A diverging fetch acknowledges nothing. A mirror remembers the truncation, because a
+        // delayed fetch from before it may no longer diverge, and must not count either.
         if let Some((_, end)) = served.diverging {
-            self.mirror
-                .iter_mut()
-                .for_each(|it| it.follower_diverged(broker, end, fetch.offset, now));
+            if let Some(mirror) = &mut self.mirror {
+                mirror.follower_diverged(broker, end, fetch.offset, now);
+            }
             return Ok(served);
         }
-        if self
-            .mirror()
-            .is_some_and(|it| it.may_precede_truncation(broker, fetch.offset, sent_after, now))
+        if let Some(mirror) = self.mirror()
+            && mirror.may_precede_truncation(broker, fetch.offset, sent_after, now)
         {
             return Ok(served);
         }
-        // An empty log of a tiered partition may start at the tiered offset, above this one's start.
+
+        // Leader epochs cannot show a divergence between logs with no record in common. Exempt are
+        // electable replicas, whose committed records match, and an empty log of a tiered
+        // partition, which may start at the tiered offset, above this log's start.
         let is_tiered_start = self.tier.is_some() && log.offsets.is_empty();
         if !self.electable.contains(&broker)
             && !is_tiered_start
@@ -116,11 +130,15 @@ impl Replica {
         {
             return Ok(Served { diverging: Some((log.last_epoch, end)), ..served });
         }
-        // Count the fetch offset only now that the follower's log is known not to diverge (KAFKA-8400).
+
+        // The fetch offset counts only now that the log is known not to diverge (KAFKA-8400).
         let offset = self.producers.acknowledged_offset(fetch.offset, self.high_watermark);
         let advance = self.follower_fetched(broker, epoch, offset, now)?;
-        sent_after.into_iter().for_each(|at| self.follower_confirmed(broker, at));
+        if let Some(sent_after) = sent_after {
+            self.follower_confirmed(broker, sent_after);
+        }
         self.update_follower_log_start_offset(broker, fetch.log_start_offset);
+
         Ok(Served { acknowledged: Some((offset, advance)), ..served })
     }
 
@@ -135,27 +153,27 @@ impl Replica {
             diverging: None,
             acknowledged: None,
         };
+
         if fetch.last_fetched_epoch >= LeaderEpoch(0) {
             let (epoch, end) = end_of(fetch.last_fetched_epoch)?;
+            // This log cannot determine where the fetcher's last epoch ends.
             if epoch < LeaderEpoch(0) {
                 return Err(ErrorCode::OffsetOutOfRange);
             }
+
+            // The fetcher has an epoch that this log lacks, or more records of it (KIP-595).
             if epoch < fetch.last_fetched_epoch || end < fetch.offset {
                 return Ok(Served { diverging: Some((epoch, end)), ..served });
             }
         }
-        served.bounds.check(fetch.offset).map(|()| served)
+
+        served.bounds.check(fetch.offset)?;
+        Ok(served)
     }
 
     /// As the leader: whether a follower with this log can fetch from the local log.
     pub fn follower_start(&self, follower: &FollowerLog, skips_tiered: bool) -> FollowerStart {
-        self.tier().map_or(FollowerStart::Continue, |tier| {
-            tiering::follower_start(
-                follower,
-                self.log.log_start_offset,
-                tier.confirmed(),
-                skips_tiered,
-            )
-        })
+        let Some(tier) = self.tier() else { return FollowerStart::Continue };
+        tiering::follower_start(follower, self.log.log_start_offset, tier.confirmed(), skips_tiered)
     }
 }

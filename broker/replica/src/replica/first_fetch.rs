@@ -9,14 +9,15 @@ use super::*;
 
 impl Replica {
     /// Checks the offsets of a follower's log, whose last epoch shows no divergence. Returns the
-    /// offset to report as the end of the diverging epoch, if the follower must discard its records.
+    /// offset to report as the end of the diverging epoch, if the follower must discard its
+    /// records.
     ///
     /// The caller skips this for a member of the ISR or the ELR. Its committed records are known to
     /// match, and its log must not become shorter than the high watermark.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE if the follower must restart
-    /// an empty log.
+    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE if the follower must
+    /// restart an empty log.
     pub(super) fn check_first_fetch(
         &self,
         broker: BrokerId,
@@ -27,6 +28,7 @@ impl Replica {
         if has_fetched || follower_log.start < Offset(0) {
             return Ok(None);
         }
+
         let start = self.log.log_start_offset;
         if follower_log.is_empty() && follower_log.end > start {
             // After an unclean election, this log may have other records at the offsets that the
@@ -34,6 +36,7 @@ impl Replica {
             sometimes!("an empty follower is ahead of its leader's log start");
             return Err(ErrorCode::OffsetOutOfRange);
         }
+
         // The follower's records may be a deposed leader's uncommitted ones. They would stay in its
         // producer state, and return if it lost its log start offset in a crash.
         let is_deleted_here = !follower_log.is_empty() && follower_log.end == start;

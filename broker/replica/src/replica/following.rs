@@ -19,19 +19,23 @@ pub struct FetchPosition {
 }
 
 impl Replica {
-    /// The position of a follower's next fetch. `None` without a leader, during a truncation, or if the log
-    /// must be synced first because a fetch acknowledges records.
+    /// The position of a follower's next fetch. `None` without a leader, during a truncation, or if
+    /// the log must be synced first because a fetch acknowledges records.
     #[must_use]
     pub fn fetch_position(&self) -> Option<FetchPosition> {
         let Role::Follower { leader: Some(leader) } = self.role else { return None };
         self.admit(Operation::Replicate).ok()?;
+
         let offset = self.log.log_end_offset;
-        let (leader_epoch, high_watermark) = (self.leader_epoch, self.high_watermark);
-        (self.acknowledged_end() >= offset).then_some(FetchPosition {
+        if self.acknowledged_end() < offset {
+            return None;
+        }
+
+        Some(FetchPosition {
             leader,
-            leader_epoch,
+            leader_epoch: self.leader_epoch,
             offset,
-            high_watermark,
+            high_watermark: self.high_watermark,
             truncations: self.truncations,
         })
     }

@@ -7,14 +7,16 @@ impl Replica {
     /// inputs changed. Returns the visible offsets if they differ from `before`.
     pub(super) fn maybe_increment_high_watermark(&mut self, before: Advance) -> Option<Advance> {
         if let Role::Leader(leader) = &self.role {
+            // With `flush.messages=1`, the leader's own copy counts only as far as it is synced.
+            let local_end = self.acknowledged_end();
             let min_insync_replicas = self.config.min_insync_replicas;
-            if let Some(end) =
-                leader.high_watermark_candidate(self.acknowledged_end(), min_insync_replicas)
+            if let Some(candidate) = leader.high_watermark_candidate(local_end, min_insync_replicas)
             {
-                self.raise_high_watermark(end);
+                self.raise_high_watermark(candidate);
             }
         }
         self.assert_invariants();
+
         let after = self.visible_offsets();
         (after != before).then_some(after)
     }
@@ -25,14 +27,19 @@ impl Replica {
         if !matches!(self.role, Role::Follower { .. }) {
             return None;
         }
+
         if let Some(copy) = &mut self.initial_copy {
             copy.update(self.log.log_end_offset, high_watermark);
         }
+
+        // A follower that is catching up doesn't have all committed records yet.
         let before = self.visible_offsets();
         self.raise_high_watermark(high_watermark.min(self.log.log_end_offset));
         self.maybe_increment_high_watermark(before)
     }
 
+    /// The offsets that bound consumers' reads. Captured before a change, they show if it moved
+    /// them.
     pub(super) fn visible_offsets(&self) -> Advance {
         Advance {
             high_watermark: self.high_watermark,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::{CommittedIsr, IsrProposal};
+use crate::{CommittedIsr, IsrProposal, leader::LagLimit};
 
 impl Replica {
     /// Records a follower's fetch, which acknowledges everything before `fetch_offset`. The caller
@@ -20,28 +20,32 @@ impl Replica {
         now: Duration,
     ) -> Result<Option<Advance>, ErrorCode> {
         let before = self.visible_offsets();
+
         self.leader()?;
         let end = self.log.log_end_offset;
         if fetch_offset > end {
             return Err(ErrorCode::OffsetOutOfRange);
         }
+
         let active = Arc::clone(&self.active);
         let leader = self.leader_mut()?;
         leader.update_follower_fetch_state(broker, broker_epoch, fetch_offset, end, now)?;
+
+        // The high watermark must not wait for a follower that the controller would reject.
         leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &active));
         Ok(self.maybe_increment_high_watermark(before))
     }
 
-    /// Records that a fetch which [`Replica::follower_fetched`] accepted was sent after `sent_after`.
-    /// That confirms the leadership as of that time.
+    /// Records that a fetch which [`Replica::follower_fetched`] accepted was sent after
+    /// `sent_after`. That confirms the leadership as of that time.
     pub fn follower_confirmed(&mut self, broker: BrokerId, sent_after: Duration) {
         if let Ok(leader) = self.leader_mut() {
             leader.confirm(broker, sent_after);
         }
     }
 
-    /// Whether a follower is in the ISR and at the log end. Until either changes, its fetches change
-    /// only its fetch times, and [`Replica::idle_follower_fetched`] may record them later.
+    /// Whether a follower is in the ISR and at the log end. Until either changes, its fetches
+    /// change only its fetch times, and [`Replica::idle_follower_fetched`] may record them later.
     #[must_use]
     pub fn is_follower_idle(&self, broker: BrokerId) -> bool {
         self.leader().is_ok_and(|leader| leader.is_follower_idle(broker, self.log.log_end_offset))
@@ -61,9 +65,10 @@ impl Replica {
         }
     }
 
-    /// A follower reports that it cannot append at an offset, as when its disk is full. Until it makes progress,
-    /// [`Replica::isr_change`] treats it as lagging. The high watermark still waits for an ISR member until the
-    /// controller has committed the shrink, so a false or late report loses nothing.
+    /// Records that a follower cannot append at `offset`, as when its disk is full. Until it makes
+    /// progress, [`Replica::isr_change`] treats it as lagging. The high watermark still waits for
+    /// an ISR member until the controller has committed the shrink, so a false or late report
+    /// loses nothing.
     pub fn follower_stalled(
         &mut self,
         broker: BrokerId,
@@ -94,13 +99,15 @@ impl Replica {
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         let leader = self.leader()?;
-        // A replica that can be elected without the new start would serve the deleted records again.
-        let counts = |id: &BrokerId| {
-            self.active.contains_key(id)
-                || (self.damage.is_protected() && self.electable.contains(id))
+
+        // A replica that can be elected without the new start would serve deleted records again.
+        let must_wait_for = |broker: &BrokerId| {
+            self.active.contains_key(broker)
+                || (self.damage.is_protected() && self.electable.contains(broker))
         };
+
         Ok(leader
-            .follower_log_start_offsets(counts)
+            .follower_log_start_offsets(must_wait_for)
             .chain(self.tier().and_then(Tier::low_watermark))
             .fold(self.log.log_start_offset, Offset::min))
     }
@@ -108,25 +115,24 @@ impl Replica {
     /// Whether a follower qualifies for the ISR, so that [`Replica::isr_change`] would add it.
     #[must_use]
     pub fn needs_expand_isr(&self, broker: BrokerId) -> bool {
-        let leader = self.leader();
-        leader
-            .is_ok_and(|leader| leader.needs_expand_isr(broker, self.high_watermark, &self.active))
+        let Ok(leader) = self.leader() else { return false };
+        leader.needs_expand_isr(broker, self.high_watermark, &self.active)
     }
 
     /// Whether any follower qualifies for the ISR.
     #[must_use]
     pub fn any_follower_needs_expand_isr(&self) -> bool {
-        let leader = self.leader();
-        leader.is_ok_and(|leader| {
-            leader.any_follower_needs_expand_isr(self.high_watermark, &self.active)
-        })
+        let Ok(leader) = self.leader() else { return false };
+        leader.any_follower_needs_expand_isr(self.high_watermark, &self.active)
     }
 
-    /// Updates the set of active brokers. Those with a damaged replica join the ISR only if writes need them.
+    /// Updates the set of active brokers. A broker with a damaged replica counts as inactive,
+    /// unless writes need it in the ISR.
     pub fn update_active_brokers(&mut self, mut active: Arc<ActiveBrokers>) -> Option<Advance> {
         for broker in self.damage.kept_out_of_isr(self.config.min_insync_replicas) {
             Arc::make_mut(&mut active).remove(broker);
         }
+
         let before = self.visible_offsets();
         if let Role::Leader(leader) = &mut self.role {
             leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &active));
@@ -144,18 +150,22 @@ impl Replica {
     ) -> Option<Advance> {
         let before = self.visible_offsets();
         let end = self.log.log_end_offset;
+        let lag_limit = LagLimit { now, lag_time_max };
+
         if let Role::Leader(leader) = &mut self.role {
             leader.remove_isr_candidates(|leader, broker| {
-                leader.is_follower_out_of_sync(broker, end, (now, lag_time_max))
+                leader.is_follower_out_of_sync(broker, end, lag_limit)
             });
         }
         self.maybe_increment_high_watermark(before)
     }
 
-    /// False if neither [`Replica::isr_change`] nor [`Replica::expire_isr_candidates`] has an effect at any later time.
+    /// Whether the periodic ISR checks must visit this replica. If not, time alone cannot give
+    /// [`Replica::isr_change`] or [`Replica::expire_isr_candidates`] an effect.
     #[must_use]
     pub fn needs_isr_checks(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if !leader.is_isr_settled(self.log.log_end_offset) || self.recovery_end(leader).is_some())
+        let Role::Leader(leader) = &self.role else { return false };
+        !leader.is_isr_settled(self.log.log_end_offset) || self.recovery_end(leader).is_some()
     }
 
     /// The ISR change to propose: a shrink by lagging followers and an expansion by caught-up ones.
@@ -163,24 +173,31 @@ impl Replica {
     #[must_use]
     pub fn isr_change(&self, now: Duration, lag_time_max: Duration) -> Option<IsrProposal> {
         let leader = self.leader().ok()?;
-        let (end, high_watermark) = (self.log.log_end_offset, self.high_watermark);
+
+        let lag_limit = LagLimit { now, lag_time_max };
         let isr = leader
-            .target_isr(end, high_watermark, &self.active, (now, lag_time_max))
+            .target_isr(self.log.log_end_offset, self.high_watermark, &self.active, lag_limit)
             .or_else(|| self.recovery_end(leader))?;
+
         let partition_epoch = self.partition_epoch()?;
         Some(IsrProposal { isr, leader_epoch: self.leader_epoch, partition_epoch })
     }
 
-    /// The ISR with which the leader of a tiered partition ends its recovery (KIP-704), without waiting for a follower.
-    /// Until then the partition counts as offline, and each later election waits for the store.
+    /// The ISR with which the leader of a tiered partition ends its recovery (KIP-704), without
+    /// waiting for a follower. Until then the partition counts as offline, and each later election
+    /// waits for the object store.
     fn recovery_end(&self, leader: &Leader) -> Option<BTreeMap<BrokerId, BrokerEpoch>> {
-        let is_recovering = self.assignment().is_some_and(|it| it.is_recovering);
-        (self.tier.is_some() && is_recovering && !leader.has_pending_isr())
-            .then(|| [(self.local, BrokerEpoch(-1))].into())
+        let is_recovering = self.assignment().is_some_and(|assignment| assignment.is_recovering);
+        if self.tier.is_none() || !is_recovering || leader.has_pending_isr() {
+            return None;
+        }
+
+        // The caller fills in the leader's broker epoch.
+        Some(BTreeMap::from([(self.local, BrokerEpoch(-1))]))
     }
 
-    /// Takes in the ISR of an AlterPartition response, ahead of the metadata image that will contain it.
-    /// The caller runs [`Replica::update_role`] next.
+    /// Records the ISR of an AlterPartition response, ahead of the metadata image that will contain
+    /// it. The caller runs [`Replica::update_role`] next.
     pub fn isr_committed(
         &mut self,
         proposal: &IsrProposal,
@@ -189,9 +206,11 @@ impl Replica {
         if committed.is_unchanged(proposal) {
             return self.isr_rejected(proposal.leader_epoch, proposal.partition_epoch);
         }
-        self.receive(
-            committed.early_assignment(self.assignment()?, self.effective_min_insync_replicas())?,
-        );
+
+        // Without an early assignment, the proposal stays pending until the image arrives.
+        let current = self.assignment()?;
+        let early = committed.early_assignment(current, self.effective_min_insync_replicas())?;
+        self.receive(early);
         None
     }
 

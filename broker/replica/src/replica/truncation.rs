@@ -12,8 +12,8 @@ pub enum Truncation {
 }
 
 impl Truncation {
-    /// The truncation for a fetch response with a diverging epoch (KIP-595). `leader_end` and `own_end`
-    /// are as for [`truncation_offset`]. `None` if it would remove nothing.
+    /// The truncation for a fetch response with a diverging epoch (KIP-595). `leader_end` and
+    /// `own_end` are as for [`truncation_offset`]. `None` if it would remove nothing.
     #[must_use]
     pub fn for_diverging_epoch(
         log: LogOffsets,
@@ -22,35 +22,40 @@ impl Truncation {
         leader_log_start_offset: Offset,
     ) -> Option<Self> {
         let offset = truncation_offset(leader_end, own_end, log.log_end_offset);
-        // Records that either log has deleted cannot be shown to match, so they must not stay in the
-        // segments or in the producer state.
+
+        // An empty log can diverge only in its last epoch, which the truncation removes.
+        if offset >= log.log_end_offset && !log.is_empty() {
+            return None;
+        }
+
+        // Records that either log has deleted cannot be shown to match, so they must not stay in
+        // the segments or in the producer state.
         let keeps_start = offset == log.log_start_offset && offset >= leader_log_start_offset;
         let is_comparable = offset > log.log_start_offset.max(leader_log_start_offset);
-        // An empty log can diverge only in its last epoch, which the truncation removes.
-        (offset < log.log_end_offset || log.is_empty()).then_some(
-            match keeps_start || is_comparable {
-                true => Self::To(offset),
-                false => Self::FullyAndStartAt(offset.max(leader_log_start_offset)),
-            },
-        )
+        if keeps_start || is_comparable {
+            Some(Self::To(offset))
+        } else {
+            Some(Self::FullyAndStartAt(offset.max(leader_log_start_offset)))
+        }
     }
 
     /// The truncation for a fetched batch that starts before the fetch offset (KAFKA-6975).
     ///
-    /// After DeleteRecords the leader's log can start inside a batch. A follower that is empty, or has
-    /// only records that the leader deleted, restarts at that batch. `None` for any other follower.
+    /// After DeleteRecords the leader's log can start inside a batch. A follower that is empty, or
+    /// has only records that the leader deleted, restarts at that batch. `None` for any other
+    /// follower.
     #[must_use]
     pub fn for_overlapping_batch(
         log: LogOffsets,
         base_offset: Offset,
         leader_log_start_offset: Offset,
     ) -> Option<Self> {
-        (log.is_empty() || log.log_end_offset <= leader_log_start_offset)
-            .then_some(Self::FullyAndStartAt(base_offset))
+        let has_nothing_to_keep = log.is_empty() || log.log_end_offset <= leader_log_start_offset;
+        has_nothing_to_keep.then_some(Self::FullyAndStartAt(base_offset))
     }
 
-    /// The truncation for OFFSET_OUT_OF_RANGE. `None` if the follower should fetch again: the leader
-    /// should then report the diverging epoch.
+    /// The truncation for OFFSET_OUT_OF_RANGE. `None` if the follower should fetch again: the
+    /// leader should then report the diverging epoch.
     #[must_use]
     pub fn for_out_of_range(log: LogOffsets, leader_log_start_offset: Offset) -> Option<Self> {
         let is_behind = log.log_end_offset < leader_log_start_offset;
@@ -60,10 +65,10 @@ impl Truncation {
 
     /// The truncation to perform instead, if the log is compacted.
     ///
-    /// Only an unclean election truncates below the high watermark. Compaction may then have dropped
-    /// records in favor of ones that are now truncated, while the leader still has the dropped ones. So
-    /// the whole log is fetched again. That also holds if only the active segment is truncated, since
-    /// it may have been copied from a leader that had compacted it.
+    /// Only an unclean election truncates below the high watermark. Compaction may then have
+    /// dropped records in favor of ones that are now truncated, while the leader still has the
+    /// dropped ones. So the whole log is fetched again. That also holds if only the active segment
+    /// is truncated, since it may have been copied from a leader that had compacted it.
     #[must_use]
     pub fn of_compacted_log(self, log_start_offset: Offset, high_watermark: Offset) -> Self {
         match self {
@@ -76,8 +81,9 @@ impl Truncation {
 
     /// The offset from which records that may have been acknowledged are lost, if any are.
     ///
-    /// Records that the leader's retention deleted are not lost. While the partition recovers from an
-    /// unclean election the whole log counts: after a crash, the high watermark may understate the commit.
+    /// Records that the leader's retention deleted are not lost. While the partition recovers from
+    /// an unclean election the whole log counts: after a crash, committed records may lie above
+    /// the high watermark.
     #[must_use]
     pub fn first_lost_offset(
         self,
@@ -95,7 +101,11 @@ impl Replica {
     /// Records that a follower's log was truncated. `producers` is rebuilt from the remaining log.
     pub fn truncated(&mut self, log: LogOffsets, producers: ProducerStates) {
         assert!(!matches!(self.role, Role::Leader(_)), "a leader must not truncate");
+
+        // The new count makes the responses to fetches in flight stale.
         self.truncations += 1;
+
+        // This is the only place where the high watermark can decrease.
         self.log = log;
         self.high_watermark = self.high_watermark.min(log.log_end_offset).max(log.log_start_offset);
         self.set_producers(producers);
@@ -103,22 +113,24 @@ impl Replica {
     }
 }
 
-/// The offset to which a follower truncates. `(epoch, end)` is the leader's diverging epoch: its
-/// largest epoch not above the follower's last, with that epoch's end offset. `own` is the same
-/// lookup for `epoch` in the follower's log.
+/// The offset to which a follower truncates. `leader_epoch` and `leader_end` are the diverging
+/// epoch: the leader's largest epoch not above the follower's last, with that epoch's end offset.
+/// `own` is the same lookup for `leader_epoch` in the follower's log.
 ///
 /// If the follower lacks that epoch, it truncates to the end of its own previous one, since later
 /// records cannot be in the leader's log. The next fetch checks the earlier records.
 #[must_use]
 pub fn truncation_offset(
-    (epoch, end): (LeaderEpoch, Offset),
+    (leader_epoch, leader_end): (LeaderEpoch, Offset),
     own: Option<(LeaderEpoch, Offset)>,
     log_end_offset: Offset,
 ) -> Offset {
     let truncate_to = match own {
-        Some((own_epoch, own_end)) if own_epoch == epoch => own_end.min(end),
+        // Both logs have the epoch, and agree up to the earlier of its two ends.
+        Some((own_epoch, own_end)) if own_epoch == leader_epoch => own_end.min(leader_end),
+        // This log lacks the epoch, so the leader's end offset says nothing about it (KIP-279).
         Some((_, own_end)) => own_end,
-        None => end,
+        None => leader_end,
     };
     truncate_to.min(log_end_offset)
 }
