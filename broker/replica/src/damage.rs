@@ -1,7 +1,8 @@
 //! The records that a replica knows it lacks, and their place in the partition's metadata.
 //!
-//! A replica reports its holes, and the controller takes it out of the ISR. A replica that has lost the end of its
-//! log also takes no role until the metadata shows that. The log itself lists the holes.
+//! A replica reports its holes, and the controller takes it out of the ISR. A replica that has lost
+//! the end of its log also takes no role until the metadata shows that. The log itself lists the
+//! holes.
 
 use std::ops::Range;
 
@@ -22,6 +23,7 @@ enum LostTail {
     Reported(Offsets),
 }
 
+/// A replica's knowledge of its own damage, and of the damage that the metadata lists.
 #[derive(Clone, Debug, Default)]
 pub struct Damage {
     lost_tail: Option<LostTail>,
@@ -31,20 +33,23 @@ pub struct Damage {
     no_copy: Vec<Offsets>,
     /// The ranges that the operator has given up.
     discarded: Vec<Offsets>,
-    /// The holes that the metadata lists from before the log was opened, until they are checked again.
+    /// The holes that the metadata lists from before the log was opened, until they are checked
+    /// again.
     unchecked: Option<Vec<ReplicaDamage>>,
     damaged_replicas: Vec<BrokerId>,
-    /// Those of them that may not join the ISR even while it is below its minimum.
+    /// The damaged replicas that may not join the ISR even while it is below its minimum.
     barred_replicas: Vec<BrokerId>,
+    /// The size of the ISR in the metadata; 0 while no replica is damaged.
     isr_size: usize,
     /// The committed records that the leader lacks, until the next leader.
     missing_on_leader: Option<Offsets>,
-    /// Whether the log has intact batches after a torn write, which the other replicas may be able to fill in.
+    /// Whether the log has intact batches after a torn write, which the other replicas may be able
+    /// to fill in.
     is_undecided: bool,
     /// The free space that the repair waits for, in bytes.
     space_needed: Option<u64>,
     write_errors: WriteErrors,
-    /// Set while this is [`Partition::replica_to_verify`]: whether it has done so.
+    /// Whether the log has been scrubbed. `None` unless this is [`Partition::replica_to_verify`].
     is_verified: Option<bool>,
     /// See [`Partition::protected_from`].
     protected_from: LeaderEpoch,
@@ -53,42 +58,60 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Takes in the findings of opening the log.
+    /// Records the findings of opening the log.
     pub fn opened(&mut self, lost_tail: Option<Offsets>, committed_end: Offset) {
         self.lost_tail =
             lost_tail.filter(|_| !bug!(ShortLogStaysEligible)).map(LostTail::Unreported);
         self.committed_end = Some(committed_end);
     }
 
-    /// Takes in the damage that the metadata lists. The first call returns the ranges to check again.
+    /// Applies the damage that the metadata lists. The first call returns the ranges to check
+    /// again.
     pub(crate) fn apply_metadata(
         &mut self,
         local: BrokerId,
         listed: &Partition,
         compares_logs: bool,
     ) -> Option<Vec<Offsets>> {
-        let own = || listed.damage.iter().filter(move |it| it.broker == local);
         self.damaged_replicas =
             listed.replicas.iter().copied().filter(|id| listed.is_damaged(*id)).collect();
         self.barred_replicas =
             listed.replicas.iter().copied().filter(|id| listed.is_barred_from_isr(*id)).collect();
         self.isr_size = if self.damaged_replicas.is_empty() { 0 } else { listed.isr.len() };
-        (self.lossy_epoch, self.protected_from) = (listed.lossy_epoch, listed.protected_from);
-        self.missing_on_leader.take_if(|_| !listed.is_protected());
-        self.is_verified = (listed.replica_to_verify() == Some(local)).then(|| self.is_verified());
-        let is_listed = match compares_logs {
-            true => own().any(|it| it.kind == DamageKind::LostTail),
+
+        self.lossy_epoch = listed.lossy_epoch;
+        self.protected_from = listed.protected_from;
+        // Without protection, the refusal of a leader cannot be reported to the controller.
+        if !listed.is_protected() {
+            self.missing_on_leader = None;
+        }
+
+        // A finished scrub counts for as long as the reassignment waits for this replica.
+        let must_verify = listed.replica_to_verify() == Some(local);
+        self.is_verified = must_verify.then_some(self.is_verified());
+
+        // A lost tail counts as reported only once the replica is outside the ISR and the ELR.
+        // Until then it could be elected as a complete replica.
+        let own_damage = || listed.damage.iter().filter(move |damage| damage.broker == local);
+        let is_listed = if compares_logs {
+            own_damage().any(|damage| damage.kind == DamageKind::LostTail)
+        } else {
             // A lower `metadata.version` has only the report of a lost directory.
-            false => listed.directory(local) == Some(DirectoryId::LOST),
+            listed.directory(local) == Some(DirectoryId::LOST)
         };
         let is_known = is_listed && !listed.is_electable(local);
         if is_known && let Some(LostTail::Unreported(offsets)) = &self.lost_tail {
             self.lost_tail = Some(LostTail::Reported(offsets.clone()));
         }
-        self.unchecked.is_none().then(|| {
-            let holes = own().filter(|it| it.kind.is_hole()).copied().collect();
-            self.unchecked.insert(holes).iter().map(|it| it.start_offset..it.end_offset).collect()
-        })
+
+        // The holes in the first image were reported before the log was opened.
+        if self.unchecked.is_some() {
+            return None;
+        }
+        let holes: Vec<_> = own_damage().filter(|damage| damage.kind.is_hole()).copied().collect();
+        let ranges = holes.iter().map(|hole| hole.start_offset..hole.end_offset).collect();
+        self.unchecked = Some(holes);
+        Some(ranges)
     }
 
     /// Whether the log has lost its end, and the controller does not know yet.
@@ -101,13 +124,15 @@ impl Damage {
         self.is_verified == Some(false)
     }
 
-    /// Whether that scrub is complete.
+    /// Whether the scrub that a reassignment waits for is complete.
     pub fn is_verified(&self) -> bool {
         self.is_verified == Some(true)
     }
 
     pub fn finish_verification(&mut self) {
-        self.is_verified = self.is_verified.and(Some(true));
+        if self.needs_verification() {
+            self.is_verified = Some(true);
+        }
     }
 
     /// The replicas that the metadata lists as damaged.
@@ -135,7 +160,8 @@ impl Damage {
         epoch < self.protected_from
     }
 
-    /// Stops following the leader, which lacks these committed records. The controller then compares the logs.
+    /// Stops following the leader, which lacks these committed records. The controller then
+    /// compares the logs.
     pub fn refuse_leader(&mut self, missing: Offsets) {
         self.missing_on_leader = Some(missing);
     }
@@ -164,73 +190,94 @@ impl Damage {
         &mut self.write_errors
     }
 
+    /// Whether a leader that may lack records was elected after this epoch.
     pub(crate) fn precedes_lossy_election(&self, epoch: LeaderEpoch) -> bool {
         epoch < self.lossy_epoch
     }
 
-    /// The highest offset that is known to be committed. The high watermark was clamped to the log.
+    /// The highest offset that is known to be committed. It may exceed the high watermark, which
+    /// was clamped to the log when that was opened.
     pub fn committed_end(&self, high_watermark: Offset) -> Offset {
         self.committed_end.map_or(high_watermark, |end| end.max(high_watermark))
     }
 
-    /// From here on, that leader's log defines the committed records.
+    /// Records that the partition has a leader, whose log defines the committed records from now
+    /// on.
     pub(crate) fn leader_known(&mut self, is_new_epoch: bool) {
-        self.missing_on_leader.take_if(|_| is_new_epoch);
+        if is_new_epoch {
+            self.missing_on_leader = None;
+        }
         self.committed_end = None;
     }
 
     /// Ends a reported loss, and returns it, if the log has its records up to `committed` again.
     pub(crate) fn end_lost_tail(&mut self, log_end: Offset, committed: Offset) -> Option<Offsets> {
         let Some(LostTail::Reported(lost)) = self.lost_tail.clone() else { return None };
-        self.lost_tail.take_if(|_| log_end >= committed.min(lost.end)).map(|_| lost)
+        if log_end < committed.min(lost.end) {
+            return None;
+        }
+
+        self.lost_tail = None;
+        Some(lost)
     }
 
     /// The ranges for a ReportLogs request.
     pub fn report(&self, broker: BrokerId, holes: &[Offsets]) -> Vec<ReplicaDamage> {
-        let tail = self
-            .lost_tail
-            .iter()
-            .map(|(LostTail::Unreported(it) | LostTail::Reported(it))| (it, DamageKind::LostTail));
-        let kind = |hole| {
-            if overlaps(&self.no_copy, hole) {
-                DamageKind::NoCopy
-            } else if self.space_needed.is_some() {
-                DamageKind::NoSpace
-            } else {
-                DamageKind::Hole
-            }
+        let damage = |offsets: &Offsets, kind: DamageKind| ReplicaDamage {
+            broker,
+            start_offset: offsets.start,
+            end_offset: offsets.end,
+            kind,
         };
-        let refused = self.missing_on_leader.iter().map(|it| (it, DamageKind::MissingOnLeader));
-        let unwritable = self
-            .write_errors
-            .retry_after()
-            .map(|_| (&(Offset(0)..Offset(0)), DamageKind::Unwritable));
-        let ranges = tail
-            .chain(refused)
-            .chain(unwritable)
-            .chain(holes.iter().map(|hole| (hole, kind(hole))))
-            .take(DAMAGED_RANGES_MAX);
-        let ranges: Vec<_> = ranges
-            .map(|(it, kind)| ReplicaDamage {
-                broker,
-                start_offset: it.start,
-                end_offset: it.end,
-                kind,
-            })
-            .filter_map(|it| if self.is_protected() { Some(it) } else { it.unprotected() })
-            .collect();
+
+        // The holes come last, so that the limit on ranges leaves out no other kind of damage.
+        let mut ranges = Vec::new();
+        if let Some(LostTail::Unreported(lost) | LostTail::Reported(lost)) = &self.lost_tail {
+            ranges.push(damage(lost, DamageKind::LostTail));
+        }
+        if let Some(missing) = &self.missing_on_leader {
+            ranges.push(damage(missing, DamageKind::MissingOnLeader));
+        }
+        if self.write_errors.retry_after().is_some() {
+            ranges.push(damage(&(Offset(0)..Offset(0)), DamageKind::Unwritable));
+        }
+        ranges.extend(holes.iter().map(|hole| damage(hole, self.kind_of_hole(hole))));
+        ranges.truncate(DAMAGED_RANGES_MAX);
+
+        // A lower `metadata.version` knows fewer kinds of damage.
+        if !self.is_protected() {
+            ranges = ranges.into_iter().filter_map(ReplicaDamage::unprotected).collect();
+        }
+
+        // An empty report would clear the listed holes before they have been checked again.
         if ranges.is_empty() { self.unchecked.clone().unwrap_or_default() } else { ranges }
     }
 
-    /// Stops repeating the holes that the metadata listed, after their check. Returns whether there were any.
+    fn kind_of_hole(&self, hole: &Offsets) -> DamageKind {
+        if overlaps(&self.no_copy, hole) {
+            DamageKind::NoCopy
+        } else if self.space_needed.is_some() {
+            DamageKind::NoSpace
+        } else {
+            DamageKind::Hole
+        }
+    }
+
+    /// Stops reporting the holes that the metadata listed, after their check. Returns whether there
+    /// were any.
     pub fn finish_checks(&mut self) -> bool {
-        self.unchecked.as_mut().is_some_and(|it| !std::mem::take(it).is_empty())
+        // The list stays `Some`, so that the next image does not count as the first.
+        let Some(unchecked) = &mut self.unchecked else { return false };
+        let checked = std::mem::take(unchecked);
+        !checked.is_empty()
     }
 
     /// Records that all other replicas lack a range too. Returns whether that is new.
     pub fn set_no_copy(&mut self, offsets: &Offsets) -> bool {
         let is_new = !offsets.is_empty() && !overlaps(&self.no_copy, offsets);
-        self.no_copy.extend(is_new.then(|| offsets.clone()));
+        if is_new {
+            self.no_copy.push(offsets.clone());
+        }
         is_new
     }
 
@@ -248,19 +295,19 @@ impl Damage {
     }
 
     pub fn is_discarded(&self, offsets: &Offsets) -> bool {
-        self.discarded.iter().any(|it| contains(it, offsets))
+        self.discarded.iter().any(|range| contains(range, offsets))
     }
 
     /// Forgets the decisions about the holes that are gone.
     pub fn holes_changed(&mut self, holes: &[Offsets]) {
         self.space_needed = None;
-        self.no_copy.retain(|it| overlaps(holes, it));
-        self.discarded.retain(|it| overlaps(holes, it));
+        self.no_copy.retain(|range| overlaps(holes, range));
+        self.discarded.retain(|range| overlaps(holes, range));
     }
 }
 
 fn overlaps(ranges: &[Offsets], offsets: &Offsets) -> bool {
-    ranges.iter().any(|it| it.start < offsets.end && offsets.start < it.end)
+    ranges.iter().any(|range| range.start < offsets.end && offsets.start < range.end)
 }
 
 fn contains(outer: &Offsets, inner: &Offsets) -> bool {

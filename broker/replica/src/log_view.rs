@@ -19,14 +19,12 @@ pub struct LogView<'a> {
 
 impl<'a> From<&'a Log> for LogView<'a> {
     fn from(log: &'a Log) -> Self {
+        let config = log.config();
         Self {
             epochs: log.epochs(),
             last_epoch: log.last_epoch(),
             holes: log.holes().map(|hole| hole.offsets).collect(),
-            tombstone_retention_ms: log
-                .config()
-                .compact
-                .then_some(log.config().delete_retention_ms),
+            tombstone_retention_ms: config.compact.then_some(config.delete_retention_ms),
         }
     }
 }

@@ -1,21 +1,39 @@
-//! The state that only a mirror topic's replica has: its source's log start offset, and the truncations that its
-//! followers were sent to.
+//! The state that only a mirror topic's replica has: its source's log start offset, and the
+//! truncations that it has requested of its followers.
 
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use metadata::record::MirrorTopicRecord;
 use protocol::{BrokerId, LeaderEpoch, Offset};
 
-/// How long a fetch may be delayed. A follower without a fetch session cannot prove that its fetch is recent.
+/// How long a fetch may be delayed. A follower without a fetch session cannot prove that its fetch
+/// is recent.
 const FETCH_DELAY_MAX: Duration = Duration::from_secs(120);
 
+/// The mirror state of one replica.
 #[derive(Clone, Debug, Default)]
 pub struct Mirror {
     record: Arc<MirrorTopicRecord>,
-    /// The source's log start offset, as far as the log reaches, and the leader epoch in which that holds.
+    /// The source's log start offset, capped at this log's end, and the local leader epoch in which
+    /// it is valid.
     source_start: Option<(LeaderEpoch, Offset)>,
-    /// The fetch offsets that each follower was told to truncate, and when it was told last.
-    truncated: BTreeMap<BrokerId, (RangeInclusive<Offset>, Duration)>,
+    truncated: BTreeMap<BrokerId, FollowerTruncation>,
+}
+
+/// The recent truncations of one follower.
+#[derive(Clone, Debug)]
+struct FollowerTruncation {
+    /// The fetch offsets that the follower may have used before it truncated.
+    offsets: RangeInclusive<Offset>,
+    /// The time of the last response with a diverging epoch.
+    diverged_at: Duration,
+}
+
+impl FollowerTruncation {
+    /// Whether a fetch from before the truncation may still arrive.
+    fn is_recent(&self, now: Duration) -> bool {
+        now < self.diverged_at + FETCH_DELAY_MAX
+    }
 }
 
 impl Mirror {
@@ -39,7 +57,7 @@ impl Mirror {
         self.source_start.filter(|(epoch, _)| *epoch == leader_epoch).map(|(_, start)| start)
     }
 
-    /// Notes that a follower was told to truncate from `offset` to `end`.
+    /// Records that a follower must truncate from `offset` to `end`.
     pub(crate) fn follower_diverged(
         &mut self,
         follower: BrokerId,
@@ -47,14 +65,22 @@ impl Mirror {
         offset: Offset,
         now: Duration,
     ) {
-        self.truncated.retain(|_, (_, at)| now < *at + FETCH_DELAY_MAX);
-        let earlier = self.truncated.remove(&follower).map(|(offsets, _)| offsets.into_inner());
-        let (first, last) = earlier.unwrap_or((offset, offset));
-        self.truncated.insert(follower, (first.min(end.plus(1))..=last.max(offset), now));
+        self.truncated.retain(|_, truncation| truncation.is_recent(now));
+
+        // A follower may truncate in several steps, and a fetch of any step may be delayed.
+        let earlier = match self.truncated.remove(&follower) {
+            Some(truncation) => truncation.offsets,
+            None => offset..=offset,
+        };
+        let first = end.plus(1).min(*earlier.start());
+        let last = offset.max(*earlier.end());
+        self.truncated
+            .insert(follower, FollowerTruncation { offsets: first..=last, diverged_at: now });
     }
 
-    /// Whether a fetch may precede the follower's truncation, and so must not acknowledge its offset. Unlike any other
-    /// leader, a mirror's appends the same offsets in the same epoch again, so a late fetch no longer diverges.
+    /// Whether a fetch may precede the follower's truncation, and so must not acknowledge its
+    /// offset. Unlike any other leader, a mirror's leader appends the same offsets in the same
+    /// epoch again, so a late fetch no longer diverges.
     pub(crate) fn may_precede_truncation(
         &self,
         follower: BrokerId,
@@ -62,9 +88,9 @@ impl Mirror {
         sent_after: Option<Duration>,
         now: Duration,
     ) -> bool {
-        self.truncated.get(&follower).is_some_and(|(offsets, at)| {
-            offsets.contains(&offset) && sent_after < Some(*at) && now < *at + FETCH_DELAY_MAX
-        })
+        let Some(truncation) = self.truncated.get(&follower) else { return false };
+        let is_certainly_later = sent_after >= Some(truncation.diverged_at);
+        truncation.offsets.contains(&offset) && !is_certainly_later && truncation.is_recent(now)
     }
 }
 

@@ -1,4 +1,5 @@
-//! The state of a tiered replica: its remote log as the leader knows it, and a follower's restart at its end.
+//! The state of a tiered replica: its remote log as the leader knows it, and a follower's restart
+//! at its end.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,18 +15,21 @@ const READ_FAILURE_AGE_MAX: Duration = Duration::from_secs(120);
 const NO_STORE: &str = "the topic is tiered, but this broker has no object store; set \
                         remote.log.storage.system.enable and ottla.remote.storage.url";
 
+/// The tiered storage state of one replica.
 #[derive(Clone, Debug)]
 pub struct Tier {
     log: Arc<RemoteLogRecord>,
     has_store: bool,
-    /// The partition's log start offset. It may be too low, until this replica has loaded the manifest.
+    /// The partition's log start offset. It may be too low, until this replica has loaded the
+    /// manifest.
     log_start_offset: Offset,
     restart: Restart,
     /// Set while this replica leads, or is elected.
     leadership: Option<Leadership>,
 }
 
-/// A follower's restart at the tiered offset, for which it reads a producer snapshot from the bucket.
+/// A follower's restart at the tiered offset, for which it reads a producer snapshot from the
+/// bucket.
 #[derive(Clone, Copy, Debug)]
 enum Restart {
     Idle,
@@ -38,8 +42,10 @@ enum Restart {
 #[derive(Clone, Debug, Default)]
 struct Leadership {
     leader_epoch: LeaderEpoch,
-    /// With whether it is this leader's own, and confirmed.
-    manifest: Option<(Arc<Manifest>, bool)>,
+    /// The manifest that reads use.
+    manifest: Option<Arc<Manifest>>,
+    /// Whether `manifest` is this leader's own, and confirmed.
+    is_confirmed: bool,
     /// The log start offset in the bucket, from which a restore would start.
     confirmed_start: Option<Offset>,
     /// The highest offset of a DeleteRecords request.
@@ -49,7 +55,14 @@ struct Leadership {
     bytes: u64,
     segments: u64,
     problem: Option<String>,
-    read_failure: Option<(Duration, String)>,
+    read_failure: Option<ReadFailure>,
+}
+
+/// The latest read that found an object missing or damaged.
+#[derive(Clone, Debug)]
+struct ReadFailure {
+    at: Duration,
+    error: String,
 }
 
 /// One leader epoch of one remote log. A task changes the replica only while its term lasts.
@@ -96,8 +109,13 @@ pub struct TierStatus {
 
 impl Tier {
     pub(crate) fn new(log: &Arc<RemoteLogRecord>) -> Self {
-        let (log, log_start_offset) = (Arc::clone(log), Offset(0));
-        Self { log, has_store: false, log_start_offset, restart: Restart::Idle, leadership: None }
+        Self {
+            log: Arc::clone(log),
+            has_store: false,
+            log_start_offset: Offset(0),
+            restart: Restart::Idle,
+            leadership: None,
+        }
     }
 
     pub fn log(&self) -> &RemoteLogRecord {
@@ -110,14 +128,17 @@ impl Tier {
 
     /// Notes that the broker has an object store. Returns whether that is new.
     pub fn attach_store(&mut self) -> bool {
-        !std::mem::replace(&mut self.has_store, true)
+        let is_new = !self.has_store;
+        self.has_store = true;
+        is_new
     }
 
     /// The leader epoch in which this replica leads, or is elected.
     pub fn leader_epoch(&self) -> Option<LeaderEpoch> {
-        self.leadership.as_ref().map(|it| it.leader_epoch)
+        self.leadership.as_ref().map(|leadership| leadership.leader_epoch)
     }
 
+    /// Starts or ends a term. A change of the epoch drops the state of the previous term.
     pub(crate) fn set_leader_epoch(&mut self, epoch: Option<LeaderEpoch>) {
         if epoch != self.leader_epoch() {
             self.leadership =
@@ -133,96 +154,129 @@ impl Tier {
         self.log.generation == term.log.generation && self.leader_epoch() == Some(term.leader_epoch)
     }
 
-    /// Takes in a report, unless its term has ended.
+    /// Applies a report of the leader's task, unless its term has ended.
     pub fn update(&mut self, term: &Term, update: TierUpdate) {
-        let (true, Some(state)) = (self.is_in(term), &mut self.leadership) else { return };
+        if !self.is_in(term) {
+            return;
+        }
+        let Some(leadership) = &mut self.leadership else { return };
+
         match update {
-            TierUpdate::Loaded(manifest) => state.manifest = Some((manifest, false)),
+            TierUpdate::Loaded(manifest) => {
+                leadership.manifest = Some(manifest);
+                leadership.is_confirmed = false;
+            }
             TierUpdate::Confirmed(manifest) => {
                 assert_eq!(
                     manifest.id.leader_epoch, term.leader_epoch,
                     "another leader's manifest"
                 );
-                state.confirmed_start = Some(manifest.start_offset);
-                state.manifest = Some((manifest, true));
+                leadership.confirmed_start = Some(manifest.start_offset);
+                leadership.manifest = Some(manifest);
+                leadership.is_confirmed = true;
             }
+            // `confirmed_start` stays, because a restore would still find the expired records.
             TierUpdate::Expired(manifest) => {
-                state.manifest = Some((manifest, state.confirmed_start.is_some()))
+                leadership.manifest = Some(manifest);
+                leadership.is_confirmed = leadership.confirmed_start.is_some();
             }
-            TierUpdate::LogIsIntact => state.is_log_intact = true,
-            TierUpdate::LostMarkers(has_any) => state.has_lost_markers = has_any,
+            TierUpdate::LogIsIntact => leadership.is_log_intact = true,
+            TierUpdate::LostMarkers(has_any) => leadership.has_lost_markers = has_any,
             TierUpdate::Size { bytes, segments } => {
-                (state.bytes, state.segments) = (bytes, segments)
+                leadership.bytes = bytes;
+                leadership.segments = segments;
             }
-            TierUpdate::Problem(problem) => state.problem = problem,
+            TierUpdate::Problem(problem) => leadership.problem = problem,
         }
-        self.log_start_offset = self.manifest().map_or(self.log_start_offset, |it| it.start_offset);
+
+        // The log start offset is kept outside `leadership`, so that it outlasts the term.
+        if let Some(manifest) = &leadership.manifest {
+            self.log_start_offset = manifest.start_offset;
+        }
     }
 
     /// The manifest that reads use.
     pub fn manifest(&self) -> Option<&Arc<Manifest>> {
-        Some(&self.leadership.as_ref()?.manifest.as_ref()?.0)
+        self.leadership.as_ref()?.manifest.as_ref()
     }
 
+    /// The manifest, if it is this leader's own, and confirmed.
     pub(crate) fn confirmed(&self) -> Option<&Manifest> {
-        let (manifest, is_confirmed) = self.leadership.as_ref()?.manifest.as_ref()?;
-        is_confirmed.then_some(&**manifest)
+        let leadership = self.leadership.as_ref()?;
+        if leadership.is_confirmed { leadership.manifest.as_deref() } else { None }
     }
 
-    /// Whether the log of the replica that is elected in `epoch` is known to continue the remote log.
+    /// Whether the log of the replica elected in `epoch` is known to continue the remote log.
     pub(crate) fn may_lead_in(&self, epoch: LeaderEpoch) -> bool {
-        self.leadership.as_ref().is_some_and(|it| {
-            it.leader_epoch == epoch && (it.is_log_intact || self.confirmed().is_some())
-        })
+        let Some(leadership) = &self.leadership else { return false };
+        leadership.leader_epoch == epoch && (leadership.is_log_intact || self.confirmed().is_some())
     }
 
     pub(crate) fn has_lost_markers(&self) -> bool {
-        self.leadership.as_ref().is_some_and(|it| it.has_lost_markers)
+        self.leadership.as_ref().is_some_and(|leadership| leadership.has_lost_markers)
     }
 
     pub(crate) fn problem(&self) -> Option<&str> {
         if self.has_store { self.leadership.as_ref()?.problem.as_deref() } else { Some(NO_STORE) }
     }
 
-    /// The bucket's part in the low watermark: DeleteRecords completes only with a confirmed manifest.
+    /// The bucket's part in the low watermark: DeleteRecords completes only with a confirmed
+    /// manifest.
     pub(crate) fn low_watermark(&self) -> Option<Offset> {
-        (!bug!(DeleteRecordsSkipsManifest)).then(|| {
-            self.leadership.as_ref().and_then(|it| it.confirmed_start).unwrap_or(Offset(-1))
-        })
+        if bug!(DeleteRecordsSkipsManifest) {
+            return None;
+        }
+
+        let confirmed_start =
+            self.leadership.as_ref().and_then(|leadership| leadership.confirmed_start);
+        Some(confirmed_start.unwrap_or(Offset(-1)))
     }
 
     /// The offset to which the leader's task must move the manifest's start.
     pub fn requested_start(&self) -> Offset {
-        self.leadership.as_ref().map(|it| it.requested_start).unwrap_or_default()
+        self.leadership.as_ref().map(|leadership| leadership.requested_start).unwrap_or_default()
     }
 
-    /// Raises that offset. Returns whether it was lower.
+    /// Raises [`Tier::requested_start`] to `offset`. Returns whether it was lower.
     pub fn request_start(&mut self, offset: Offset) -> bool {
-        let lower = self.leadership.as_mut().filter(|it| it.requested_start < offset);
-        lower.map(|it| it.requested_start = offset).is_some()
+        let Some(leadership) = &mut self.leadership else { return false };
+
+        let is_raised = leadership.requested_start < offset;
+        if is_raised {
+            leadership.requested_start = offset;
+        }
+        is_raised
     }
 
-    /// Notes an object of `manifest` that is missing or damaged, and returns whether the error is new. `None` if the
-    /// object may have expired since.
+    /// Records that an object of `manifest` is missing or damaged, and returns whether the error is
+    /// new. `None` if the object may have expired since.
     pub fn read_failed(&mut self, manifest: &Manifest, error: &str, now: Duration) -> Option<bool> {
-        self.manifest().filter(|it| it.start_offset == manifest.start_offset)?;
-        let known = self.leadership.as_mut()?.read_failure.replace((now, error.to_owned()));
-        Some(known.is_none_or(|(_, known)| known != error))
+        if self.manifest()?.start_offset != manifest.start_offset {
+            return None;
+        }
+
+        let failure = ReadFailure { at: now, error: error.to_owned() };
+        let previous = self.leadership.as_mut()?.read_failure.replace(failure);
+        Some(previous.is_none_or(|previous| previous.error != error))
     }
 
     /// The status without its lag. `None` outside a term.
     pub fn status(&self, now: Duration) -> Option<TierStatus> {
-        let state = self.leadership.as_ref()?;
-        let failure =
-            state.read_failure.as_ref().filter(|(at, _)| now < *at + READ_FAILURE_AGE_MAX);
+        let leadership = self.leadership.as_ref()?;
+        let recent_read_error = leadership
+            .read_failure
+            .as_ref()
+            .filter(|failure| now < failure.at + READ_FAILURE_AGE_MAX)
+            .map(|failure| failure.error.as_str());
+
         Some(TierStatus {
             log_start_offset: self.log_start_offset,
-            tiered_offset: self.manifest().map(|it| it.end_offset),
-            remote_bytes: state.bytes,
-            remote_segments: state.segments,
+            tiered_offset: self.manifest().map(|manifest| manifest.end_offset),
+            remote_bytes: leadership.bytes,
+            remote_segments: leadership.segments,
             lag_bytes: 0,
             lag_segments: 0,
-            problem: self.problem().or_else(|| Some(&failure?.1)).map(str::to_owned),
+            problem: self.problem().or(recent_read_error).map(str::to_owned),
         })
     }
 
@@ -241,8 +295,8 @@ impl Tier {
         self.restart = if has_succeeded { Restart::Idle } else { Restart::Failed };
     }
 
-    /// The log start offset for a follower's fetch. After a failed restart a new log sends -1, and so copies the
-    /// leader's local log if that is whole.
+    /// The log start offset for a follower's fetch. After a failed restart a new log sends -1, and
+    /// so copies the leader's local log if that is whole.
     pub fn fetch_start_offset(&self, log: LogOffsets) -> Offset {
         match self.restart {
             Restart::Failed | Restart::Retrying if log.log_end_offset == Offset(0) => Offset(-1),

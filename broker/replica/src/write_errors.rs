@@ -1,31 +1,42 @@
-//! Tells a lasting failure to write a log from a passing one. A leader with a lasting failure hands over.
+//! Distinguishes a lasting failure to write a log from a transient one. A leader with a lasting
+//! failure hands over its leadership.
 
 use std::time::Duration;
 
-/// Errors over this long are a lasting failure, unless there is a pause of [`PAUSE_MAX`] between two.
+/// A run of errors that spans this long is a lasting failure. A pause of [`PAUSE_MAX`] between two
+/// errors starts a new run.
 const LASTING_AFTER: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// The time until a test write may end the failure. It doubles with each relapse, so that replicas which all
-/// fail do not pass the leadership around.
+/// The time until a test write may end the failure. It doubles with each relapse, so that replicas
+/// which all fail do not pass the leadership around.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(5);
 const RETRY_AFTER_MAX: Duration = Duration::from_mins(10);
 
 /// The recent write errors of one log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct WriteErrors {
-    /// The times of the first and the last error.
-    run: Option<(Duration, Duration)>,
+    run: Option<ErrorRun>,
     is_lasting: bool,
     retry_after: Duration,
 }
 
+/// The times of the first and the last error of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct ErrorRun {
+    first: Duration,
+    last: Duration,
+}
+
 impl WriteErrors {
-    /// Returns whether this error makes the failure a lasting one.
+    /// Records a failed write. Returns whether this error makes the failure a lasting one.
     pub fn failed(&mut self, now: Duration) -> bool {
-        let run = self.run.filter(|(_, last)| now.saturating_sub(*last) < PAUSE_MAX);
-        let first = run.map_or(now, |(first, _)| first);
-        self.run = Some((first, now));
+        let first = match self.run {
+            Some(run) if now.saturating_sub(run.last) < PAUSE_MAX => run.first,
+            _ => now,
+        };
+        self.run = Some(ErrorRun { first, last: now });
+
         let is_new = !self.is_lasting && now.saturating_sub(first) >= LASTING_AFTER;
         if is_new {
             self.is_lasting = true;
@@ -40,9 +51,10 @@ impl WriteErrors {
         self.is_lasting.then_some(self.retry_after)
     }
 
-    /// A test write has succeeded.
+    /// Records a successful test write. The pause is kept, so that a relapse doubles it.
     pub fn recovered(&mut self) {
-        (self.run, self.is_lasting) = (None, false);
+        self.run = None;
+        self.is_lasting = false;
     }
 }
 

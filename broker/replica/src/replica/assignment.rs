@@ -89,8 +89,8 @@ pub struct Assigned {
 }
 
 impl Replica {
-    /// Takes in the partition's state in a metadata image. Its assignment is pending until
-    /// [`Replica::update_role`]. Returns the ranges that the log must check, with the first image.
+    /// Records the partition's state from a metadata image. Its assignment is pending until
+    /// [`Replica::update_role`]. The first call returns the ranges that the log must check.
     pub fn receive_metadata(
         &mut self,
         listed: &Partition,
@@ -103,19 +103,23 @@ impl Replica {
 
     /// Whether the current assignment has this replica in the ISR.
     pub fn is_in_isr(&self) -> bool {
-        self.assignment().is_some_and(|it| it.isr.contains(&self.local))
+        self.assignment().is_some_and(|assignment| assignment.isr.contains(&self.local))
     }
 
-    /// As the leader: whether another replica could have been elected, and none of them has fetched since `since`.
+    /// Whether this leader may have been replaced: other replicas are electable, and none of them
+    /// has fetched since `since`.
     #[must_use]
     pub fn is_unfollowed_since(&self, since: Duration) -> bool {
-        let mut others = self.electable.iter().filter(|id| **id != self.local).peekable();
+        let Ok(leader) = self.leader() else { return false };
+
+        let mut others = self.electable.iter().filter(|broker| **broker != self.local).peekable();
         self.damage.is_protected()
             && others.peek().is_some()
-            && self.leader().is_ok_and(|it| others.all(|id| !it.has_fetched_since(*id, since)))
+            && others.all(|broker| !leader.has_fetched_since(*broker, since))
     }
 
-    /// Makes a leader refuse its clients, so that they look for its successor. A follower's fetch ends that.
+    /// Makes a leader refuse its clients, so that they look for its successor. A fetch from an ISR
+    /// member ends that.
     pub fn set_cut_off(&mut self, is_cut_off: bool) {
         if let Role::Leader(leader) = &mut self.role {
             leader.is_cut_off = is_cut_off;
@@ -132,7 +136,8 @@ impl Replica {
         self.leader().is_ok() && self.leader_epoch == epoch
     }
 
-    /// Ends the loss of the log's end, and returns it, once the replica leads or has fetched the committed part again.
+    /// Clears the record of a lost log tail, and returns its offsets, once the replica leads or has
+    /// fetched the committed part of that tail again.
     pub fn end_lost_tail(
         &mut self,
         leader_high_watermark: Option<Offset>,
@@ -149,37 +154,39 @@ impl Replica {
         if is_stale || !self.is_online() {
             return Assigned { transition: Transition::None, advance: None };
         }
+
         let before = self.visible_offsets();
         let leader_epoch = assignment.leader_epoch;
         let is_new_leader_epoch = leader_epoch != self.leader_epoch;
         assert!(leader_epoch >= self.leader_epoch, "the leader epoch must not decrease");
+
         self.assignment = Some(assignment.clone());
         if assignment.leader >= BrokerId(0) {
             self.damage.leader_known(is_new_leader_epoch);
         }
         self.leader_epoch = leader_epoch;
+
+        // An adding replica keeps the progress of its initial copy until it joins the ISR.
         let is_copying = assignment.adding_replicas.contains(&self.local)
             && !assignment.isr.contains(&self.local);
-        self.initial_copy = is_copying.then(|| self.initial_copy.unwrap_or(InitialCopy::Behind));
+        if !is_copying {
+            self.initial_copy = None;
+        } else if self.initial_copy.is_none() {
+            self.initial_copy = Some(InitialCopy::Behind);
+        }
 
         let transition = if assignment.leader == self.local {
             self.make_leader(assignment, is_new_leader_epoch, now)
         } else {
-            let leader = (assignment.leader >= BrokerId(0)).then_some(assignment.leader);
-            let role = Role::Follower { leader };
-            let unchanged = !is_new_leader_epoch && self.role == role;
-            self.role = role;
-            if unchanged {
-                Transition::None
-            } else {
-                Transition::Following { leader, leader_epoch }
-            }
+            self.make_follower(assignment, is_new_leader_epoch)
         };
-        if !matches!(transition, Transition::None | Transition::ReplicasChanged)
-            && let Some(verifications) = &mut self.verifications
-        {
+
+        // A guard is valid only within one leadership: another leader may append markers.
+        let keeps_role = matches!(transition, Transition::None | Transition::ReplicasChanged);
+        if !keeps_role && let Some(verifications) = &mut self.verifications {
             verifications.clear();
         }
+
         Assigned { transition, advance: self.maybe_increment_high_watermark(before) }
     }
 
@@ -201,6 +208,19 @@ impl Replica {
                     Role::Leader(Box::new(Leader::new(self.local, assignment, start_offset, now)));
                 Transition::LeaderEpochStarted { leader_epoch: self.leader_epoch, start_offset }
             }
+        }
+    }
+
+    fn make_follower(&mut self, assignment: &Assignment, is_new_leader_epoch: bool) -> Transition {
+        let leader = (assignment.leader >= BrokerId(0)).then_some(assignment.leader);
+        let role = Role::Follower { leader };
+        let is_unchanged = !is_new_leader_epoch && self.role == role;
+        self.role = role;
+
+        if is_unchanged {
+            Transition::None
+        } else {
+            Transition::Following { leader, leader_epoch: self.leader_epoch }
         }
     }
 

@@ -1,5 +1,5 @@
-//! Every reason to drop records from a replica, and the records that each one drops. Compaction and repair
-//! rewrite segments instead, and move neither end of the log.
+//! Every reason to drop records from a replica, and the records that each one drops. Compaction and
+//! repair rewrite segments instead, and move neither end of the log.
 
 use protocol::{LeaderEpoch, Offset, bug};
 use storage::StartReason;
@@ -7,7 +7,7 @@ use storage::StartReason;
 use super::{FetchPosition, Operation, Refusal, Replica, Truncation};
 use crate::{LogView, Term};
 
-/// The reason to drop records. A `fetch` is the one whose response gave it.
+/// The reason to drop records. A `fetch` field is the fetch whose response gave the reason.
 #[derive(Clone, Debug)]
 pub enum DropReason {
     /// The segments before this offset exceed the topic's retention.
@@ -16,11 +16,12 @@ pub enum DropReason {
     DeleteRecords(Offset),
     /// The leader's log starts here, for the reason that it has recorded.
     LeaderStart(Offset, StartReason),
-    /// A mirror's source has deleted them.
+    /// A mirror's source has deleted the records before its log start offset.
     SourceStart,
     /// A confirmed manifest has the records before this offset, or starts after them.
     Uploaded(Term, Offset),
-    /// The first segments, up to this offset, are missing on all replicas, or the operator has given them up.
+    /// The first segments, up to this offset, are missing on all replicas, or the operator has
+    /// given them up.
     DiscardedDamage(Offset, StartReason),
     /// No other replica can fill in the unsynced write that is torn at this offset.
     TornWrite(Offset),
@@ -31,12 +32,13 @@ pub enum DropReason {
     OutOfRange { fetch: FetchPosition, leader_start: Offset },
     /// The leader's batch at the fetch offset starts before it.
     OverlappingBatch { fetch: FetchPosition, base_offset: Offset, leader_start: Offset },
-    /// The leader has removed a tombstone or a marker that this replica has not fetched. The records that it
-    /// deletes would stay forever, and spread if this replica led.
+    /// The leader has removed a tombstone or a marker that this replica has not fetched. The
+    /// records that it deletes would stay forever, and spread if this replica led.
     MissedTombstones { fetch: FetchPosition, leader_start: Offset },
-    /// A follower is new, or behind its leader's local log. It restarts at the end of the remote log.
+    /// A follower is new, or behind its leader's local log. It restarts at the end of the remote
+    /// log.
     MovedToTier { fetch: FetchPosition, tiered_end: (LeaderEpoch, Offset) },
-    /// An uncleanly elected replica lacks tiered records. It restarts there too.
+    /// An uncleanly elected replica lacks tiered records. It restarts at the end of the remote log.
     ElectedBehindTier { term: Term, tiered_end: (LeaderEpoch, Offset) },
 
     /// The topic is deleted, or a reassignment has moved the replica.
@@ -48,9 +50,10 @@ pub enum DropReason {
 /// The records to drop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dropped {
-    /// The local log's, before this offset.
+    /// The local log's records before this offset.
     Before(Offset, StartReason),
-    /// The remote log's, before this offset. The local log follows once the manifest is confirmed.
+    /// The remote log's records before this offset. The local log follows once the manifest is
+    /// confirmed.
     RemoteBefore(Offset),
     Truncated(TruncationPlan),
     /// The whole replica.
@@ -65,7 +68,8 @@ pub struct TruncationPlan {
     pub last_epoch: LeaderEpoch,
     /// The start of the records that may have been acknowledged. Their bytes are set aside.
     pub set_aside_from: Option<Offset>,
-    /// Whether the truncation waits for the space to set them aside. A topic with unclean elections prefers availability.
+    /// Whether the truncation waits for the space to set them aside. A topic with unclean elections
+    /// does not wait: it prefers availability.
     pub must_set_aside: bool,
     /// See [`Truncation::first_lost_offset`].
     pub first_lost: Option<Offset>,
@@ -76,6 +80,7 @@ impl Replica {
     pub fn decide_drop(&self, reason: &DropReason, log: &LogView<'_>) -> Result<Dropped, Refusal> {
         use DropReason::*;
         self.admit_drop(reason)?;
+
         let committed = self.high_watermark;
         let in_all_tiers = |offset, reason| {
             if self.tier.is_some() {
@@ -85,25 +90,28 @@ impl Replica {
             }
         };
         let truncate = |requested: Option<Truncation>| {
-            self.plan_truncation(reason, requested.ok_or(Refusal::UnknownDivergence)?, log)
-                .map(Dropped::Truncated)
+            let requested = requested.ok_or(Refusal::UnknownDivergence)?;
+            self.plan_truncation(reason, requested, log).map(Dropped::Truncated)
         };
+
         match *reason {
+            // The log start offset must not pass the high watermark.
             DeleteRecords(offset) | DiscardedDamage(offset, _)
                 if !(Offset(0)..=committed).contains(&offset) =>
             {
                 Err(Refusal::MustKeep)
             }
-            // That would leave a gap after the remote records.
+            // Dropping the first local segments would leave a gap after the remote records.
             DiscardedDamage(..) if self.tier.is_some() => Err(Refusal::MustKeep),
             DiscardedDamage(offset, reason) => Ok(Dropped::Before(offset, reason)),
             Retention(offset) => Ok(Dropped::Before(offset, StartReason::Retention)),
             DeleteRecords(offset) => Ok(in_all_tiers(offset, StartReason::DeleteRecords)),
             SourceStart => self
                 .due_source_start()
-                .map(|it| in_all_tiers(it, StartReason::MirrorSource))
+                .map(|offset| in_all_tiers(offset, StartReason::MirrorSource))
                 .ok_or(Refusal::Obsolete),
-            // This replica may be the only one that has records there.
+
+            // The leader has no reason for its start, so this may be the last copy of the records.
             LeaderStart(offset, StartReason::Missing)
                 if self.damage.is_protected() && offset > self.log.log_start_offset =>
             {
@@ -115,6 +123,7 @@ impl Replica {
             // The high watermark of a follower or of a new leader may be behind.
             LeaderStart(offset, reason) => Ok(Dropped::Before(offset.min(committed), reason)),
             Uploaded(_, offset) => Ok(Dropped::Before(offset.min(committed), StartReason::Upload)),
+
             TornWrite(offset) => Ok(Dropped::Truncated(TruncationPlan {
                 truncation: Truncation::To(offset),
                 last_epoch: log.epochs.epoch_for_offset(offset).unwrap_or_default(),
@@ -124,7 +133,8 @@ impl Replica {
             })),
 
             Diverged { leader_end, leader_start, .. } => {
-                let own_end = log.epochs.end_offset_for(leader_end.0, self.log.log_end_offset);
+                let (diverging_epoch, _) = leader_end;
+                let own_end = log.epochs.end_offset_for(diverging_epoch, self.log.log_end_offset);
                 truncate(Truncation::for_diverging_epoch(
                     self.log,
                     leader_end,
@@ -136,14 +146,14 @@ impl Replica {
                 truncate(Truncation::for_out_of_range(self.log, leader_start))
             }
             OverlappingBatch { base_offset, leader_start, .. } => {
-                // Two leaders of a mirror may have skipped different offsets, in the same source epoch.
-                let replaced = (self.mirror.is_some() && base_offset >= committed)
-                    .then_some(Truncation::To(base_offset));
-                truncate(
-                    Truncation::for_overlapping_batch(self.log, base_offset, leader_start)
-                        .or(replaced),
-                )
+                let restart =
+                    Truncation::for_overlapping_batch(self.log, base_offset, leader_start);
+                // Two leaders of a mirror may have skipped different offsets in one source epoch.
+                let is_replaceable = self.mirror.is_some() && base_offset >= committed;
+                let replacement = is_replaceable.then_some(Truncation::To(base_offset));
+                truncate(restart.or(replacement))
             }
+
             // A damaged leader may need this log for its repair.
             MissedTombstones { fetch, .. }
                 if self.damage.damaged_replicas().contains(&fetch.leader)
@@ -182,9 +192,12 @@ impl Replica {
             ElectedBehindTier { term, .. } => (Operation::Truncate, self.tier_in(term).is_ok()),
             Unassigned | Replaced => (Operation::Delete, true),
         };
+
         if is_current { self.admit(operation) } else { Err(Refusal::Obsolete) }
     }
 
+    /// Refuses a truncation that would lose committed records without a recorded reason. Otherwise
+    /// decides its extent, and which records are set aside or reported as lost.
     fn plan_truncation(
         &self,
         reason: &DropReason,
@@ -193,50 +206,65 @@ impl Replica {
     ) -> Result<TruncationPlan, Refusal> {
         let (Truncation::To(offset) | Truncation::FullyAndStartAt(offset)) = requested;
         let is_divergence = matches!(reason, DropReason::Diverged { .. });
+        let is_electable = self.electable.contains(&self.local);
+
+        // Only a lossy election, a disaster recovery or an upgrade excuses a leader that lacks
+        // committed records. A lossy election empties the ISR and the ELR, so their members have
+        // matched its leader since.
         let drops_committed = is_divergence
             && self.damage.is_protected()
             && offset.max(self.log.log_start_offset) < self.high_watermark;
-        // A lossy election empties the ISR and the ELR, so their members have matched its leader since.
-        let last_committed =
+        let last_committed_epoch =
             log.epochs.epoch_for_offset(self.high_watermark.plus(-1)).unwrap_or_default();
-        if drops_committed
-            && (self.electable.contains(&self.local)
-                || !self.damage.may_be_overruled(last_committed))
-        {
+        let may_drop_committed =
+            !is_electable && self.damage.may_be_overruled(last_committed_epoch);
+        if drops_committed && !may_drop_committed {
             return Err(Refusal::Committed(offset));
         }
+
         // A truncation within a hole removes all of it, and so perhaps committed records.
-        if self.electable.contains(&self.local)
-            && log.holes.iter().any(|it| it.start < offset && offset <= it.end)
-        {
+        if is_electable && log.holes.iter().any(|hole| hole.start < offset && offset <= hole.end) {
             return Err(Refusal::MustKeep);
         }
+
+        // Records from before a lossy election may have been acknowledged.
         let must_set_aside = is_divergence
             && offset < self.log.log_end_offset
             && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
-        let is_recovering = self.assignment().is_some_and(|it| it.is_recovering);
-        let first_lost = requested.first_lost_offset(self.log, self.high_watermark, is_recovering);
+
+        let first_lost = if matches!(reason, DropReason::MissedTombstones { .. }) {
+            // Nothing is lost: the leader has all records that still count.
+            None
+        } else {
+            let is_recovering =
+                self.assignment().is_some_and(|assignment| assignment.is_recovering);
+            requested.first_lost_offset(self.log, self.high_watermark, is_recovering)
+        };
+
+        let is_compacted = log.tombstone_retention_ms.is_some();
+        let truncation = if is_compacted {
+            requested.of_compacted_log(self.log.log_start_offset, self.high_watermark)
+        } else {
+            requested
+        };
+
         Ok(TruncationPlan {
-            truncation: match log.tombstone_retention_ms {
-                Some(_) => {
-                    requested.of_compacted_log(self.log.log_start_offset, self.high_watermark)
-                }
-                None => requested,
-            },
+            truncation,
             last_epoch: self.epoch_of_emptied_log(reason, requested),
             set_aside_from: (must_set_aside || drops_committed).then_some(offset),
             must_set_aside,
-            // After missed tombstones, the leader has all records that still count.
-            first_lost: first_lost
-                .filter(|_| !matches!(reason, DropReason::MissedTombstones { .. })),
+            first_lost,
         })
     }
 
-    /// A read-only mirror must not continue from a local epoch. It takes the leader's epoch before the log's end:
-    /// with an earlier one the log would diverge again, and end below the high watermark.
+    /// The leader epoch that the log continues from, if the truncation empties it.
+    ///
+    /// A read-only mirror must not continue from a local epoch. It takes the epoch that the leader
+    /// has just before the log's end: with an earlier one the log would diverge again, and end
+    /// below the high watermark.
     fn epoch_of_emptied_log(&self, reason: &DropReason, requested: Truncation) -> LeaderEpoch {
         let current = self.elected_in().unwrap_or(self.leader_epoch);
-        let epochs = match *reason {
+        let by_preference = match *reason {
             DropReason::Diverged { leader_end: (common, end), .. }
                 if requested == Truncation::To(end) =>
             {
@@ -246,20 +274,25 @@ impl Replica {
             | DropReason::ElectedBehindTier { tiered_end: (last, _), .. } => [last, current],
             _ => [current; 2],
         };
-        let is_allowed = |it: &LeaderEpoch| {
-            it.0 >= 0 && (!self.is_read_only() || *it < self.config.first_local_epoch)
+
+        let is_allowed = |epoch: &LeaderEpoch| {
+            epoch.0 >= 0 && (!self.is_read_only() || *epoch < self.config.first_local_epoch)
         };
-        epochs.into_iter().find(is_allowed).unwrap_or(LeaderEpoch(0))
+        by_preference.into_iter().find(is_allowed).unwrap_or(LeaderEpoch(0))
     }
 
-    /// `None`: a new follower keeps the records above its high watermark, which may lag, and the leader's epochs
-    /// determine which of them diverge (KIP-101). The planted bug is the rule from before that.
+    /// Always `None`, except with a planted bug that truncates to the high watermark, as Kafka did
+    /// before KIP-101. A new follower keeps the records above its high watermark, which may lag,
+    /// and the leader's epochs determine which of them diverge.
     pub fn truncation_for_new_leader(&self) -> Option<DropReason> {
-        let fetch = self.fetch_position().filter(|_| bug!(TruncateToHighWatermark))?;
-        let leader_end = (fetch.leader_epoch, fetch.high_watermark);
-        (fetch.high_watermark < fetch.offset).then_some(DropReason::Diverged {
+        let fetch = self.fetch_position()?;
+        if !bug!(TruncateToHighWatermark) || fetch.high_watermark >= fetch.offset {
+            return None;
+        }
+
+        Some(DropReason::Diverged {
             fetch,
-            leader_end,
+            leader_end: (fetch.leader_epoch, fetch.high_watermark),
             leader_start: Offset(0),
         })
     }

@@ -1,8 +1,8 @@
 //! The sync of a replica that a reassignment adds.
 //!
-//! The removed replicas delete logs that have long been on their devices. An adding replica therefore
-//! syncs its copy once, before the fetch that lets it join the ISR. Otherwise a power loss soon after
-//! the reassignment could lose old records.
+//! The removed replicas delete logs that have long been on their devices. An adding replica
+//! therefore syncs its copy once, before the fetch that lets it join the ISR. Otherwise a power
+//! loss soon after the reassignment could lose old records.
 
 use protocol::Offset;
 
@@ -16,7 +16,7 @@ pub(super) enum InitialCopy {
 }
 
 impl InitialCopy {
-    /// Takes in the leader's high watermark. Falling behind again needs no second sync: under load,
+    /// Applies the leader's high watermark. Falling behind again needs no second sync: under load,
     /// the replica would fall behind during each.
     pub(super) fn update(&mut self, log_end_offset: Offset, leader_high_watermark: Offset) {
         if *self == Self::Behind && log_end_offset >= leader_high_watermark {

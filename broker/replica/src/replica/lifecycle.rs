@@ -1,4 +1,5 @@
-//! The lifecycle of a replica: its phase, its pending assignment, and the operations that may run now.
+//! The lifecycle of a replica: its phase, its pending assignment, and the operations that may run
+//! now.
 //!
 //! [`Replica::admit`] is the only place that decides whether the log may be used.
 //! `docs/internals/partition.md` shows the transitions and the locks.
@@ -39,14 +40,15 @@ pub enum Operation {
     AppendMirrored,
     /// Sending a follower's fetch, or applying its response.
     Replicate,
-    /// Writing the batches of any of those to the active segment.
+    /// Writing local, mirrored or replicated batches to the active segment.
     Write,
     /// Serving Fetch or ListOffsets.
     Read(ServedBy),
     DeleteRecords,
     /// Copying segments to the bucket, and local retention.
     Upload,
-    /// Relying on the log's end: for an election, a checkpoint, an acknowledgement or a peer's repair.
+    /// Relying on the log's end: for an election, a checkpoint, an acknowledgement or a peer's
+    /// repair.
     Inspect,
     /// Starting a round of compaction.
     Clean,
@@ -68,18 +70,20 @@ pub enum Refusal {
     /// The replica or the operation has failed.
     Failed,
     Closed,
-    /// A job is in the way, and will end by itself.
+    /// A job blocks the operation, and will end by itself.
     Busy,
     NotLeader,
     /// The topic is a mirror that has not stopped.
     ReadOnly,
-    /// The leader has markers to append first. A producer's batch would join the transaction that one of them ends.
+    /// The leader has markers to append first. A producer's batch would join the transaction that
+    /// one of them ends.
     MissingMarkers,
     /// There is nothing to do, or the state has changed since the operation was requested.
     Obsolete,
     /// Records would be dropped that are uncommitted, or that this replica must keep.
     MustKeep,
-    /// The leader lacks the committed records from this offset on, and no election or recovery explains that.
+    /// The leader lacks the committed records from this offset on, and no election or recovery
+    /// explains that.
     Committed(protocol::Offset),
     /// The leader's response does not show where the logs diverge.
     UnknownDivergence,
@@ -101,10 +105,11 @@ impl From<Refusal> for ErrorCode {
 /// A reason that holds the pending assignment back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hold {
-    /// The log has lost its end, and the metadata does not show that yet. As a leader that counts as complete,
-    /// the replica would make the others truncate their copies.
+    /// The log has lost its end, and the metadata does not show that yet. As a leader that counts
+    /// as complete, the replica would make the others truncate their copies.
     UnreportedLoss,
-    /// The log has intact batches after a torn write. Its repair or its truncation decides where it ends.
+    /// The log has intact batches after a torn write. Its repair or its truncation decides where it
+    /// ends.
     UndecidedTail,
     /// A working copy will replace the log. A leader's epoch must start at the end of that one.
     WorkingCopy,
@@ -117,11 +122,12 @@ pub enum Hold {
 pub enum RoleChange {
     /// The replica is elected, and has no role until its manifest is confirmed.
     Resigned,
-    /// The pending assignment has replaced this one.
+    /// The pending assignment was applied. The fields are the previous assignment and the result.
     Assigned(Option<Assignment>, Assigned),
 }
 
-/// Only an online replica has a job or a pending assignment. The holds are derived, so none outlasts its cause.
+/// Only an online replica has a job or a pending assignment. The holds are computed, not stored, so
+/// none outlasts its cause.
 #[derive(Clone, Debug)]
 pub(super) enum Lifecycle {
     Online { job: Option<Job>, pending: Option<Box<Assignment>>, is_moving: bool },
@@ -160,39 +166,67 @@ impl Replica {
     /// Decides whether an operation may run now: first by the phase, then by the role.
     #[inline]
     pub fn admit(&self, operation: Operation) -> Result<(), Refusal> {
-        use {Operation::*, Phase::*};
-        match (self.phase(), operation) {
-            (Ready, _) | (_, Delete) => {}
-            (Failed, _) => return Err(Refusal::Failed),
-            (Closed, _) => return Err(Refusal::Closed),
-            (_, Write | Roll | Switch | Truncate | Replay | Close)
-            | (Truncating | Replaying, Replicate | Upload | Inspect) => return Err(Refusal::Busy),
-            _ => {}
-        }
-        let leads = matches!(self.role, Role::Leader(_));
-        Err(match operation {
-            Read(ServedBy::AnyReplica) => return Ok(()),
-            Read(ServedBy::InSyncReplica) if self.is_in_sync_follower() => return Ok(()),
-            Produce | AppendLocal | AppendMirrored | Read(_) | DeleteRecords | Upload if !leads => {
-                Refusal::NotLeader
-            }
-            Replicate | Truncate if leads => Refusal::Obsolete,
-            Replicate | Switch if self.damage.is_undecided() => Refusal::Busy,
-            Replicate if self.damage.refuses_leader() => Refusal::Busy,
-            Produce if self.is_cut_off() => Refusal::NotLeader,
-            AppendLocal | DeleteRecords if self.is_read_only() => Refusal::ReadOnly,
-            AppendMirrored if !self.is_read_only() => Refusal::Obsolete,
-            AppendLocal if self.transaction_to_abort().is_some() => Refusal::MissingMarkers,
-            Produce if self.tier().is_some_and(Tier::has_lost_markers) => Refusal::MissingMarkers,
-            // As in Kafka. Each round would make the copy in the other log directory start again.
-            Clean if matches!(self.lifecycle, Lifecycle::Online { is_moving: true, .. }) => {
-                Refusal::Busy
-            }
-            _ => return Ok(()),
-        })
+        self.admit_in_phase(operation)?;
+        self.admit_in_role(operation)
     }
 
-    /// Any other follower may be far behind, or hold records that an unclean election has lost.
+    #[inline]
+    fn admit_in_phase(&self, operation: Operation) -> Result<(), Refusal> {
+        use {Operation::*, Phase::*};
+        match (self.phase(), operation) {
+            (Ready, _) | (_, Delete) => Ok(()),
+            (Failed, _) => Err(Refusal::Failed),
+            (Closed, _) => Err(Refusal::Closed),
+
+            // In all other phases a job is running. Writes, other jobs and closing wait for it.
+            (_, Write | Roll | Switch | Truncate | Replay | Close) => Err(Refusal::Busy),
+            // These rely on a log that its working copy is about to replace.
+            (Truncating | Replaying, Replicate | Upload | Inspect) => Err(Refusal::Busy),
+            _ => Ok(()),
+        }
+    }
+
+    /// The first matching arm decides, so their order sets the precedence of the refusals.
+    #[inline]
+    fn admit_in_role(&self, operation: Operation) -> Result<(), Refusal> {
+        use Operation::*;
+        let is_leader = matches!(self.role, Role::Leader(_));
+        match operation {
+            Read(ServedBy::AnyReplica) => Ok(()),
+            Read(ServedBy::InSyncReplica) if self.is_in_sync_follower() => Ok(()),
+            Produce | AppendLocal | AppendMirrored | Read(_) | DeleteRecords | Upload
+                if !is_leader =>
+            {
+                Err(Refusal::NotLeader)
+            }
+            Replicate | Truncate if is_leader => Err(Refusal::Obsolete),
+
+            // The log's end is in doubt, or the leader lacks committed records that this log has.
+            Replicate | Switch if self.damage.is_undecided() => Err(Refusal::Busy),
+            Replicate if self.damage.refuses_leader() => Err(Refusal::Busy),
+
+            // This leader has probably been replaced, so its clients should look for the new one.
+            Produce if self.is_cut_off() => Err(Refusal::NotLeader),
+
+            // A mirror accepts only copied batches until it stops, and only local ones afterwards.
+            AppendLocal | DeleteRecords if self.is_read_only() => Err(Refusal::ReadOnly),
+            AppendMirrored if !self.is_read_only() => Err(Refusal::Obsolete),
+
+            AppendLocal if self.transaction_to_abort().is_some() => Err(Refusal::MissingMarkers),
+            Produce if self.tier().is_some_and(Tier::has_lost_markers) => {
+                Err(Refusal::MissingMarkers)
+            }
+
+            // As in Kafka. Each round would make the copy in the other log directory start again.
+            Clean if matches!(self.lifecycle, Lifecycle::Online { is_moving: true, .. }) => {
+                Err(Refusal::Busy)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether this follower may serve consumers (KIP-392). Any other follower may be far behind,
+    /// or hold records that an unclean election has lost.
     fn is_in_sync_follower(&self) -> bool {
         matches!(self.role, Role::Follower { leader: Some(_) })
             && self.is_in_isr()
@@ -225,17 +259,22 @@ impl Replica {
 
     /// Enters the phase of an admitted operation, if it has one.
     pub fn begin(&mut self, operation: Operation) {
-        if let (Lifecycle::Online { job, .. }, Some(next)) = (&mut self.lifecycle, operation.job())
+        if let Lifecycle::Online { job, .. } = &mut self.lifecycle
+            && let Some(next) = operation.job()
         {
-            assert!(job.replace(next).is_none(), "{operation:?} overlaps another job");
+            let running = job.replace(next);
+            assert!(running.is_none(), "{operation:?} overlaps another job");
         }
     }
 
     /// Leaves the operation's phase. Refuses its result if the replica has gone offline meanwhile.
     pub fn finish(&mut self, operation: Operation) -> Result<(), Refusal> {
-        if let (Lifecycle::Online { job, .. }, Some(_)) = (&mut self.lifecycle, operation.job()) {
+        if let Lifecycle::Online { job, .. } = &mut self.lifecycle
+            && operation.job().is_some()
+        {
             *job = None;
         }
+
         match operation {
             // A later deletion must find the directory that a switch has moved the files to.
             Operation::Switch | Operation::Close | Operation::Delete => Ok(()),
@@ -261,16 +300,19 @@ impl Replica {
 
     /// Takes the replica out of use, before its log is closed or deleted.
     pub fn close(&mut self) {
-        (self.lifecycle, self.tier) = (Lifecycle::Closed, None);
+        self.lifecycle = Lifecycle::Closed;
+        self.tier = None;
         self.resign();
     }
 
     /// Makes an assignment the pending one, unless a newer one is known.
     pub(super) fn receive(&mut self, assignment: Assignment) {
-        let known = self.pending().or_else(|| self.assignment()).map(|it| it.partition_epoch);
+        let latest = self.pending().or_else(|| self.assignment());
+        let known_epoch = latest.map(|latest| latest.partition_epoch);
         sometimes!("an assignment arrives during a truncation", self.has_working_copy());
+
         if let Lifecycle::Online { pending, .. } = &mut self.lifecycle
-            && Some(assignment.partition_epoch) > known
+            && Some(assignment.partition_epoch) > known_epoch
         {
             *pending = Some(Box::new(assignment));
         }
@@ -288,6 +330,7 @@ impl Replica {
             .elected_in()
             .zip(self.tier())
             .is_some_and(|(epoch, tier)| !tier.may_lead_in(epoch));
+
         let holds = [
             self.damage.is_unreported().then_some(Hold::UnreportedLoss),
             self.damage.is_undecided().then_some(Hold::UndecidedTail),
@@ -299,32 +342,52 @@ impl Replica {
 
     /// The leader epoch of the pending assignment, if it is this tiered replica's unclean election.
     pub fn elected_in(&self) -> Option<LeaderEpoch> {
-        let pending = self.pending().filter(|it| it.leader == self.local && it.is_recovering)?;
-        let may_load =
+        let pending = self.pending()?;
+        let is_unclean_election = pending.leader == self.local && pending.is_recovering;
+        if !is_unclean_election {
+            return None;
+        }
+
+        let may_load_manifest =
             self.tier.is_some() && !self.damage.is_unreported() && !self.damage.is_undecided();
-        Some(pending.leader_epoch).filter(|epoch| may_load && !self.leads_in(*epoch))
+        let epoch = pending.leader_epoch;
+        (may_load_manifest && !self.leads_in(epoch)).then_some(epoch)
     }
 
-    /// Applies the pending assignment, unless it is held. `now` is monotonic time, with one origin in all calls.
+    /// Applies the pending assignment, unless it is held. `now` is monotonic time, with the same
+    /// origin in all calls.
     pub fn update_role(&mut self, now: Duration) -> Option<RoleChange> {
-        let mut change = None;
-        if self.holds().next().is_none()
-            && let Lifecycle::Online { pending, .. } = &mut self.lifecycle
-            && let Some(assignment) = pending.take()
-        {
-            change =
-                Some(RoleChange::Assigned(self.assignment.take(), self.assign(&assignment, now)));
+        let is_held = self.holds().next().is_some();
+        let applicable = if is_held { None } else { self.take_pending() };
+
+        let change = if let Some(assignment) = applicable {
+            let previous = self.assignment.take();
+            let assigned = self.assign(&assignment, now);
+            Some(RoleChange::Assigned(previous, assigned))
         } else if self.elected_in().is_some() {
+            // The election has ended the previous role, although the new one cannot start yet.
             sometimes!("an elected replica waits for its manifest");
             self.resign();
-            change = Some(RoleChange::Resigned);
-        }
+            Some(RoleChange::Resigned)
+        } else {
+            None
+        };
+
         self.update_tier_term();
         change
     }
 
+    fn take_pending(&mut self) -> Option<Box<Assignment>> {
+        let Lifecycle::Online { pending, .. } = &mut self.lifecycle else { return None };
+        pending.take()
+    }
+
+    /// Keeps the tier's term in step with the role. An elected replica has a term before it leads,
+    /// because it must confirm its manifest first.
     fn update_tier_term(&mut self) {
-        let epoch = self.leader().ok().map(|_| self.leader_epoch).or_else(|| self.elected_in());
-        self.tier.iter_mut().for_each(|tier| tier.set_leader_epoch(epoch));
+        let epoch = if self.leader().is_ok() { Some(self.leader_epoch) } else { self.elected_in() };
+        if let Some(tier) = &mut self.tier {
+            tier.set_leader_epoch(epoch);
+        }
     }
 }

@@ -51,12 +51,14 @@ pub struct TimestampAndOffset {
 }
 
 impl Replica {
-    /// Whether a new leader's high watermark may be below an offset that the previous leader returned (KIP-207).
+    /// Whether a new leader's high watermark may be below an offset that the previous leader
+    /// returned (KIP-207).
     pub fn is_high_watermark_behind(&self) -> bool {
         self.leader().is_ok_and(|leader| self.high_watermark < leader.epoch_start_offset())
     }
 
-    /// An end of the log, or the boundary between its tiers (KIP-405, KIP-1005, KIP-1023). `None` for a timestamp.
+    /// An end of the log, or the boundary between its tiers (KIP-405, KIP-1005, KIP-1023). `None`
+    /// for a timestamp.
     ///
     /// # Errors
     /// OFFSET_NOT_AVAILABLE while the high watermark is behind, or the manifest is being loaded.
@@ -66,31 +68,42 @@ impl Replica {
         isolation: FetchIsolation,
         epochs: &LeaderEpochCache,
     ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+        // Only the leader knows the remote log. A follower reports its local log.
         let tier = self.tier().filter(|_| self.leader().is_ok());
         let manifest = tier.and_then(Tier::manifest);
         let local_start = self.log.log_start_offset.max(self.log_start_offset());
+
         let offset = match (spec, manifest) {
             (OffsetSpec::Time(_) | OffsetSpec::MaxTimestamp, _) => return Ok(None),
+
+            // A consumer must not see the latest offset go backwards after an election (KIP-207).
             (OffsetSpec::Latest, _)
                 if isolation != FetchIsolation::LogEnd && self.is_high_watermark_behind() =>
             {
                 return Err(ErrorCode::OffsetNotAvailable);
             }
             (OffsetSpec::Latest, _) => self.read_bounds(isolation).up_to,
+
             (OffsetSpec::Earliest, _) if tier.is_some() => {
+                // The partition's log start offset may be too low until the manifest is loaded.
                 self.remote_part(ErrorCode::OffsetNotAvailable)?;
                 self.log_start_offset()
             }
             (OffsetSpec::Earliest | OffsetSpec::EarliestLocal, _) => local_start,
+
+            // The remaining lookups refer to the end of the remote log.
             (_, None) if tier.is_some() => return Err(ErrorCode::OffsetNotAvailable),
             (_, None) => return Ok(None),
             (_, Some(manifest)) if manifest.segments.is_empty() => return Ok(None),
             (OffsetSpec::LatestTiered, Some(manifest)) => manifest.end_offset.plus(-1),
             (OffsetSpec::EarliestPendingUpload, Some(manifest)) => manifest.end_offset,
         };
+
         let epoch = match spec {
             OffsetSpec::Latest => None,
-            _ if offset < local_start => manifest.and_then(|it| it.epoch_for_offset(offset)),
+            _ if offset < local_start => {
+                manifest.and_then(|manifest| manifest.epoch_for_offset(offset))
+            }
             _ => epochs.epoch_for_offset(offset),
         };
         let leader_epoch = epoch.unwrap_or(self.leader_epoch);
@@ -105,12 +118,13 @@ impl Replica {
         if self.log_start_offset() >= self.log.log_start_offset {
             return Ok(None);
         }
+
         self.leader()?;
         self.tier().and_then(Tier::manifest).map(Some).ok_or(unloaded)
     }
 
-    /// The end offset of a leader epoch, or (-1, -1) if the local log cannot determine it. The current epoch ends at
-    /// the log end offset, even if it has no records.
+    /// The end offset of a leader epoch, or (-1, -1) if the local log cannot determine it. The
+    /// current epoch ends at the log end offset, even if it has no records.
     pub fn epoch_end_offset(
         &self,
         epoch: LeaderEpoch,
@@ -120,13 +134,14 @@ impl Replica {
         if epoch == self.leader_epoch {
             return (epoch, end);
         }
+
+        let is_past_epoch = (LeaderEpoch(0)..self.leader_epoch).contains(&epoch);
         match epochs.end_offset_for(epoch, end) {
             Some(found) => found,
-            // A mirror's cache lacks the current epoch until it has a record. It starts at the log end offset.
-            None if self.mirror.is_some()
-                && (LeaderEpoch(0)..self.leader_epoch).contains(&epoch) =>
-            {
-                (epochs.latest().map_or(epoch, |it| it.epoch), end)
+            // A mirror's cache lacks the current epoch until that has a record. The current epoch
+            // then starts at the log end offset.
+            None if self.mirror.is_some() && is_past_epoch => {
+                (epochs.latest().map_or(epoch, |latest| latest.epoch), end)
             }
             None => (LeaderEpoch(-1), Offset(-1)),
         }
@@ -141,16 +156,21 @@ impl Replica {
         epoch: LeaderEpoch,
         epochs: &LeaderEpochCache,
     ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-        let (local, local_start) =
-            (self.epoch_end_offset(epoch, epochs), self.log.log_start_offset);
+        let local = self.epoch_end_offset(epoch, epochs);
+
+        // The remote log matters only for an epoch that ended before the local log starts.
+        let local_start = self.log.log_start_offset;
         let is_older =
             epoch >= LeaderEpoch(0) && epochs.epoch_for_offset(local_start) > Some(epoch);
         let Some(tier) = self.tier().filter(|_| is_older) else { return Ok(local) };
+
         match self.remote_part(ErrorCode::ReplicaNotAvailable) {
             Ok(Some(manifest)) => Ok(manifest.epoch_end_offset(epoch, local_start)),
-            // A consumer at the tail must get on while the store is down. The local start is an upper bound.
+            Ok(None) => Ok(local),
+            // A consumer at the tail must make progress while the object store is down. The local
+            // start is an upper bound of the epoch's end.
             Err(_) if tier.problem().is_some() => Ok(local),
-            other => other.map(|_| local),
+            Err(error) => Err(error),
         }
     }
 }
