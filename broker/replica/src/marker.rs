@@ -35,7 +35,7 @@ impl TransactionMarker {
         }
     }
 
-    /// Checks the marker against what the partition knows of its producer.
+    /// Checks the marker against its producer's state in this partition.
     ///
     /// Errors: INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED.
     pub(crate) fn check(&self, producer: TransactionStatus) -> Result<(), ErrorCode> {
@@ -45,14 +45,13 @@ impl TransactionMarker {
         if !self.has_valid_producer_epoch(producer) {
             return Err(ErrorCode::InvalidProducerEpoch);
         }
+
         // An operator may only abort, and must name the epoch of the transaction.
         let is_operator_abort = self.coordinator_epoch == OPERATOR_EPOCH
             && !self.committed
             && self.producer_epoch == producer.epoch;
-        if self.coordinator_epoch < producer.coordinator_epoch.max(0)
-            && !is_operator_abort
-            && !bug!(MarkerSkipsCoordinatorEpochCheck)
-        {
+        let is_deposed = self.coordinator_epoch < producer.coordinator_epoch.max(0);
+        if is_deposed && !is_operator_abort && !bug!(MarkerSkipsCoordinatorEpochCheck) {
             sometimes!("the marker of a deposed coordinator is refused");
             return Err(ErrorCode::TransactionCoordinatorFenced);
         }
@@ -66,12 +65,14 @@ impl TransactionMarker {
         if self.producer_epoch > producer.epoch || !self.protocol.is_v2() {
             return true;
         }
+
         // A protocol 2 marker bumps the epoch, so one of the current epoch is a repetition. It must
         // succeed (KAFKA-19999), unless it would end the next transaction (KAFKA-19446). No marker
         // can exceed the largest epoch.
-        match producer.is_open {
-            false => !bug!(RepeatedMarkerRejected),
-            true => producer.epoch.0 == i16::MAX || bug!(EqualEpochMarkerEndsTransaction),
+        if producer.is_open {
+            producer.epoch.0 == i16::MAX || bug!(EqualEpochMarkerEndsTransaction)
+        } else {
+            !bug!(RepeatedMarkerRejected)
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Producer state: a partition's idempotent and transactional producers (KIP-98), as in Kafka 4.
 //!
 //! The partition keeps each producer's epoch and last five batches, to detect duplicates and reject
-//! sequence gaps. The state is derived from batch headers and markers, so followers and restarted brokers
-//! rebuild the same state as the leader.
+//! sequence gaps. The state is derived from batch headers and markers, so followers and restarted
+//! brokers rebuild the same state as the leader.
 
 mod entry;
 mod mirrored;
@@ -36,7 +36,8 @@ pub enum SequenceCheck {
     Duplicate(BatchSequence),
 }
 
-/// The producers of one partition, like Kafka's `ProducerStateManager`. A clone shares the idle ones.
+/// The producers of one partition, like Kafka's `ProducerStateManager`. A clone shares the idle
+/// ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates {
     producers: ProducerTable,
@@ -59,11 +60,15 @@ impl ProducerStates {
     pub fn from_snapshot(entries: impl IntoIterator<Item = ProducerStateEntry>) -> Self {
         let mut states = Self::new();
         for entry in entries {
-            match entry.producer_id == ProducerId::default() {
-                true => states.restore_gap(&entry),
-                false => states.producers.get_or_insert(entry.producer_id).restore(&entry),
+            // The entry without a producer id holds the end of a mirror's gap.
+            if entry.producer_id == ProducerId::default() {
+                states.restore_gap(&entry);
+            } else {
+                states.producers.get_or_insert(entry.producer_id).restore(&entry);
             }
         }
+
+        // A producer may have several entries, and only its last one counts for its transaction.
         for (producer_id, producer) in states.producers.iter() {
             if let Some(first_offset) = producer.transaction_first_offset {
                 states.transactions.begin(producer_id, first_offset);
@@ -128,12 +133,14 @@ impl ProducerStates {
         let Some(producer) = self.producers.get(header.producer_id) else {
             return Ok(SequenceCheck::Next);
         };
+
         if let Some(batch) = producer.find_duplicate_batch(header) {
             return Ok(SequenceCheck::Duplicate(batch));
         }
         if header.producer_epoch < producer.epoch {
             return Err(ErrorCode::InvalidProducerEpoch);
         }
+
         let next_sequence = if header.producer_epoch == producer.epoch {
             producer.last_sequence().map_or(Sequence(0), |last| last.plus(1))
         } else {
@@ -143,6 +150,7 @@ impl ProducerStates {
             sometimes!("a produce gets OUT_OF_ORDER_SEQUENCE_NUMBER");
             return Err(ErrorCode::OutOfOrderSequenceNumber);
         }
+
         let in_transaction = producer.transaction_first_offset.is_some();
         if in_transaction && !header.attributes.is_transactional() {
             return Err(ErrorCode::InvalidTxnState);
@@ -168,15 +176,21 @@ impl ProducerStates {
         if !header.has_producer_id() {
             return None;
         }
+
         if header.attributes.is_control() {
-            if marker.is_none() {
+            let Some(marker) = marker else {
                 self.producers.get_or_insert(header.producer_id).replay_empty_marker(header);
-            }
-            return self.replay_marker(header, marker?);
+                return None;
+            };
+            return self.replay_marker(header, marker);
         }
+
         let producer = self.producers.get_or_insert(header.producer_id);
         producer.replay_batch(header);
-        if header.attributes.is_transactional() && producer.transaction_first_offset.is_none() {
+
+        let opens_transaction =
+            header.attributes.is_transactional() && producer.transaction_first_offset.is_none();
+        if opens_transaction {
             producer.transaction_first_offset = Some(header.base_offset);
             self.transactions.begin(header.producer_id, header.base_offset);
         }
@@ -191,9 +205,12 @@ impl ProducerStates {
         let producer = self.producers.get_or_insert(header.producer_id);
         let is_mirrored = producer.is_mirrored();
         let first_offset = producer.replay_marker(header, marker);
+
+        // A copied producer must leave no state, because a local producer may have the same id.
         if is_mirrored {
             self.producers.remove(header.producer_id);
         }
+
         // A marker completes no transaction in a partition that the transaction didn't write to.
         let completed = CompletedTransaction {
             producer_id: header.producer_id,
@@ -211,10 +228,13 @@ impl ProducerStates {
         producer_id: ProducerId,
         queued: impl IntoIterator<Item = (&'a BatchHeader, Option<EndTransactionMarker>)>,
     ) -> TransactionStatus {
-        let known = self.producers.get(producer_id);
-        let status = known.unwrap_or_default().status();
-        let own = queued.into_iter().filter(|(header, _)| header.producer_id == producer_id);
-        own.fold(status, |status, (header, marker)| status.after_queued(header, marker))
+        let mut status = self.producers.get(producer_id).unwrap_or_default().status();
+        for (header, marker) in queued {
+            if header.producer_id == producer_id {
+                status = status.after_queued(header, marker);
+            }
+        }
+        status
     }
 
     /// This cluster's producers, ordered by id.
@@ -225,9 +245,11 @@ impl ProducerStates {
 
     /// This cluster's producers with an open transaction, the oldest transaction first.
     pub fn open_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
-        let open =
-            self.transactions.open_producers().map(|id| (id, self.producer_in_transaction(id)));
-        open.filter(|(_, producer)| !producer.is_mirrored()).map(|(id, it)| it.describe(id))
+        self.transactions
+            .open_producers()
+            .map(|id| (id, self.producer_in_transaction(id)))
+            .filter(|(_, producer)| !producer.is_mirrored())
+            .map(|(id, producer)| producer.describe(id))
     }
 
     /// Whether the partition has state for a producer.
@@ -275,10 +297,10 @@ impl storage::ProducerState for ProducerStates {
     }
 
     fn last_entry(&self, producer_id: ProducerId) -> Option<ProducerStateEntry> {
-        match producer_id == ProducerId::default() {
-            true => self.gap_entry(),
-            false => self.producers.get(producer_id)?.into_owned().into_entries(producer_id).last(),
+        if producer_id == ProducerId::default() {
+            return self.gap_entry();
         }
+        self.producers.get(producer_id)?.into_owned().into_entries(producer_id).last()
     }
 
     fn open_entries(&self) -> Vec<ProducerStateEntry> {

@@ -2,7 +2,7 @@
 //!
 //! Before a producer's first batch of a transaction, the leader asks the coordinator whether the
 //! partition belongs to that transaction. A marker may end the transaction while the response is in
-//! flight, and the batch would then open one that nobody ends. So the leader takes a guard before it
+//! flight, and the batch would then open a hanging one. So the leader takes a guard before it
 //! asks, a marker voids the guard, and the append checks it. A guard is never issued twice, so a
 //! later verification cannot revive it (KAFKA-14884).
 
@@ -47,8 +47,9 @@ pub(crate) enum GuardStatus {
 struct Verification {
     guard: VerificationGuard,
     started: Timestamp,
-    /// The highest epoch that has waited, and the lowest sequence of that epoch.
+    /// The highest producer epoch among the batches that have waited for this verification.
     epoch: ProducerEpoch,
+    /// The lowest first sequence among the batches of that epoch.
     lowest_sequence: Sequence,
 }
 
@@ -73,17 +74,25 @@ impl Verifications {
         now: Timestamp,
     ) -> VerificationGuard {
         self.expire(now);
+
+        // A producer's batches share one guard. The earliest of them is remembered, so that no
+        // later batch can overtake it.
         if let Some(known) = self.by_producer.get_mut(&producer_id) {
-            if epoch > known.epoch || (epoch == known.epoch && sequence < known.lowest_sequence) {
-                (known.epoch, known.lowest_sequence) = (epoch, sequence);
+            let is_earlier_batch = epoch == known.epoch && sequence < known.lowest_sequence;
+            if epoch > known.epoch || is_earlier_batch {
+                known.epoch = epoch;
+                known.lowest_sequence = sequence;
             }
             return known.guard;
         }
+
         if self.by_producer.len() >= VERIFICATIONS_MAX.get() {
             self.drop_oldest();
         }
+
         let guard = VerificationGuard { number: self.next_guard, coordinator_epoch };
         self.next_guard += 1;
+
         let verification = Verification { guard, started: now, epoch, lowest_sequence: sequence };
         self.by_producer.insert(producer_id, verification);
         self.oldest_first.insert(guard, producer_id);
@@ -127,6 +136,7 @@ impl Verifications {
 
     /// Drops all verifications. Another leader may append markers that this replica never sees.
     pub(crate) fn clear(&mut self) {
+        // The numbering continues, so that no guard is issued twice.
         let next_guard = self.next_guard;
         *self = Self { next_guard, dropped_below: next_guard, ..Self::default() };
     }

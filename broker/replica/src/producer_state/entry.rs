@@ -117,6 +117,8 @@ impl Producer {
         self.coordinator_epoch = entry.coordinator_epoch;
         self.last_timestamp = entry.timestamp;
         self.transaction_first_offset = entry.current_txn_first_offset;
+
+        // A producer without a batch in its epoch has an entry without offsets.
         if entry.last_offset >= Offset(0) {
             self.add_batch(BatchSequence {
                 last_sequence: entry.last_sequence,
@@ -142,6 +144,8 @@ impl Producer {
             coordinator_epoch: self.coordinator_epoch,
             current_txn_first_offset: self.transaction_first_offset,
         };
+        let entry_without_batch = self.batches.is_empty().then_some(template);
+
         let last = self.batches.len().checked_sub(1);
         let entries =
             self.batches.into_iter().enumerate().map(move |(index, batch)| ProducerStateEntry {
@@ -152,7 +156,7 @@ impl Producer {
                 timestamp: if Some(index) == last { template.timestamp } else { batch.timestamp },
                 ..template
             });
-        last.is_none().then_some(template).into_iter().chain(entries)
+        entry_without_batch.into_iter().chain(entries)
     }
 
     pub(super) fn describe(&self, producer_id: ProducerId) -> ActiveProducer {
@@ -190,11 +194,13 @@ impl Producer {
         if header.producer_epoch != self.epoch {
             return None;
         }
-        let same = |batch: &&BatchSequence| {
+
+        let has_same_sequences = |batch: &&BatchSequence| {
             batch.first_sequence() == header.base_sequence
                 && batch.last_sequence == header.last_sequence()
         };
-        let duplicate = self.batches.iter().find(same);
+        let duplicate = self.batches.iter().find(has_same_sequences);
+
         let is_at =
             |age: usize| duplicate.is_some() && duplicate == self.batches.iter().nth_back(age);
         sometimes!("a duplicate matches a producer's last batch", is_at(0));
@@ -203,6 +209,7 @@ impl Producer {
             (1..4).any(is_at)
         );
         sometimes!("a duplicate matches a producer's fifth last batch", is_at(4));
+
         duplicate.copied()
     }
 
@@ -241,6 +248,7 @@ impl Producer {
         }
     }
 
+    /// Sequences start again in each epoch, so a change of the epoch drops the retained batches.
     fn maybe_update_epoch(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {
             sometimes!("a producer's epoch is bumped", !self.batches.is_empty());

@@ -1,9 +1,10 @@
 //! The producer state of batches that a mirror has copied from another cluster.
 //!
-//! That cluster's producer ids collide with this one's. A local producer must not be fenced by a copied epoch,
-//! or have its batch taken for a duplicate. So a copied batch leaves no state except its open transaction, and any
-//! marker removes that. Once the mirror has stopped and aborted them, no trace is left, on any replica and in any
-//! replay. A batch is a copy exactly if its leader epoch is below the topic's first local one.
+//! That cluster's producer ids collide with this one's. A local producer must not be fenced by a
+//! copied epoch, or have its batch taken for a duplicate. So a copied batch leaves no state except
+//! its open transaction, and any marker removes that. Once the mirror has stopped and aborted those
+//! transactions, no trace is left, on any replica and in any replay. A batch is a copy exactly if
+//! its leader epoch is below the topic's first local one.
 
 use std::ops::Range;
 
@@ -16,7 +17,8 @@ use protocol::{
 use super::{ActiveProducer, CompletedTransaction, Producer, ProducerStates};
 
 impl ProducerStates {
-    /// Sets the lowest leader epoch that is this cluster's own; -1 unless the topic is or was a mirror.
+    /// Sets the lowest leader epoch that is this cluster's own; -1 unless the topic is or was a
+    /// mirror.
     pub fn set_first_local_epoch(&mut self, epoch: LeaderEpoch) {
         self.first_local_epoch = epoch;
     }
@@ -29,29 +31,38 @@ impl ProducerStates {
 
     /// The copied transactions that have no marker, the oldest first.
     pub fn mirrored_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
-        let open =
-            self.transactions.open_producers().map(|id| (id, self.producer_in_transaction(id)));
-        open.filter(|(_, producer)| producer.is_mirrored()).map(|(id, it)| it.describe(id))
+        self.transactions
+            .open_producers()
+            .map(|id| (id, self.producer_in_transaction(id)))
+            .filter(|(_, producer)| producer.is_mirrored())
+            .map(|(id, producer)| producer.describe(id))
     }
 
-    /// The offsets up to the end of a gap batch that are unstable until they are deleted. The source has deleted
-    /// them, perhaps with the abort marker of a transaction that was open before the gap.
+    /// The offsets up to the end of a gap batch that are unstable until they are deleted. The
+    /// source has deleted them, perhaps with the abort marker of a transaction that was open before
+    /// the gap.
     #[must_use]
     pub fn unstable_until_deleted(&self) -> Option<&Range<Offset>> {
         self.before_gap.as_ref()
     }
 
-    /// The offset that a follower's fetch acknowledges. A follower that ends within a gap batch has an earlier leader's
-    /// records there, and will truncate them.
+    /// The offset that a follower's fetch acknowledges. A follower that ends within a gap batch has
+    /// an earlier leader's records there, and will truncate them.
     #[must_use]
     pub fn acknowledged_offset(&self, fetch_offset: Offset, high_watermark: Offset) -> Offset {
-        let gap = self.before_gap.as_ref().filter(|offsets| offsets.contains(&fetch_offset));
-        gap.map_or(fetch_offset, |offsets| fetch_offset.min(offsets.start.max(high_watermark)))
+        match &self.before_gap {
+            Some(unstable) if unstable.contains(&fetch_offset) => {
+                fetch_offset.min(unstable.start.max(high_watermark))
+            }
+            _ => fetch_offset,
+        }
     }
 
     /// Forgets a gap that lies below the log start offset.
     pub(crate) fn on_log_start_moved(&mut self, log_start_offset: Offset) {
-        self.before_gap.take_if(|offsets| offsets.end <= log_start_offset);
+        if self.before_gap.as_ref().is_some_and(|offsets| offsets.end <= log_start_offset) {
+            self.before_gap = None;
+        }
     }
 
     /// The snapshot entry that keeps the end of a gap. It has no producer id.
@@ -61,17 +72,19 @@ impl ProducerStates {
         Some(ProducerStateEntry { last_offset, ..entry })
     }
 
+    /// The snapshot keeps only the gap's end, so all offsets before that count as unstable.
     pub(super) fn restore_gap(&mut self, entry: &ProducerStateEntry) {
         self.before_gap = Some(Offset(0)..Offset(entry.last_offset.0.saturating_add(1)));
     }
 
-    /// Drops the copied transactions, because the leader has none, or it would not have accepted a producer's batch.
-    /// This replica may have copied batches of them in a range that a later leader had to skip.
+    /// Drops the copied transactions that are still open. The leader has none, or it would not have
+    /// accepted a producer's batch. This replica may have copied their batches from a range that a
+    /// later leader had to skip.
     pub(super) fn before_local_batch(&mut self) {
         let oldest = self.transactions.open_producers().next();
-        if oldest.is_some_and(|id| self.producer_in_transaction(id).is_mirrored())
-            && !bug!(FailoverKeepsTransactionsOpen)
-        {
+        let has_copied_transaction =
+            oldest.is_some_and(|id| self.producer_in_transaction(id).is_mirrored());
+        if has_copied_transaction && !bug!(FailoverKeepsTransactionsOpen) {
             self.drop_transactions();
         }
     }
@@ -81,6 +94,7 @@ impl ProducerStates {
         self.transactions = Default::default();
     }
 
+    /// Like [`ProducerStates::replay`], for a copied batch.
     pub(super) fn replay_mirrored(
         &mut self,
         header: &BatchHeader,
@@ -90,14 +104,20 @@ impl ProducerStates {
         if header.is_gap() {
             self.replay_gap(header);
         } else if header.attributes.is_control() {
-            let marker = marker.filter(|_| self.producers.get(id).is_some())?;
-            return self.replay_marker(header, marker);
+            // A marker without an open transaction must not create state for its producer.
+            if let Some(marker) = marker
+                && self.contains(id)
+            {
+                return self.replay_marker(header, marker);
+            }
         } else if header.attributes.is_transactional() && header.has_producer_id() {
-            let open = self.producers.get(id).and_then(|it| it.transaction_first_offset);
-            if open.is_none() {
+            let open_from =
+                self.producers.get(id).and_then(|producer| producer.transaction_first_offset);
+            if open_from.is_none() {
                 self.transactions.begin(id, header.base_offset);
             }
-            let first_offset = open.unwrap_or(header.base_offset);
+
+            let first_offset = open_from.unwrap_or(header.base_offset);
             *self.producers.get_or_insert(id) = Producer::mirrored(header, first_offset);
         } else if header.has_producer_id() && bug!(MirrorKeepsProducerState) {
             self.producers.get_or_insert(id).replay_batch(header);
@@ -106,9 +126,12 @@ impl ProducerStates {
     }
 
     fn replay_gap(&mut self, header: &BatchHeader) {
+        // The unstable range starts at the first record whose outcome may be hidden by a gap.
         let earlier = self.before_gap.as_ref().map(|offsets| offsets.start);
         let unstable = earlier.into_iter().chain(self.first_unstable_offset()).min();
         self.before_gap = Some(unstable.unwrap_or(header.base_offset)..header.next_offset());
+
+        // The markers of the open transactions may have been skipped, and would then never arrive.
         sometimes!("a mirror skips offsets during a transaction", !self.producers.is_empty());
         if !bug!(SkippedRangeKeepsTransactions) {
             self.drop_transactions();

@@ -1,5 +1,5 @@
-//! A partition's producers by id. All but the latest few are packed into about 20 bytes each, because
-//! every short-lived client leaves its state behind for a day.
+//! A partition's producers by id. All but the latest few are packed into about 20 bytes each,
+//! because every short-lived client leaves its state behind for a day.
 //!
 //! A block holds the records of a range of ids, in order. Each number is a zigzag varint:
 //!
@@ -27,21 +27,36 @@ pub(super) struct ProducerTable {
     blocks: BTreeMap<ProducerId, Arc<[u8]>>,
 }
 
+/// One packed producer.
+#[derive(Clone, Copy, Debug)]
+struct Record<'a> {
+    id: ProducerId,
+    /// The whole record, including its id and size.
+    bytes: &'a [u8],
+}
+
 impl ProducerTable {
     pub(super) fn get(&self, id: ProducerId) -> Option<Cow<'_, Producer>> {
-        self.unpacked.get(&id).map(Cow::Borrowed).or_else(|| {
-            let (_, block) = self.blocks.range(..=id).next_back()?;
-            records(block).find(|it| it.0 == id).map(|(_, record)| Cow::Owned(unpack(record)))
-        })
+        if let Some(producer) = self.unpacked.get(&id) {
+            return Some(Cow::Borrowed(producer));
+        }
+
+        let (_, block) = self.blocks.range(..=id).next_back()?;
+        let record = records(block).find(|record| record.id == id)?;
+        Some(Cow::Owned(unpack(record.bytes)))
     }
 
+    /// Unpacks or creates a producer, so that it can be changed.
     pub(super) fn get_or_insert(&mut self, id: ProducerId) -> &mut Producer {
         if !self.unpacked.contains_key(&id) {
+            // At the limit, all producers are packed. The next batch of an active one unpacks it.
             if self.unpacked.len() >= UNPACKED_MAX.get() {
                 for (id, producer) in mem::take(&mut self.unpacked) {
                     self.replace_record(id, &pack(id, &producer));
                 }
             }
+
+            // A producer is either packed or unpacked, never both.
             if let Some(producer) = self.get(id).map(Cow::into_owned) {
                 self.replace_record(id, &[]);
                 self.unpacked.insert(id, producer);
@@ -51,16 +66,20 @@ impl ProducerTable {
     }
 
     pub(super) fn remove(&mut self, id: ProducerId) {
-        if self.unpacked.remove(&id).is_none() {
+        let was_unpacked = self.unpacked.remove(&id).is_some();
+        if !was_unpacked {
             self.replace_record(id, &[]);
         }
     }
 
     pub(super) fn retain(&mut self, keep: impl Fn(&Producer) -> bool) {
         self.unpacked.retain(|_, producer| keep(producer));
+
         self.blocks.retain(|_, block| {
-            let kept = records(block).map(|it| it.1).filter(|record| keep(&unpack(record)));
+            let kept =
+                records(block).map(|record| record.bytes).filter(|bytes| keep(&unpack(bytes)));
             let kept = Vec::from_iter(kept).concat();
+
             // An unchanged block stays shared with the table's clones.
             if kept.len() < block.len() {
                 *block = kept.into();
@@ -69,13 +88,15 @@ impl ProducerTable {
         });
     }
 
-    /// In the order of the ids.
+    /// All producers, packed and unpacked, merged in the order of their ids.
     pub(super) fn iter(&self) -> impl Iterator<Item = (ProducerId, Cow<'_, Producer>)> {
         let mut unpacked = self.unpacked.iter().peekable();
         let mut packed = self.blocks.values().flat_map(|block| records(block)).peekable();
+
         iter::from_fn(move || {
-            match packed.next_if(|it| unpacked.peek().is_none_or(|other| it.0 < *other.0)) {
-                Some((id, record)) => Some((id, Cow::Owned(unpack(record)))),
+            let next_unpacked = unpacked.peek().map(|(id, _)| **id);
+            match packed.next_if(|record| next_unpacked.is_none_or(|id| record.id < id)) {
+                Some(record) => Some((record.id, Cow::Owned(unpack(record.bytes)))),
                 None => unpacked.next().map(|(id, producer)| (*id, Cow::Borrowed(producer))),
             }
         })
@@ -86,10 +107,9 @@ impl ProducerTable {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let unpacked = self
-            .unpacked
-            .values()
-            .map(|it| size_of::<Producer>() + it.batches.capacity() * size_of::<BatchSequence>());
+        let unpacked = self.unpacked.values().map(|producer| {
+            size_of::<Producer>() + producer.batches.capacity() * size_of::<BatchSequence>()
+        });
         unpacked.chain(self.blocks.values().map(|block| block.len())).sum()
     }
 
@@ -97,27 +117,39 @@ impl ProducerTable {
         self.unpacked.is_empty() && self.blocks.is_empty()
     }
 
-    /// Inserts a record, or removes the producer's if `record` is empty.
-    fn replace_record(&mut self, id: ProducerId, record: &[u8]) {
-        let key = self.blocks.range(..=id).next_back().map_or(ProducerId(i64::MIN), |it| *it.0);
+    /// Inserts or replaces a producer's record. An empty `replacement` removes it.
+    fn replace_record(&mut self, id: ProducerId, replacement: &[u8]) {
+        // An id below all blocks starts a new first block.
+        let key =
+            self.blocks.range(..=id).next_back().map_or(ProducerId(i64::MIN), |(key, _)| *key);
         let old = self.blocks.remove(&key).unwrap_or_default();
-        let start: usize = records(&old).take_while(|it| it.0 < id).map(|it| it.1.len()).sum();
-        let replaced =
-            records(&old[start..]).next().filter(|it| it.0 == id).map_or(0, |it| it.1.len());
-        let new = [&old[..start], record, &old[start + replaced..]].concat();
-        let lower_bytes = match new.len() > BLOCK_BYTES_MAX.get() {
-            true => {
-                records(&new).take(records(&new).count().div_ceil(2)).map(|it| it.1.len()).sum()
-            }
-            false => new.len(),
+
+        // The block may be shared with a clone of the table, so the change is made in a copy.
+        let start = total_bytes(records(&old).take_while(|record| record.id < id));
+        let end = match records(&old[start..]).next() {
+            Some(record) if record.id == id => start + record.bytes.len(),
+            _ => start,
+        };
+        let new = [&old[..start], replacement, &old[end..]].concat();
+
+        // An oversized block is split after half of its records. An empty part is not stored.
+        let lower_bytes = if new.len() > BLOCK_BYTES_MAX.get() {
+            let half = records(&new).count().div_ceil(2);
+            total_bytes(records(&new).take(half))
+        } else {
+            new.len()
         };
         let (lower, upper) = new.split_at(lower_bytes);
-        self.blocks.extend((!lower.is_empty()).then(|| (key, lower.into())));
-        self.blocks.extend(records(upper).next().map(|(first, _)| (first, upper.into())));
+        if !lower.is_empty() {
+            self.blocks.insert(key, lower.into());
+        }
+        if let Some(first) = records(upper).next() {
+            self.blocks.insert(first.id, upper.into());
+        }
     }
 }
 
-/// Replicas pack at different times.
+/// Compares the producers and not their representation, because replicas pack at different times.
 impl PartialEq for ProducerTable {
     fn eq(&self, other: &Self) -> bool {
         self.iter().eq(other.iter())
@@ -126,43 +158,61 @@ impl PartialEq for ProducerTable {
 
 impl Eq for ProducerTable {}
 
-fn records(mut block: &[u8]) -> impl Iterator<Item = (ProducerId, &[u8])> {
+/// Splits a block into its records, without unpacking them.
+fn records(mut block: &[u8]) -> impl Iterator<Item = Record<'_>> {
     iter::from_fn(move || {
-        let mut rest = Some(block).filter(|it| !it.is_empty())?;
-        let (id, size): (i64, usize) = (take(&mut rest), take(&mut rest));
-        Some((ProducerId(id), block.split_off(..block.len() - rest.len() + size)?))
+        if block.is_empty() {
+            return None;
+        }
+
+        let mut rest = block;
+        let id = ProducerId(take(&mut rest));
+        let body_bytes: usize = take(&mut rest);
+        let header_bytes = block.len() - rest.len();
+
+        let bytes = block.split_off(..header_bytes + body_bytes)?;
+        Some(Record { id, bytes })
     })
 }
 
-fn pack(id: ProducerId, producer: &Producer) -> Vec<u8> {
-    let (time, first_offset) =
-        (producer.last_timestamp.0, producer.transaction_first_offset.map_or(-1, |it| it.0));
-    let batches = producer.batches.iter().flat_map(|it| {
-        [
-            it.last_sequence.0.into(),
-            it.last_offset.0,
-            it.offset_delta.into(),
-            time.wrapping_sub(it.timestamp.0),
-        ]
-    });
-    let rest = varints(
-        [producer.epoch.0.into(), producer.coordinator_epoch.into(), time, first_offset]
-            .into_iter()
-            .chain(batches),
-    );
-    [varints([id.0, rest.len().try_into().expect("five batches are small")]), rest].concat()
+fn total_bytes<'a>(records: impl Iterator<Item = Record<'a>>) -> usize {
+    records.map(|record| record.bytes.len()).sum()
 }
 
+/// Encodes a producer in the format that the module's documentation shows.
+fn pack(id: ProducerId, producer: &Producer) -> Vec<u8> {
+    let timestamp = producer.last_timestamp.0;
+    let first_offset = producer.transaction_first_offset.map_or(-1, |offset| offset.0);
+    let fields: [i64; 4] =
+        [producer.epoch.0.into(), producer.coordinator_epoch.into(), timestamp, first_offset];
+
+    let batches = producer.batches.iter().flat_map(|batch| {
+        [
+            batch.last_sequence.0.into(),
+            batch.last_offset.0,
+            batch.offset_delta.into(),
+            timestamp.wrapping_sub(batch.timestamp.0),
+        ]
+    });
+    let body = varints(fields.into_iter().chain(batches));
+
+    let body_bytes: i64 = body.len().try_into().expect("five batches are small");
+    [varints([id.0, body_bytes]), body].concat()
+}
+
+/// The inverse of [`pack`]. The fields are read in the order in which they are listed.
 fn unpack(mut record: &[u8]) -> Producer {
     let rest = &mut record;
     let _id_and_size: [i64; 2] = [take(rest), take(rest)];
+
     let mut producer = Producer {
         epoch: ProducerEpoch(take(rest)),
         coordinator_epoch: take(rest),
         last_timestamp: Timestamp(take(rest)),
-        transaction_first_offset: Some(Offset(take(rest))).filter(|it| it.0 != -1),
+        transaction_first_offset: Some(Offset(take(rest))).filter(|offset| offset.0 != -1),
         ..Producer::default()
     };
+
     while !rest.is_empty() {
         producer.batches.push_back(BatchSequence {
             last_sequence: Sequence(take(rest)),
@@ -177,6 +227,7 @@ fn unpack(mut record: &[u8]) -> Producer {
 fn varints(numbers: impl IntoIterator<Item = i64>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(64);
     for number in numbers {
+        // Zigzag encoding moves the sign to the lowest bit, so that -1 takes a single byte.
         let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();
         while rest >= 0x80 {
             bytes.push(rest.to_le_bytes()[0] | 0x80);
@@ -189,12 +240,15 @@ fn varints(numbers: impl IntoIterator<Item = i64>) -> Vec<u8> {
 
 /// Reads a number that [`varints`] has written in this process.
 fn take<T: TryFrom<i64>>(bytes: &mut &[u8]) -> T {
-    let (mut zigzag, mut size) = (0, 0);
+    // Each byte holds seven bits, the lowest first. All bytes but the last have their top bit set.
+    let mut zigzag = 0;
+    let mut size = 0;
     while size == 0 || bytes[size - 1] >= 0x80 {
         zigzag |= u64::from(bytes[size] & 0x7f) << (7 * size);
         size += 1;
     }
     *bytes = &bytes[size..];
+
     let number = (zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed();
     T::try_from(number).unwrap_or_else(|_| unreachable!("the number was packed from this type"))
 }

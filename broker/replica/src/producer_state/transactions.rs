@@ -24,6 +24,7 @@ impl TransactionStatus {
         self.is_open && self.epoch == epoch
     }
 
+    /// The status once a queued batch or marker of this producer is appended.
     pub(super) fn after_queued(
         self,
         header: &BatchHeader,
@@ -34,6 +35,7 @@ impl TransactionStatus {
             let is_open = self.is_open || header.attributes.is_transactional();
             return Self { epoch, is_open, ..self };
         };
+
         let coordinator_epoch = self.coordinator_epoch.max(marker.coordinator_epoch);
         Self { epoch, coordinator_epoch, is_open: false, has_queued_marker: true }
     }
