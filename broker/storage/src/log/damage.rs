@@ -20,24 +20,29 @@ use crate::{
 /// The most holes that a log remembers. Reads and checks find further ones again after a repair.
 pub(super) const HOLES_MAX: Limit = limit!(64, 1..=2);
 
+/// The known and the suspected damage of one log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Damage {
     /// In ascending order.
     pub(super) holes: Vec<Hole>,
     /// The entries of `partition.checksums` that the segments with holes contradict.
     pub(super) recorded: Vec<SegmentChecksums>,
-    /// For each segment to check, the position of the damage; `None` for a check of the whole segment.
+    /// The segments to check, each with the position of the damage; `None` to check all of it.
     pub(super) suspects: BTreeMap<Offset, Option<u64>>,
+    /// See [`Log::lost_tail`].
     pub(super) lost_tail: Option<Range<Offset>>,
     /// Whether the replay of the producer state has crossed a hole.
     pub(super) has_incomplete_producer_state: bool,
+    /// See [`Log::is_end_unconfirmed`].
     pub(super) is_end_unconfirmed: bool,
-    /// Whether a protected log was opened without the checksums, which list the gaps that compaction has left.
+    /// Whether a protected log was opened without the checksums, which list the gaps that
+    /// compaction has left.
     pub(super) lacks_checksums: bool,
+    /// See [`Log::undecided_from`].
     pub(super) undecided_from: Option<Offset>,
     /// The batch that was the last when the log was opened, if its leader epoch may be damaged.
     pub(super) unconfirmed_batch: Option<Range<Offset>>,
-    /// Few logs ever need it.
+    /// Allocated on first use, because few logs ever need it.
     transactions: Option<Box<AroundHoles>>,
 }
 
@@ -85,24 +90,27 @@ impl Log {
         self.damage.lost_tail.clone()
     }
 
-    /// Whether the checkpoints of a clean shutdown did not confirm the log's end when it was opened.
+    /// Whether the checkpoints of a clean shutdown did not confirm the log's end when it was
+    /// opened.
     #[must_use]
     pub fn is_end_unconfirmed(&self) -> bool {
         self.damage.is_end_unconfirmed
     }
 
-    /// The start of the first hole that may be a torn write. The owner repairs or truncates each hole from there
-    /// on, and then calls [`Log::tail_decided`].
+    /// The start of the first hole that may be a torn write. The owner repairs or truncates each
+    /// hole from there on, and then calls [`Log::tail_decided`].
     #[must_use]
     pub fn undecided_from(&self) -> Option<Offset> {
         self.damage.undecided_from
     }
 
-    /// The offsets of those holes.
+    /// The offsets of the holes from [`Log::undecided_from`] on.
     pub fn undecided_holes(&self) -> impl Iterator<Item = Range<Offset>> {
-        let holes = self.damage.holes.iter().map(|it| it.offsets.clone());
-        holes.filter(|it| {
-            self.damage.undecided_from.is_some_and(|from| it.start >= from || it.end > from)
+        let holes = self.damage.holes.iter().map(|hole| hole.offsets.clone());
+        holes.filter(|offsets| {
+            self.damage
+                .undecided_from
+                .is_some_and(|from| offsets.start >= from || offsets.end > from)
         })
     }
 
@@ -112,7 +120,8 @@ impl Log {
         self.checkpoint_recovery_point();
     }
 
-    /// The base offset of the last batch, if recovery has found nothing that confirms its leader epoch.
+    /// The base offset of the last batch, if recovery has found nothing that confirms its leader
+    /// epoch.
     #[must_use]
     pub fn unconfirmed_from(&self) -> Option<Offset> {
         let batch = self.damage.unconfirmed_batch.as_ref()?;
@@ -128,7 +137,8 @@ impl Log {
             .unwrap_or(self.log_end_offset)
     }
 
-    /// Whether the producer state lacks the batches of a hole. It has to be replayed after the repair.
+    /// Whether the producer state lacks the batches of a hole. It has to be replayed after the
+    /// repair.
     #[must_use]
     pub fn has_incomplete_producer_state(&self) -> bool {
         self.damage.has_incomplete_producer_state
@@ -149,27 +159,33 @@ impl Log {
             _ => return false,
         };
         let name = path.strip_prefix(&self.path).ok().and_then(|name| name.to_str());
+
+        // If a file that the log was creating is not found, the whole directory is gone.
         let is_new_file =
             |name| parse_file_name(name).is_none_or(|(base, _)| base > self.active().base_offset);
         if error.is_not_found() && name.is_some_and(is_new_file) {
-            // The directory is gone.
             self.damage.suspects.extend(self.segments.keys().map(|base| (*base, Some(0))));
             return true;
         }
+
         let Some((base_offset, extension)) = name.and_then(parse_file_name) else { return false };
-        let is_known = |hole: &Hole| {
+        let explains_error = |hole: &Hole| {
             self.path_of(hole) == *path
                 && hole.position <= position
                 && hole.resume.is_none_or(|resume| position <= resume.position.into())
         };
-        if self.damage.holes.iter().any(is_known) {
+        if self.damage.holes.iter().any(explains_error) {
             return true;
         }
+
         let Some(segment) = self.segments.get_mut(&base_offset) else { return false };
         if extension == txn_index::EXTENSION {
             segment.txn_index.is_verified = false;
             self.damage.transactions_mut().indexed.remove(&base_offset);
         }
+
+        // Any other file is derived from the batches. Only a check of the whole segment rebuilds
+        // it, and only if the segment has no hole.
         if extension == LOG {
             self.damage.suspects.entry(base_offset).or_insert(Some(position));
         } else if !self.has_holes_in(base_offset) {
@@ -188,22 +204,27 @@ impl Log {
     /// Schedules the check of the first transaction index that a lookup needs and cannot rely on.
     pub fn verify_for(&mut self, lookup: &AbortedLookup) {
         if let Some(base_offset) = lookup.unverified {
-            self.damage.transactions_mut().is_due |= !self.verify_txn_index(base_offset);
+            let is_scheduled = self.verify_txn_index(base_offset);
+            self.damage.transactions_mut().is_due |= !is_scheduled;
         }
     }
 
-    /// Schedules the checks of the transaction indexes that are not verified, in the segments that start
-    /// in `offsets`.
+    /// Schedules the checks of the transaction indexes that are not verified, in the segments that
+    /// start in `offsets`.
     pub fn verify_txn_indexes_in(&mut self, offsets: &Range<Offset>) {
         let segments = self.segments.range(offsets.clone()).map(|(_, segment)| segment);
         let unverified = segments.filter(|segment| !segment.txn_index.is_verified);
-        for base_offset in unverified.map(|segment| segment.base_offset).collect::<Vec<_>>() {
+        let base_offsets: Vec<_> = unverified.map(|segment| segment.base_offset).collect();
+        for base_offset in base_offsets {
             self.verify_txn_index(base_offset);
         }
     }
 
-    /// A check needs the producer snapshot at its segment's start, and writes the one at its end. So
-    /// the segments since the last snapshot are checked too. Returns false if one of them has a hole.
+    /// Schedules the check that verifies a segment's transaction index.
+    ///
+    /// A check needs the producer snapshot at its segment's start, and writes the one at its end.
+    /// So the segments since the last snapshot are checked too. Returns false, and schedules
+    /// nothing, if one of them has a hole.
     pub(super) fn verify_txn_index(&mut self, base_offset: Offset) -> bool {
         let mut needed = Vec::new();
         for base_offset in self.segments.range(..=base_offset).rev().map(|(base, _)| *base) {
@@ -211,12 +232,13 @@ impl Log {
                 return false;
             }
             needed.push((base_offset, None));
-            if self.snapshots.contains(&base_offset)
-                || self.damage.suspects.get(&base_offset) == Some(&None)
-            {
+
+            let is_scheduled = self.damage.suspects.get(&base_offset) == Some(&None);
+            if self.snapshots.contains(&base_offset) || is_scheduled {
                 break;
             }
         }
+
         self.damage.suspects.extend(needed);
         true
     }
@@ -234,33 +256,41 @@ impl Log {
                     || old.offsets.end < new.offsets.start
                     || old.offsets.start > new.offsets.end
             });
-            holes.insert(holes.partition_point(|old| old.offsets.start < new.offsets.start), new);
+            let index = holes.partition_point(|old| old.offsets.start < new.offsets.start);
+            holes.insert(index, new);
         }
+
         // An undecided hole must not be forgotten. Recovery has limited their number.
         if self.damage.undecided_from.is_none() {
             holes.truncate(HOLES_MAX.get());
         }
     }
 
-    /// Forgets the damage of the segments that the log no longer has, or that `is_replaced` selects.
+    /// Forgets the damage of the segments that the log no longer has, or that `is_replaced`
+    /// selects.
     pub(super) fn forget_damage(&mut self, is_replaced: impl Fn(Offset) -> bool) {
         let Self { damage, segments, log_start_offset, log_end_offset, .. } = self;
         let stays = |base: Offset| segments.contains_key(&base) && !is_replaced(base);
-        let count = damage.holes.len();
+
+        let holes_before = damage.holes.len();
         damage.holes.retain(|hole| match hole.segment {
+            // A truncation may have removed the hole from a segment that stays.
             Some(base) => {
                 stays(base)
                     && (hole.offsets.start < *log_end_offset
                         || hole.position < segments[&base].size)
             }
+            // A hole before the first segment lasts while that segment is the first, and the log
+            // starts below it.
             None => {
                 segments.keys().next() == Some(&hole.offsets.end)
                     && hole.offsets.end > *log_start_offset
             }
         });
-        if damage.holes.len() < count {
+        if damage.holes.len() < holes_before {
             damage.transactions = None;
         }
+
         damage.recorded.retain(|entry| {
             damage.holes.iter().any(|hole| hole.segment == Some(entry.base_offset))
         });
@@ -268,14 +298,15 @@ impl Log {
         damage.unconfirmed_batch.take_if(|batch| batch.end > *log_end_offset);
     }
 
-    /// The file that has or lacks a hole's records.
+    /// The `.log` file of a hole's segment, which may be missing.
     pub(super) fn path_of(&self, hole: &Hole) -> PathBuf {
         self.path.join(file_name(hole.segment.unwrap_or(hole.offsets.start), LOG))
     }
 
     /// The error for a read within a hole.
     pub(super) fn error_for(&self, hole: &Hole) -> Error {
-        let (first, last) = (hole.offsets.start, hole.offsets.end.plus(-1));
+        let first = hole.offsets.start;
+        let last = hole.offsets.end.plus(-1);
         let reason = format!("offsets {first} to {last} are unreadable: {}", hole.reason);
         Error::Corrupt { path: self.path_of(hole), position: hole.position, reason }
     }

@@ -1,4 +1,5 @@
-//! Loading the leader epoch checkpoint, and checking it against the batches if no checksum confirms it.
+//! Loading the leader epoch checkpoint, and checking it against the batches if no checksum confirms
+//! it.
 
 use std::ops::Range;
 
@@ -13,17 +14,18 @@ use crate::{
     walk::{EndGap, Found, Walk},
 };
 
-/// Checks the leader epochs of consecutive batches, which no CRC covers. Damage changes one batch, so two neighbours
-/// with the same epoch confirm each other.
+/// Checks the leader epochs of consecutive batches, which no CRC covers. Damage changes one batch,
+/// so two neighbours with the same epoch confirm each other.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EpochValidator {
+    /// The last accepted epoch.
     previous: LeaderEpoch,
     /// The partition's epoch in the metadata.
     max: LeaderEpoch,
 }
 
 impl EpochValidator {
-    /// For the batches from `offset` on.
+    /// A validator for the batches from `offset` on.
     pub(super) fn new(log: &Log, offset: Offset) -> Self {
         let previous =
             log.epochs.epoch_for_offset(offset.plus(-1)).filter(|_| offset > log.log_start_offset);
@@ -33,22 +35,30 @@ impl EpochValidator {
         }
     }
 
-    /// Whether the next batch's epoch counts. `successor` reads that of the batch after it.
+    /// Whether the next batch's `epoch` is plausible. `successor` reads the epoch of the batch
+    /// after it.
     pub(super) fn accepts(
         &mut self,
         epoch: LeaderEpoch,
         successor: impl FnOnce() -> Result<Option<LeaderEpoch>, Error>,
     ) -> Result<bool, Error> {
+        // A batch without a leader epoch has -1, which is the default.
         if epoch == self.previous || epoch == LeaderEpoch::default() {
             return Ok(true);
         }
+
         let successor = successor()?;
-        // A log that is ahead of the metadata was copied here, or the metadata is stale.
+        let is_confirmed = successor == Some(epoch);
+
+        // The metadata's epoch is no limit for a log that is already ahead of it: that log was
+        // copied here, or the metadata is stale.
         let is_unelected = self.previous <= self.max && self.max < epoch;
-        let is_peak =
-            successor.is_some_and(|it| (self.previous.max(LeaderEpoch(0))..epoch).contains(&it));
-        let is_valid =
-            successor == Some(epoch) || (epoch > self.previous && !is_unelected && !is_peak);
+
+        // Epochs never decrease. If both neighbours are in order and below it, this one is wrong.
+        let skipped_epochs = self.previous.max(LeaderEpoch(0))..epoch;
+        let is_peak = successor.is_some_and(|successor| skipped_epochs.contains(&successor));
+
+        let is_valid = is_confirmed || (epoch > self.previous && !is_unelected && !is_peak);
         if is_valid {
             self.previous = epoch;
         }
@@ -57,28 +67,45 @@ impl EpochValidator {
 }
 
 impl Log {
-    /// The offsets of the last batch, if its leader epoch may be damaged. No later batch confirms that epoch, so it
-    /// is in doubt if the checkpoint is lost, or if the checkpoint lacks it and one flipped bit would explain it.
+    /// The offsets of the last batch, if its leader epoch may be damaged.
+    ///
+    /// No later batch confirms that epoch. So it is in doubt if the checkpoint is lost, or if the
+    /// checkpoint lacks it and one flipped bit would explain it.
     pub(super) fn unconfirmed_last_batch(
         &self,
         checksums: Option<&Checksums>,
     ) -> Result<Option<Range<Offset>>, Error> {
         let Some(last) = self.epochs.latest() else { return Ok(None) };
         let previous = self.epochs.epoch_for_offset(last.start_offset.plus(-1));
-        let in_doubt = match &self.checkpointed_epochs {
-            Some(known) => (known.iter().all(|it| it != last)
-                && previous.is_some_and(|it| differ_in_one_bit(it, last.epoch)))
-            .then_some(last.start_offset),
-            None => (!confirms(checksums, self.epochs.format().as_bytes()))
-                .then(|| self.log_end_offset.plus(-1)),
+
+        let offset = match &self.checkpointed_epochs {
+            Some(checkpointed) => {
+                let may_be_flipped = checkpointed.iter().all(|entry| entry != last)
+                    && previous.is_some_and(|previous| differ_in_one_bit(previous, last.epoch));
+                if !may_be_flipped {
+                    return Ok(None);
+                }
+                last.start_offset
+            }
+            None => {
+                // The checksum of the lost checkpoint can still confirm the rebuilt cache.
+                if confirms(checksums, self.epochs.format().as_bytes()) {
+                    return Ok(None);
+                }
+                self.log_end_offset.plus(-1)
+            }
         };
-        let Some(offset) = in_doubt.filter(|it| self.is_readable(*it)) else { return Ok(None) };
-        let batch = self.header_from(offset)?.map(|it| it.base_offset..it.next_offset());
-        Ok(batch.filter(|it| it.end == self.log_end_offset))
+        if !self.is_readable(offset) {
+            return Ok(None);
+        }
+
+        let batch =
+            self.header_from(offset)?.map(|header| header.base_offset..header.next_offset());
+        Ok(batch.filter(|batch| batch.end == self.log_end_offset))
     }
 
-    /// Loads the leader epoch cache, or rebuilds it from the batches if the checkpoint is missing or
-    /// malformed. Returns whether it needs no [`Log::check_leader_epochs`].
+    /// Loads the leader epoch cache, or rebuilds it from the batches if the checkpoint is missing
+    /// or malformed. Returns whether it needs no [`Log::check_leader_epochs`].
     pub(super) fn load_leader_epochs(
         &mut self,
         checksums: Option<&Checksums>,
@@ -90,59 +117,77 @@ impl Log {
             self.checkpointed_epochs = Some(epochs);
             return Ok(confirms(checksums, &bytes));
         }
+
         self.checkpointed_epochs = None;
         // This reads the headers of a torn tail too, which recovery has yet to remove.
-        self.rebuild_leader_epochs(Offset(i64::MAX)).map(|()| false)
+        self.rebuild_leader_epochs(Offset(i64::MAX))?;
+        Ok(false)
     }
 
-    /// Rebuilds the cache unless the first and the last batch of each epoch's range have that epoch.
-    /// Epochs only increase, so the batches in between then have it too.
+    /// Rebuilds the cache unless the first and the last batch of each epoch's range have that
+    /// epoch. Epochs only increase, so the batches in between then have it too.
     pub(super) fn check_leader_epochs(&mut self) -> Result<(), Error> {
-        let (start, end) = (self.log_start_offset, self.log_end_offset);
-        let boundaries =
-            self.epochs.iter().flat_map(|it| [it.start_offset.plus(-1), it.start_offset]);
-        let mut is_right = true;
-        for offset in boundaries.chain([start, end.plus(-1)]).filter(|it| self.is_readable(*it)) {
-            is_right &= self.header_from(offset)?.is_none_or(|header| {
-                let (offset, epoch) = (header.last_offset(), header.partition_leader_epoch);
-                epoch < LeaderEpoch(0) || self.epochs.epoch_for_offset(offset) == Some(epoch)
-            });
+        let start = self.log_start_offset;
+        let end = self.log_end_offset;
+        let boundaries = self
+            .epochs
+            .iter()
+            .flat_map(|entry| [entry.start_offset.plus(-1), entry.start_offset])
+            .chain([start, end.plus(-1)]);
+
+        let mut matches_batches = true;
+        for offset in boundaries.filter(|offset| self.is_readable(*offset)) {
+            let Some(header) = self.header_from(offset)? else { continue };
+            let epoch = header.partition_leader_epoch;
+            let has_epoch = epoch >= LeaderEpoch(0);
+            if has_epoch && self.epochs.epoch_for_offset(header.last_offset()) != Some(epoch) {
+                matches_batches = false;
+            }
         }
-        self.checksum_changes.changed += u64::from(start < end);
-        if is_right {
+
+        // A new checksum of the checkpoint spares the next start this check.
+        if start < end {
+            self.checksum_changes.changed += 1;
+        }
+        if matches_batches {
             return Ok(());
         }
+
         self.epochs.clear();
         self.checkpointed_epochs = None;
         self.rebuild_leader_epochs(end)
     }
 
-    /// Whether the checkpoint and its checksum are both older than the segments. Damage changes only one batch's epoch.
+    /// Whether the leader epoch checkpoint and its checksum are both older than the segments.
     pub(super) fn has_outgrown_epochs(
         &self,
         checksums: Option<&Checksums>,
         recovery_point: Offset,
     ) -> Result<bool, Error> {
+        let last_entry = checksums.and_then(|checksums| checksums.segments.last());
+        let checksummed_end = last_entry.map(|entry| entry.end_offset).unwrap_or_default();
+
+        // Damage changes only one batch's epoch. So the checkpoint is outdated if it contradicts
+        // both of the last two synced batches, and the checksums cover neither.
         let mut end = recovery_point.min(self.log_end_offset);
-        let described = checksums.and_then(|it| it.segments.last()).map(|it| it.end_offset);
         for _ in 0..2 {
             let last = end.plus(-1);
-            if last < self.first_base_offset().max(described.unwrap_or_default()) {
+            if last < self.first_base_offset().max(checksummed_end) {
                 return Ok(false);
             }
-            match self.header_from(last)? {
-                Some(header) if super::check_epoch(&self.epochs, &header).is_err() => {
-                    end = header.base_offset
-                }
-                _ => return Ok(false),
+
+            let Some(header) = self.header_from(last)? else { return Ok(false) };
+            if super::check_epoch(&self.epochs, &header).is_ok() {
+                return Ok(false);
             }
+            end = header.base_offset;
         }
         Ok(true)
     }
 
     fn is_readable(&self, offset: Offset) -> bool {
         (self.log_start_offset..self.log_end_offset).contains(&offset)
-            && self.holes().all(|it| !it.offsets.contains(&offset))
+            && self.holes().all(|hole| !hole.offsets.contains(&offset))
     }
 
     /// The first batch that ends at or after `offset`, in its segment.
@@ -161,6 +206,7 @@ impl Log {
     pub(super) fn rebuild_leader_epochs(&mut self, end: Offset) -> Result<(), Error> {
         let known = std::mem::take(&mut self.epochs);
         let mut validator = EpochValidator::new(self, Offset(0));
+
         for segment in self.segments.range(..end).map(|(_, segment)| segment) {
             let mut walk = Walk::new(segment, &segment.log, Offset(i64::MAX), EndGap::Accepted)
                 .skipping_large_batches();
@@ -168,8 +214,10 @@ impl Log {
                 match walk.next()? {
                     Found::Batch(_, header) if header.base_offset >= end => break,
                     Found::Batch(position, header) => {
-                        if validator.accepts(header.partition_leader_epoch, || walk.peek_epoch())? {
-                            self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                        let epoch = header.partition_leader_epoch;
+                        let is_epoch_valid = validator.accepts(epoch, || walk.peek_epoch())?;
+                        if is_epoch_valid {
+                            self.epochs.assign(epoch, header.base_offset);
                         } else {
                             self.damage.suspects.insert(segment.base_offset, Some(position));
                         }
@@ -179,6 +227,8 @@ impl Log {
                 }
             }
         }
+
+        // Epochs are assigned in ascending order, so the known ones come last.
         for EpochEntry { epoch, start_offset } in known.iter() {
             self.epochs.assign(epoch, start_offset);
         }
@@ -188,5 +238,6 @@ impl Log {
 
 /// Whether the checksums are those of this leader epoch checkpoint.
 fn confirms(checksums: Option<&Checksums>, checkpoint: &[u8]) -> bool {
-    checksums.and_then(|it| checksums::decode(it.epochs_crc)) == Some(crc32c(checkpoint))
+    let recorded_crc = checksums.and_then(|recorded| checksums::decode(recorded.epochs_crc));
+    recorded_crc == Some(crc32c(checkpoint))
 }

@@ -1,12 +1,12 @@
 //! Opening an existing log, and log recovery.
 //!
-//! After a clean shutdown only the last segment is read. After an unclean one, the journal is replayed,
-//! the batches above the recovery point are validated, and a torn last write is truncated.
-//! [`super::salvage`] handles any other bad batch.
+//! After a clean shutdown only the last segment is read. After an unclean one, the journal is
+//! replayed, the batches above the recovery point are validated, and a torn last write is
+//! truncated. [`super::salvage`] handles any other bad batch.
 //!
 //! Recovery is idempotent, so it may be interrupted at any point. It waits for the device only to
-//! remove records or to rebuild indexes. Otherwise it leaves the log as unsynced as it found it: see
-//! [`super::recovery_sync`].
+//! remove records or to rebuild indexes. Otherwise it leaves the log as unsynced as it found it:
+//! see [`super::recovery_sync`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,8 @@ use std::{
 use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug, records::BatchError, sometimes};
 
 use super::{
-    Log, StartReason, epoch_check::EpochValidator, offset_validator::OffsetValidator, start, swap,
+    Log, StartReason, checksum_job::SyncPromise, epoch_check::EpochValidator,
+    offset_validator::OffsetValidator, start, swap,
 };
 use crate::{
     Error, LogConfig, LogDir, Replay,
@@ -39,6 +40,7 @@ struct Files {
     without_index: BTreeSet<Offset>,
     txn_indexes: BTreeSet<Offset>,
     snapshots: BTreeSet<Offset>,
+    /// The log start offset and its reason, from the name of the `log-start-*` file.
     start: Option<(Offset, StartReason)>,
 }
 
@@ -47,9 +49,11 @@ impl Files {
     /// files and orphaned indexes.
     fn list(dir: &Arc<LogDir>, path: &Path) -> Result<Self, Error> {
         let names = swap::finish_interrupted(dir, path)?;
+
         let mut files = Self::default();
         for name in &names {
             let Some((base_offset, extension)) = parse_file_name(name) else {
+                // The name of the `log-start-*` file also ends like that of a temporary file.
                 if let start @ Some(_) = start::parse_name(name) {
                     files.start = files.start.max(start);
                 } else if name.ends_with(TEMPORARY_SUFFIX) {
@@ -57,11 +61,11 @@ impl Files {
                 }
                 continue;
             };
-            let log = file_name(base_offset, LOG);
+
+            let has = |extension| names.contains(&file_name(base_offset, extension));
             match extension {
                 LOG => {
                     files.logs.insert(base_offset);
-                    let has = |extension| names.contains(&file_name(base_offset, extension));
                     if !has(INDEX) || !has(TIME_INDEX) {
                         files.without_index.insert(base_offset);
                     }
@@ -69,7 +73,7 @@ impl Files {
                 SNAPSHOT => {
                     files.snapshots.insert(base_offset);
                 }
-                INDEX | TIME_INDEX | txn_index::EXTENSION if !names.contains(&log) => {
+                INDEX | TIME_INDEX | txn_index::EXTENSION if !has(LOG) => {
                     Self::remove(dir, &path.join(name))?;
                 }
                 txn_index::EXTENSION => {
@@ -79,12 +83,15 @@ impl Files {
                 _ => {}
             }
         }
-        if let Some((offset, StartReason::Restarting)) = files.start {
-            // No segment is lost. The follower repeats the truncation.
-            let (offset, reason) =
-                (files.logs.first().copied().unwrap_or(offset), StartReason::Restart);
-            start::StartJob { dir: Arc::clone(dir), path: path.to_owned(), offset, reason }
-                .try_run()?;
+
+        // A truncation that restarts the log at a lower offset may have been interrupted. A first
+        // segment above that offset then shows no loss, and the follower repeats the truncation.
+        if let Some((restart_offset, StartReason::Restarting)) = files.start {
+            let offset = files.logs.first().copied().unwrap_or(restart_offset);
+            let reason = StartReason::Restart;
+            let job =
+                start::StartJob { dir: Arc::clone(dir), path: path.to_owned(), offset, reason };
+            job.try_run()?;
             files.start = Some((offset, reason));
         }
         Ok(files)
@@ -97,6 +104,7 @@ impl Files {
 }
 
 impl Log {
+    /// Opens the log in an existing partition directory, and recovers it if necessary. Blocks.
     pub(crate) fn open(
         dir: &Arc<LogDir>,
         partition: TopicPartition,
@@ -105,19 +113,26 @@ impl Log {
         now: Timestamp,
         replay: &mut dyn Replay,
     ) -> Result<Self, Error> {
-        let mut clean = dir.was_closed_cleanly();
+        // This becomes false if the log turns out to be damaged at its end.
+        let mut is_clean = dir.was_closed_cleanly();
         let path = dir.log_path(&partition);
-        // The listing removes the journal's markers, with the other temporary files.
+
+        // The journal comes first: the listing removes its markers, with the other temporary files.
         let journaled_end = dir.replay_journal(&partition)?;
         let mut files = Files::list(dir, &path)?;
         let checksums = Checksums::read(dir, &path)?;
         let checksums = checksums.as_ref();
-        let (stored_start, reason) = files.start.unwrap_or((Offset(0), StartReason::Checkpoint));
+
+        let (stored_start, stored_reason) =
+            files.start.unwrap_or((Offset(0), StartReason::Checkpoint));
         let mut start = dir.log_start_offset(&partition).unwrap_or(Offset(0)).max(stored_start);
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));
         let durable_end = recovery_point.max(journaled_end);
+
         let mut log = Self::empty(dir, partition, path, topic_id, config, start, now);
         log.stored_start = stored_start;
+        log.snapshots = std::mem::take(&mut files.snapshots);
+
         let mut segments = BTreeMap::new();
         for base_offset in &files.logs {
             let path = log.path.join(file_name(*base_offset, LOG));
@@ -125,115 +140,162 @@ impl Log {
             let segment = Segment::closed(dir, &log.path, *base_offset, size, now);
             segments.insert(*base_offset, Box::new(segment));
         }
-        log.snapshots = std::mem::take(&mut files.snapshots);
+
         if !segments.is_empty() {
             log.segments = segments;
             log.apply_checksums(checksums);
             let are_epochs_verified = log.load_leader_epochs(checksums)?;
+
+            // A log start offset that is too high deletes records, so the checkpointed one is
+            // compared with the log's own files.
             start = log.confirm_log_start_offset(start);
             if let Some(checksums) = checksums {
                 start = log.limit_log_start_offset(start, checksums)?;
             }
             log.log_start_offset = start.max(log.first_base_offset());
+
+            // A first segment above the expected start shows that earlier ones are missing. But
             // Kafka checkpoints no log start offset that equals the first base offset.
-            let is_start_exact = (clean && start > Offset(0)) || log.config.recovery.is_protected;
-            let expected_start = checksums
-                .map(|it| it.log_start_offset.max(start))
-                .or_else(|| is_start_exact.then_some(start));
+            let is_start_exact =
+                (is_clean && start > Offset(0)) || log.config.recovery.is_protected;
+            let expected_start = match checksums {
+                Some(checksums) => Some(checksums.log_start_offset.max(start)),
+                None if is_start_exact => Some(start),
+                None => None,
+            };
+
+            // Recovery reindexes the segments that it scans. This covers the earlier ones.
             let first_scanned =
-                if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
-            let indexed_end = if clean { Offset(i64::MAX) } else { recovery_point };
+                if is_clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
+            let indexed_end = if is_clean { Offset(i64::MAX) } else { recovery_point };
             log.invalidate_txn_indexes(&mut files, indexed_end)?;
             log.rebuild_indexes(files.without_index.range(..first_scanned))?;
-            if clean {
-                clean = log.reopen(recovery_point, now)?;
+
+            if is_clean {
+                is_clean = log.reopen(recovery_point, now)?;
             } else {
                 log.recover(recovery_point, durable_end, now)?;
             }
+
             log.find_holes(checksums, expected_start)?;
             if !are_epochs_verified || log.has_outgrown_epochs(checksums, recovery_point)? {
                 log.check_leader_epochs()?;
             }
-        } else if checksums
-            .is_some_and(|it| it.is_synced_before_acks && it.segments.iter().all(|it| it.size == 0))
+        } else if let Some(checksums) = checksums
+            && checksums.is_synced_before_acks
+            && checksums.segments.iter().all(|segment| segment.size == 0)
         {
-            // A log has no segment file before its first record.
-            log.synced_before_acks = super::checksum_job::SyncPromise::Kept;
+            // A log has no segment file before its first record, so nothing is lost.
+            log.synced_before_acks = SyncPromise::Kept;
         }
-        clean &= log.check_end(checksums, durable_end)?;
+
+        let is_end_intact = log.check_end(checksums, durable_end)?;
+        is_clean &= is_end_intact;
+
         if log.log_end_offset < log.log_start_offset {
             // All remaining records precede the log start offset, so they were deleted before the
-            // crash.
-            let epoch = log.latest_epoch();
-            log.needs_recovery_sync = !clean;
+            // crash. The emptied log keeps its last epoch, to detect divergence from its leader.
+            let latest_epoch = log.latest_epoch();
+            log.needs_recovery_sync = !is_clean;
             log.truncate_fully_and_start_at(start, now)?;
-            epoch.map_or(Ok(()), |epoch| log.assign_epoch_if_emptied(epoch))?;
+            if let Some(epoch) = latest_epoch {
+                log.assign_epoch_if_emptied(epoch)?;
+            }
         }
-        if !clean {
+
+        // The checkpointed high watermark must not cover the records that replace lost ones.
+        if !is_clean {
             dir.lower_high_watermark(&log.topic_partition, log.log_end_offset)?;
         }
+
         if log.log_start_offset == stored_start {
-            log.start_reason = reason;
+            log.start_reason = stored_reason;
         }
+        // The checkpoint may lag the deletion of segments. After a clean shutdown, those segments
+        // would count as lost.
         if log.log_start_offset > dir.log_start_offset(&log.topic_partition).unwrap_or_default() {
-            // The checkpoint lags the deleted segments. After a clean shutdown, they would count as lost.
             dir.set_log_start_offset(&log.topic_partition, log.log_start_offset);
         }
+
         log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
+
+        // A doubt about the last batch's leader epoch is a doubt about the log's end. That matters
+        // only after a clean shutdown: after a crash, the replicas' logs are compared anyway.
         log.damage.unconfirmed_batch = log.unconfirmed_last_batch(checksums)?;
-        // After a crash the logs are compared anyway.
         log.damage.is_end_unconfirmed |= log.damage.unconfirmed_batch.is_some()
             && dir.was_closed_cleanly()
             && log.config.recovery.is_protected;
-        log.remove_snapshots(|log, at| at > log.log_end_offset)?;
-        // The transaction indexes must be complete before the sync advances the recovery point.
-        let recovered_from = (!clean).then(|| recovery_point.min(log.log_end_offset));
+
+        // Rebuild the producer state. The transaction indexes must be complete before a sync
+        // advances the recovery point.
+        log.remove_snapshots(|log, offset| offset > log.log_end_offset)?;
+        let recovered_from =
+            if is_clean { None } else { Some(recovery_point.min(log.log_end_offset)) };
         let reindex = log.load_txn_indexes(&files.txn_indexes, checksums, recovered_from)?;
         log.replay_and_reindex(replay, &reindex)?;
-        if clean {
+
+        if is_clean {
             log.sync_dir_entries()?;
         } else {
-            // The previous process's changes to the directory may not be durable, nor its last snapshots.
-            log.dir_changes.changed += 1;
-            let unsynced = log.snapshots.range(recovery_point..).map(|at| log.snapshot_path(*at));
-            log.snapshots_unsynced =
-                unsynced.map(|path| SegmentFile::writable(dir, path)).collect();
-            log.needs_recovery_sync = true;
-            // A log that was copied here must get its real recovery point before a roll enters 0 for
-            // it: the gaps that Kafka's cleaner leaves would then look like lost data.
-            if log.segments.len() > 1 && dir.recovery_point(&log.topic_partition).is_none() {
-                log.make_recovered_durable()?;
-            }
+            log.require_recovery_sync(recovery_point)?;
         }
         Ok(log)
     }
 
-    /// Compares the log's end with the files that record it. Returns false if the log has lost records there.
+    /// Records the files that the next sync of a recovered log has to cover. Runs that sync at once
+    /// only for a log that was copied here.
+    fn require_recovery_sync(&mut self, recovery_point: Offset) -> Result<(), Error> {
+        // The previous process's last snapshots and changes to the directory may not be durable.
+        self.dir_changes.changed += 1;
+        let paths =
+            self.snapshots.range(recovery_point..).map(|offset| self.snapshot_path(*offset));
+        self.snapshots_unsynced =
+            paths.map(|path| SegmentFile::writable(&self.dir, path)).collect();
+        self.needs_recovery_sync = true;
+
+        // A log that was copied here must get its real recovery point before a roll checkpoints 0
+        // for it: the gaps that Kafka's cleaner leaves would then look like lost data.
+        if self.segments.len() > 1 && self.dir.recovery_point(&self.topic_partition).is_none() {
+            self.make_recovered_durable()?;
+        }
+        Ok(())
+    }
+
+    /// Compares the log's end with the files that record it. Returns false if the log has lost
+    /// records there.
     fn check_end(
         &mut self,
         checksums: Option<&Checksums>,
         mut durable_end: Offset,
     ) -> Result<bool, Error> {
-        let (dir, partition) = (&self.dir, &self.topic_partition);
+        let dir = &self.dir;
+        let partition = &self.topic_partition;
         let end = self.log_end_offset.max(self.log_start_offset);
         let is_in_doubt = dir.take_recovery_point_doubt(partition);
+
         if dir.was_closed_cleanly() && self.config.recovery.is_protected {
-            // A clean shutdown checkpoints every log's high watermark, and its end unless that is 0.
+            // A clean shutdown checkpoints each log's high watermark, and its end unless that is 0.
             self.damage.is_end_unconfirmed =
                 is_in_doubt || durable_end != end || dir.high_watermark(partition).is_none();
+
+            // Without a reliable recovery point, the checksums and the high watermark still show
+            // how far the log reached.
             if self.damage.is_end_unconfirmed || end == Offset(0) {
-                let described = checksums.and_then(|it| it.segments.last()).map(|it| it.end_offset);
-                durable_end = durable_end
-                    .max(described.max(dir.high_watermark(partition)).unwrap_or_default());
+                let last_entry = checksums.and_then(|checksums| checksums.segments.last());
+                let checksummed_end = last_entry.map(|entry| entry.end_offset);
+                let recorded_end = checksummed_end.max(dir.high_watermark(partition));
+                durable_end = durable_end.max(recorded_end.unwrap_or_default());
             }
             if self.damage.is_end_unconfirmed {
                 self.checkpoint_recovery_point();
             }
         }
+
         if end >= durable_end || bug!(RecoveryPointAheadOfSync) {
             return Ok(true);
         }
+
         self.damage.lost_tail = Some(end..durable_end);
         dir.before_write()?;
         // The whole directory may be an older copy, which is less compacted.
@@ -243,45 +305,58 @@ impl Log {
         Ok(false)
     }
 
-    /// The log start offset, given the `confirmed` one. A higher one that the checkpoint's copy does not
-    /// confirm counts as far as the leader epoch checkpoint agrees, which starts at the log start offset.
+    /// Returns the log start offset, which is at least `confirmed`.
+    ///
+    /// The checkpoint may claim a higher one that its checksummed copy does not confirm. That claim
+    /// counts only up to the start of the leader epoch checkpoint, whose first entry begins at the
+    /// log start offset.
     fn confirm_log_start_offset(&self, confirmed: Offset) -> Offset {
         let Some(claimed) = self.dir.take_unconfirmed_log_start_offset(&self.topic_partition)
         else {
             return confirmed;
         };
-        // An earlier recovery may have refused the claim, and then dropped the epochs of an empty log.
-        let without_epochs =
-            if self.all_segments().any(|it| it.size > 0) { claimed } else { confirmed };
+
+        // An earlier recovery may have refused the claim, and then dropped an empty log's epochs.
+        let has_records = self.all_segments().any(|segment| segment.size > 0);
+        let without_epochs = if has_records { claimed } else { confirmed };
         let epochs_start =
             self.epochs.earliest().map_or(without_epochs, |earliest| earliest.start_offset);
+
         let start = claimed.min(epochs_start).max(confirmed);
         self.dir.set_log_start_offset(&self.topic_partition, start);
         start
     }
 
-    /// The checkpoint knows a log only by name, and may be that of a former topic. So it deletes no records unless a
-    /// file of the log agrees. Below `metadata.version` 6 it counts, and is stored in the log for the later starts.
+    /// Limits the checkpointed log start offset `start` to the highest that the log's files record.
+    ///
+    /// The checkpoint knows a log only by name, so its entry may be that of a former topic. It
+    /// therefore deletes no records unless a file of the log agrees. Below `metadata.version` 6 the
+    /// entry counts anyway, and is stored in the log's directory for later starts.
     fn limit_log_start_offset(
         &mut self,
         start: Offset,
         checksums: &Checksums,
     ) -> Result<Offset, Error> {
-        let first_epoch = self.epochs.earliest().map(|it| it.start_offset).unwrap_or_default();
+        let epochs_start =
+            self.epochs.earliest().map(|earliest| earliest.start_offset).unwrap_or_default();
         let recorded = self
             .stored_start
             .max(checksums.log_start_offset)
-            .max(first_epoch)
+            .max(epochs_start)
             .max(self.first_base_offset());
-        if recorded < start && !self.config.recovery.is_protected {
+        if start <= recorded {
+            return Ok(start);
+        }
+
+        if !self.config.recovery.is_protected {
             self.log_start_offset = start;
-            return self.try_store_start().map(|()| start);
+            self.try_store_start()?;
+            return Ok(start);
         }
-        if recorded < start {
-            self.dir.before_write()?;
-            self.dir.lower_log_start_offset(&self.topic_partition, recorded)?;
-        }
-        Ok(start.min(recorded))
+
+        self.dir.before_write()?;
+        self.dir.lower_log_start_offset(&self.topic_partition, recorded)?;
+        Ok(recorded)
     }
 
     /// Loads a log after a clean shutdown. Returns false if its last segment is damaged, and was
@@ -289,20 +364,32 @@ impl Log {
     fn reopen(&mut self, recovery_point: Offset, now: Timestamp) -> Result<bool, Error> {
         // Find the end first: a rebuilt index would make a corrupt base offset look valid.
         let Some(end) = self.find_log_end_offset(recovery_point)? else {
+            // After a clean shutdown, every batch is durable and its leader epoch is checkpointed.
+            let epochs_end = Offset(i64::MAX);
+            let durable_end = Offset(i64::MAX);
             let base_offset = self.active().base_offset;
             let index = self.active().offset_index.view().entries()?;
-            let end = self
-                .salvage_segment(base_offset, index, Offset(i64::MAX), Offset(i64::MAX), now)?
-                .end;
-            (self.log_end_offset, self.recovery_point) = (end, recovery_point.min(end));
+            let salvaged =
+                self.salvage_segment(base_offset, index, epochs_end, durable_end, now)?;
+
+            self.log_end_offset = salvaged.end;
+            self.recovery_point = recovery_point.min(salvaged.end);
             return Ok(false);
         };
+
+        // Closing the log made the segment's largest timestamp the last entry of its time index.
         let active = self.active();
-        let last_time =
+        let last_indexed_timestamp =
             active.time_index.view().last()?.map(|entry| entry.timestamp).unwrap_or_default();
-        let is_cut = active.cached_max_timestamp().is_some_and(|max| max.timestamp != last_time);
-        let damaged = (is_cut || !active.has_valid_indexes()?).then_some(active.base_offset);
-        self.rebuild_indexes(damaged.iter())?;
+        let is_time_index_truncated = active
+            .cached_max_timestamp()
+            .is_some_and(|max| max.timestamp != last_indexed_timestamp);
+        let is_damaged = is_time_index_truncated || !active.has_valid_indexes()?;
+        if is_damaged {
+            let base_offset = active.base_offset;
+            self.rebuild_indexes(std::iter::once(&base_offset))?;
+        }
+
         self.active_mut().activate()?;
         self.log_end_offset = end;
         self.recovery_point = end;
@@ -313,23 +400,27 @@ impl Log {
     fn find_log_end_offset(&self, recovery_point: Offset) -> Result<Option<Offset>, Error> {
         let active = self.active();
         let mut validator = OffsetValidator::new(self, active.base_offset, recovery_point);
+
+        // The scan starts at the last entry of the offset index.
         let mut scan = active.scan_from(Offset(i64::MAX))?;
         loop {
             let position = scan.position();
-            match scan.next()? {
-                Step::Batch(_, header) => {
-                    // Only the CRC shows whether the last offset or the checkpoint is wrong.
-                    let is_in_doubt =
-                        scan.position() == active.size && header.next_offset() != recovery_point;
-                    if (is_in_doubt && scan.validate(position, &header)?.is_err())
-                        || validator.check(&mut scan, position, &header)?.is_err()
-                    {
-                        return Ok(None);
-                    }
-                }
+            let header = match scan.next()? {
+                Step::Batch(_, header) => header,
                 Step::End => return Ok(Some(validator.end())),
                 Step::Invalid(_) => return Ok(None),
                 Step::WouldBlock => unreachable!("a blocking scan always completes"),
+            };
+
+            // The last batch should end at the recovery point. If it does not, only its CRC shows
+            // whether its last offset or the checkpoint is wrong.
+            let is_in_doubt =
+                scan.position() == active.size && header.next_offset() != recovery_point;
+            if is_in_doubt && scan.validate(position, &header)?.is_err() {
+                return Ok(None);
+            }
+            if validator.check(&mut scan, position, &header)?.is_err() {
+                return Ok(None);
             }
         }
     }
@@ -345,39 +436,48 @@ impl Log {
         let from = self.first_to_scan(recovery_point);
         let scanned: Vec<Offset> = self.segments.range(from..).map(|(base, _)| *base).collect();
         sometimes!("a log is recovered");
-        // Keep the epoch that starts at this offset: it may be the only epoch of an emptied log.
-        // After a full truncation the recovery point may not be checkpointed yet, hence the first
-        // base offset.
+
+        // The scan assigns the epochs above the recovery point again. Keep the epoch that starts
+        // exactly there: it may be the only epoch of an emptied log. After a full truncation the
+        // recovery point may not be checkpointed yet, hence the first base offset.
         self.epochs.truncate_from_end(recovery_point.max(self.first_base_offset()).plus(1));
 
         let durable_end = if bug!(RecoveryPointAheadOfSync) { Offset(0) } else { durable_end };
         let mut end = from;
         for base_offset in &scanned {
+            // The log must be a prefix of the appended records, so it ends at an unsynced gap.
             if end >= durable_end && !self.may_follow(*base_offset, end) {
                 sometimes!("recovery drops the segments after a gap");
                 self.drop_segments_from(*base_offset)?;
                 break;
             }
-            let next = scanned.iter().find(|next| *next > base_offset);
+
             // Recovery drops the index entries, which may be the only way past damage.
             let index = self.segments[base_offset].offset_index.view().entries()?;
             let recovered =
                 self.recover_segment(*base_offset, &index, recovery_point, durable_end, now)?;
-            let has_gap = recovered.as_ref().zip(next).is_some_and(|(it, next)| {
-                it.end < *next
-                    && !self.may_follow(*next, it.end)
+
+            // If the later segments have to stay, a gap before them is a hole, not the log's end.
+            let next = scanned.iter().find(|next| *next > base_offset);
+            let has_gap = recovered.as_ref().zip(next).is_some_and(|(recovered, next)| {
+                recovered.end < *next
+                    && !self.may_follow(*next, recovered.end)
                     && self.keeps_segments_after(*base_offset)
             });
             if has_gap {
-                self.segments.entry(*base_offset).and_modify(|it| it.end_gap = EndGap::Lost);
+                self.set_end_gap(*base_offset, EndGap::Lost);
             }
+
+            // A segment that is damaged, or may lack synced records, takes a second, full pass.
+            let is_complete = |end: Offset| (end >= durable_end && !has_gap) || next == Some(&end);
             let recovered = match recovered {
-                Some(it) if (it.end >= durable_end && !has_gap) || next == Some(&it.end) => it,
+                Some(recovered) if is_complete(recovered.end) => recovered,
                 _ => self.salvage_segment(*base_offset, index, recovery_point, durable_end, now)?,
             };
             if !self.has_holes_in(*base_offset) {
-                self.segments.entry(*base_offset).and_modify(|it| it.end_gap = EndGap::Accepted);
+                self.set_end_gap(*base_offset, EndGap::Accepted);
             }
+
             end = recovered.end;
             if recovered.is_truncated {
                 self.drop_segments_from(base_offset.plus(1))?;
@@ -386,6 +486,7 @@ impl Log {
         }
         self.log_end_offset = end;
         self.recovery_point = recovery_point.min(end);
+
         // After a crash the log start offset can be lower than the start of the checkpointed
         // epochs.
         let known_from = self.epochs.earliest().map_or(end, |earliest| earliest.start_offset);
@@ -405,13 +506,16 @@ impl Log {
     /// equal, even in a compacted log, because the cleaner keeps each segment's last batch.
     fn may_follow(&self, base_offset: Offset, end: Offset) -> bool {
         let gap = base_offset.0 - end.0;
+
         // Kafka's cleaner leaves gaps between segments. Above the recovery point a gap means lost
         // data, unless the log was copied from elsewhere and has no recovery point.
         let recovery_point = self.dir.recovery_point(&self.topic_partition);
         let is_cleaned = recovery_point.is_none_or(|recovery_point| end < recovery_point);
+
         // A follower also skips ahead when a fetched batch is too far from the base offset for the
         // index. It never leaves an empty segment behind in that case.
         let is_far = gap > i64::from(i32::MAX / 2) && !self.segments.contains_key(&end);
+
         gap == 0 || (gap > 0 && self.config.compact && (is_cleaned || is_far))
     }
 
@@ -427,7 +531,7 @@ impl Log {
         floor.map_or_else(|| self.first_base_offset(), |(base_offset, _)| *base_offset)
     }
 
-    /// Removes segments, durably.
+    /// Removes the segments from `base_offset` on, durably.
     fn drop_segments_from(&mut self, base_offset: Offset) -> Result<(), Error> {
         // This decision rests on the directory entries and on the length of the last segment that
         // stays, which may not be durable yet.
@@ -435,23 +539,30 @@ impl Log {
         if let Some((_, last_kept)) = self.segments.range(..base_offset).next_back() {
             last_kept.log.sync()?;
         }
+
         for (_, segment) in self.segments.split_off(&base_offset).into_iter().rev() {
             self.remove_segment_files(&segment)?;
         }
         self.sync_dir_entries()
     }
 
-    /// Whether later segments have batches that a bad one in this segment must not take with it. An empty first
-    /// segment without a recovery point shows that the whole log was being truncated.
+    /// Whether later segments have batches that must survive a bad batch in this segment.
     pub(super) fn keeps_segments_after(&self, base_offset: Offset) -> bool {
+        // An empty first segment without a recovery point shows that the whole log was being
+        // truncated.
         let is_discarded = self.segments[&self.first_base_offset()].size == 0
             && self.dir.recovery_point(&self.topic_partition).unwrap_or_default() == Offset(0);
+
         self.config.recovery.is_protected
             && !is_discarded
-            && self.segments.range(base_offset.plus(1)..).any(|(_, it)| it.size > 0)
+            && self.segments.range(base_offset.plus(1)..).any(|(_, segment)| segment.size > 0)
     }
 
-    /// `None` if the segment is damaged below `durable_end`, or before the log's last write.
+    /// Validates and reindexes a segment's batches above the recovery point, and truncates a torn
+    /// last write. `index` is its offset index before recovery.
+    ///
+    /// Returns `None` if the segment needs [`Log::salvage_segment`], because it is damaged below
+    /// `durable_end` or before the log's last write.
     fn recover_segment(
         &mut self,
         base_offset: Offset,
@@ -465,8 +576,9 @@ impl Log {
         let has_later_segments = self.keeps_segments_after(base_offset);
         let segment =
             self.segments.get_mut(&base_offset).expect("the base offset comes from `segments`");
+
         let mut scan = segment.begin_recovery(recovery_point, now)?;
-        let broken = loop {
+        let first_invalid = loop {
             let position = scan.position();
             let header = match scan.next()? {
                 Step::Batch(_, header) => header,
@@ -474,40 +586,51 @@ impl Log {
                 Step::Invalid(_) => break Some(position),
                 Step::WouldBlock => unreachable!("a blocking scan always completes"),
             };
-            if header.next_offset() > recovery_point
-                && !bug!(RecoveryTrustsFileLength)
-                && scan.validate(position, &header)?.is_err()
-            {
+
+            // Batches below the recovery point were synced, and are scanned only to reindex them.
+            let needs_crc_check =
+                header.next_offset() > recovery_point && !bug!(RecoveryTrustsFileLength);
+            if needs_crc_check && scan.validate(position, &header)?.is_err() {
                 break Some(position);
             }
             if validator.check(&mut scan, position, &header)?.is_err() {
                 break Some(position);
             }
+
             segment.index_batch(position, &header, self.config.index_interval_bytes)?;
             if header.base_offset >= recovery_point {
-                if !epochs.accepts(header.partition_leader_epoch, || scan.peek_epoch())? {
+                let epoch = header.partition_leader_epoch;
+                let is_epoch_valid = epochs.accepts(epoch, || scan.peek_epoch())?;
+                if !is_epoch_valid {
                     return Ok(None);
                 }
-                self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                self.epochs.assign(epoch, header.base_offset);
             }
         };
+
         let end = validator.end();
-        let Some(position) = broken else {
+        let Some(position) = first_invalid else {
             return Ok(Some(RecoveredSegment { end, is_truncated: false }));
         };
+
+        // The invalid batch is the last write if neither its length field nor the offset index
+        // points to a later one.
         scan.seek(position);
-        let is_last_write =
-            matches!(scan.peek()?, Step::Batch(..) | Step::Invalid(BatchError::Truncated { .. }))
-                && !scan.skip_damaged()?
-                && index
-                    .iter()
-                    .all(|it| !(position + 1..segment.size).contains(&it.position.into()));
-        if end < durable_end
+        let may_be_torn =
+            matches!(scan.peek()?, Step::Batch(..) | Step::Invalid(BatchError::Truncated { .. }));
+        let later_positions = position + 1..segment.size;
+        let is_last_write = may_be_torn
+            && !scan.skip_damaged()?
+            && index.iter().all(|entry| !later_positions.contains(&u64::from(entry.position)));
+
+        // A truncation must lose no synced record, and no intact batch of a protected log.
+        let needs_salvage = end < durable_end
             || has_later_segments
-            || (self.config.recovery.is_protected && !is_last_write)
-        {
+            || (self.config.recovery.is_protected && !is_last_write);
+        if needs_salvage {
             return Ok(None);
         }
+
         // The directory entries may not be durable yet, and this decision rests on them.
         self.dir.sync_dir(&self.path)?;
         sometimes!("recovery truncates a torn tail");
@@ -515,9 +638,9 @@ impl Log {
         Ok(Some(RecoveredSegment { end, is_truncated: true }))
     }
 
-    /// Invalidates the transaction indexes of the segments below `end` that have lost another index,
-    /// and so may have lost that one too. This must be durable before the other indexes exist again:
-    /// after a crash, nothing else would show that the rebuild is incomplete.
+    /// Invalidates the transaction indexes of the segments below `end` that have lost another
+    /// index, and so may have lost that one too. This must be durable before the other indexes
+    /// exist again: after a crash, nothing else would show that the rebuild is incomplete.
     fn invalidate_txn_indexes(&mut self, files: &mut Files, end: Offset) -> Result<(), Error> {
         for base_offset in files.without_index.range(..end) {
             let segment = &self.segments[base_offset];

@@ -1,13 +1,13 @@
 //! The sync that a recovered log needs before its records change.
 //!
 //! A process that is killed leaves its unsynced changes in the page cache. For appends that does no
-//! harm: the next process continues with unsynced records, as the previous one would have. But it may
-//! have been killed between a truncation and that truncation's sync, which recovery cannot see. If
-//! records were then appended, a power loss could bring the truncated ones back among them.
+//! harm: the next process continues with unsynced records, as the previous one would have. But it
+//! may have been killed between a truncation and that truncation's sync, which recovery cannot see.
+//! If records were then appended, a power loss could bring the truncated ones back among them.
 //!
-//! So the active segment and the directory are synced before the first append or truncation, unless a
-//! [`SyncJob`](super::SyncJob) comes first. Reads do not wait. Syncing while the log is opened would
-//! cost a restart several waits for the device for each partition.
+//! So the active segment and the directory are synced before the first append or truncation, unless
+//! a [`SyncJob`](super::SyncJob) comes first. Reads do not wait. Syncing while the log is opened
+//! would cost a restart several waits for the device for each partition.
 
 use std::path::Path;
 
@@ -46,7 +46,9 @@ impl Log {
 /// directory `path`. Blocks.
 pub(super) fn run(dir: &LogDir, path: &Path, active: &Segment) -> Result<(), Error> {
     if active.has_files {
-        active.written_indexes().chain([&active.log]).try_for_each(|file| file.sync())?;
+        for file in active.written_indexes().chain([&active.log]) {
+            file.sync()?;
+        }
     }
     dir.sync_dir(path)
 }
