@@ -15,25 +15,28 @@ pub struct CleanerBacklog {
 }
 
 impl Log {
-    /// The cleaner's remaining work, which is none if the log is not compacted. Needs no disk access.
+    /// The cleaner's remaining work, which is none if the log is not compacted. Needs no disk
+    /// access.
     #[must_use]
     pub fn cleaner_backlog(&self) -> CleanerBacklog {
         let mut backlog = CleanerBacklog::default();
         if !self.config.compact {
             return backlog;
         }
+
         let first_dirty_offset = self.first_dirty_offset();
         for (base_offset, segment) in self.segments.range(..self.active().base_offset) {
-            match self.segment_end_offset(*base_offset) > first_dirty_offset {
-                true => backlog.dirty_bytes += segment.size,
-                false => backlog.clean_bytes += segment.size,
+            if self.segment_end_offset(*base_offset) > first_dirty_offset {
+                backlog.dirty_bytes += segment.size;
+            } else {
+                backlog.clean_bytes += segment.size;
             }
         }
         backlog
     }
 
-    /// Selects the cleanable segments; `None` if none is dirty, the log is not compacted or has holes,
-    /// or a transaction index is not verified.
+    /// Selects the cleanable segments; `None` if none is dirty, the log is not compacted or has
+    /// holes, or a transaction index is not verified.
     ///
     /// Records from `last_stable_offset` on are excluded and supersede nothing, because they may
     /// still be truncated or aborted. The active segment and dirty segments younger than
@@ -49,27 +52,32 @@ impl Log {
         if !self.config.compact || self.needs_repair() {
             return Ok(None);
         }
+
         let first_dirty_offset = self.first_dirty_offset();
         let stable_end = if bug!(CompactionAboveHighWatermark) {
             self.log_end_offset
         } else {
             last_stable_offset
         };
+
+        // The selection is a prefix of the log: it ends at the first segment that is not cleanable.
+        let closed =
+            self.segments.range(..self.active().base_offset).map(|(_, segment)| &**segment);
         let mut segments = Vec::new();
-        for segment in
-            self.segments.range(..self.active().base_offset).map(|(_, segment)| &**segment)
-        {
+        for segment in closed {
             let end_offset = self.segment_end_offset(segment.base_offset);
+
             // Only durable segments are cleaned: recovery assumes that the segments it scans were
             // not rewritten.
             let is_durable = segment.is_synced() && segment.indexes_synced;
-            let is_dirty = end_offset > first_dirty_offset;
-            if end_offset > stable_end.min(self.recovery_point)
-                || !is_durable
-                || (is_dirty && self.is_too_young(segment, now)?)
-            {
+            if end_offset > stable_end.min(self.recovery_point) || !is_durable {
                 break;
             }
+            let is_dirty = end_offset > first_dirty_offset;
+            if is_dirty && self.is_too_young(segment, now)? {
+                break;
+            }
+
             segments.push(SourceSegment {
                 base_offset: segment.base_offset,
                 end_offset,
@@ -79,12 +87,19 @@ impl Log {
             });
         }
         segments.retain(|segment| segment.size > 0);
+
         let end_offset = segments.last().map(|last| last.end_offset);
         let Some(end_offset) = end_offset.filter(|end| *end > first_dirty_offset) else {
             return Ok(None);
         };
+
+        // The cleaner drops aborted records, so it must be able to rely on the transaction indexes.
         let aborted = self.locate_aborted(&(self.first_base_offset()..end_offset));
-        Ok(aborted.is_verified().then(|| LogToClean {
+        if !aborted.is_verified() {
+            return Ok(None);
+        }
+
+        Ok(Some(LogToClean {
             dir: self.dir.clone(),
             path: self.path.clone(),
             config: self.config.clone(),
@@ -105,7 +120,9 @@ impl Log {
         if !self.config.compact || self.config.min_compaction_lag_ms <= 0 {
             return None;
         }
-        let (first_dirty_offset, active) = (self.first_dirty_offset(), self.active().base_offset);
+
+        let first_dirty_offset = self.first_dirty_offset();
+        let active = self.active().base_offset;
         let closed = self.segments.range(..active).map(|(_, segment)| &**segment);
         let dirty = closed
             .filter(|segment| self.segment_end_offset(segment.base_offset) > first_dirty_offset);
@@ -121,14 +138,15 @@ impl Log {
         cleaned.unwrap_or_default().max(self.tombstones_removed_before)
     }
 
-    /// The offset after the last tombstone or transaction marker that compaction has removed, in this
-    /// log or in the one that it was copied from. A replica whose log ends below it may have missed one.
+    /// The offset after the last tombstone or transaction marker that compaction has removed, in
+    /// this log or in the one that it was copied from. A replica whose log ends below it may have
+    /// missed one.
     #[must_use]
     pub fn tombstones_removed_before(&self) -> Offset {
         self.tombstones_removed_before
     }
 
-    /// Takes over that offset from the replica whose records this log copies.
+    /// Takes over [`Log::tombstones_removed_before`] from the replica whose records are copied.
     pub fn inherit_tombstones_removed_before(&mut self, offset: Offset) {
         if offset > self.tombstones_removed_before {
             self.tombstones_removed_before = offset;
@@ -143,6 +161,7 @@ impl Log {
         checkpointed.filter(|offset| valid_range.contains(offset)).unwrap_or(self.log_start_offset)
     }
 
+    /// Whether the segment is younger than `min.compaction.lag.ms`.
     fn is_too_young(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
         let lag_ms = self.config.min_compaction_lag_ms;
         Ok(lag_ms > 0 && segment.retention_timestamp(&self.dir)?.0 > now.0.saturating_sub(lag_ms))
@@ -155,14 +174,19 @@ impl Log {
     /// As [`SwapJob::run`].
     pub fn replace_segments(&mut self, cleaned: &CleanedSegment) -> Result<bool, Error> {
         let Some(mut job) = self.begin_swap(cleaned) else { return Ok(false) };
+
+        // Even a failed job may have changes that the log has to take over.
         let result = job.run();
         self.finish_swap(&job);
-        result.and_then(|()| job.into_deleted_files().remove()).map(|()| true)
+        result?;
+
+        job.into_deleted_files().remove()?;
+        Ok(true)
     }
 
     /// Starts to replace the originals of a cleaned segment. Existing slices of them stay readable.
-    /// `None` if the log was truncated meanwhile, the originals were deleted, cleaned or moved, or the log
-    /// is damaged or no longer compacted.
+    /// `None` if the log was truncated meanwhile, the originals were deleted, cleaned or moved, or
+    /// the log is damaged or no longer compacted.
     #[must_use]
     pub fn begin_swap(&self, cleaned: &CleanedSegment) -> Option<SwapJob> {
         if cleaned.truncation_watch.was_truncated()
@@ -172,6 +196,7 @@ impl Log {
         {
             return None;
         }
+
         let CleanedSegment { base_offset, end_offset, size, clean_end, .. } = *cleaned;
         let part = Part { base_offset, size, txn_index: cleaned.txn_index.clone() };
         let swap =

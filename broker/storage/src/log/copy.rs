@@ -5,13 +5,13 @@
 //! a segment that retention has deleted is removed, and one that truncation or compaction has
 //! changed is copied again. A step may therefore run during any job of the log.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, path::PathBuf, sync::Arc};
 
 use protocol::{Offset, TopicId, TopicPartition, bug, limit, variation::Limit};
 
-use super::{Changes, Job, Log};
+use super::{Changes, Job, Log, StartJob};
 use crate::{
-    Error, LogDir, MoveDir, MoveRole,
+    Error, LogDir, MoveDir, MoveRole, checksums,
     disk::Mode,
     leader_epoch_cache,
     log_dir::CheckpointedOffsets,
@@ -38,11 +38,13 @@ pub struct CopySource {
     segments: BTreeMap<Offset, SegmentState>,
 }
 
+/// One segment of the source.
 #[derive(Debug)]
 struct SegmentState {
     content: ContentId,
     pages: Arc<PageTracker>,
     size: u64,
+    /// The number of offsets that it spans.
     offsets: u64,
     /// Whether none of its files changes as long as `content` is the same.
     is_final: bool,
@@ -56,6 +58,7 @@ pub struct LogCopy {
     unsynced_bytes: u64,
 }
 
+/// One segment of the copy.
 #[derive(Debug)]
 struct CopiedSegment {
     content: ContentId,
@@ -116,15 +119,21 @@ impl LogCopy {
     pub fn progress(&self, source: &CopySource) -> CopyProgress {
         let mut progress = CopyProgress::default();
         for (base_offset, segment) in &source.segments {
-            let copied = self.segments.get(base_offset).filter(|it| it.content == segment.content);
+            // A copy of other content does not count: the next step removes it.
+            let copied =
+                self.segments.get(base_offset).filter(|copied| copied.content == segment.content);
             let copied_bytes = copied.map_or(0, |copied| copied.size);
             let remaining = segment.size.saturating_sub(copied_bytes);
+
             progress.copied_bytes += copied_bytes;
             progress.remaining_bytes += remaining;
             progress.offset_lag +=
                 segment.offsets.saturating_mul(remaining).div_ceil(segment.size.max(1));
+
             let is_complete = copied.is_some_and(|copied| copied.is_complete);
-            progress.incomplete_segments += usize::from(segment.is_final && !is_complete);
+            if segment.is_final && !is_complete {
+                progress.incomplete_segments += 1;
+            }
         }
         progress
     }
@@ -143,17 +152,23 @@ impl LogCopy {
     /// meanwhile, the error is `NotFound` or [`Error::Corrupt`]: repeat the step after that job.
     pub fn step(&mut self, source: &CopySource, bytes_max: u64) -> Result<u64, Error> {
         self.remove_outdated(source)?;
+
         let mut bytes = 0;
         for (base_offset, segment) in &source.segments {
             if self.segments.get(base_offset).is_some_and(|copied| copied.is_complete) {
                 continue;
             }
+
             bytes += self.copy_batches(source, *base_offset, bytes_max - bytes)?;
-            if self.segments[base_offset].size < segment.size {
+            let has_reached_limit = self.segments[base_offset].size < segment.size;
+            if has_reached_limit {
                 break;
             }
+
+            // A segment's indexes may change until it is final, so they are not copied before.
             if segment.is_final {
-                return Ok(bytes + self.complete_segment(source, *base_offset)?);
+                bytes += self.complete_segment(source, *base_offset)?;
+                break;
             }
         }
         Ok(bytes)
@@ -165,7 +180,9 @@ impl LogCopy {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn sync(&mut self) -> Result<(), Error> {
         for segment in self.segments.values_mut() {
-            segment.unsynced.take().map_or(Ok(()), |file| sync(&file))?;
+            if let Some(file) = segment.unsynced.take() {
+                sync(&file)?;
+            }
         }
         self.unsynced_bytes = 0;
         Ok(())
@@ -178,22 +195,32 @@ impl LogCopy {
     /// # Errors
     /// [`SwitchFailure`]. The future directory is the caller's to remove.
     pub fn switch(mut self, frozen: &Log, high_watermark: Offset) -> Result<Log, SwitchFailure> {
-        let (partition, topic_id) = (&frozen.topic_partition, self.future.key().0);
-        let (source, target) = (&frozen.dir, Arc::clone(self.future.log_dir()));
+        let partition = &frozen.topic_partition;
+        let (topic_id, _) = self.future.key();
+        let source = &frozen.dir;
+        let target = Arc::clone(self.future.log_dir());
         let retired = MoveDir::new(source, MoveRole::Source, partition, topic_id);
+
         let undone = |error| SwitchFailure { error, is_undone: true };
         let in_doubt = |error| SwitchFailure { error, is_undone: false };
+
+        // Free the two names that the renames need, and complete the copy. The journal does not
+        // move with the log, so the log must not depend on it.
         target.ensure_no_log(partition).map_err(undone)?;
         frozen.drain_journal().map_err(undone)?;
-        retired.remove().and_then(|()| self.complete(frozen)).map_err(undone)?;
+        retired.remove().map_err(undone)?;
+        self.complete(frozen).map_err(undone)?;
 
         let withdraw = |error| {
             if let Err(cause) = self.future.withdraw(partition) {
-                // The copy keeps its marker, so recovery withdraws it. Until then its name is taken.
+                // The copy keeps its marker, so recovery withdraws it. Until then, its name is
+                // taken.
                 target.fail(&target.log_path(partition), &cause);
             }
             undone(error)
         };
+
+        // Step 1: the copy gets the log's name. Recovery still keeps the source.
         let offsets = CheckpointedOffsets {
             recovery_point: frozen.recovery_point,
             log_start_offset: frozen.log_start_offset,
@@ -202,12 +229,21 @@ impl LogCopy {
         };
         self.future.propose(partition, offsets).map_err(withdraw)?;
         let log = frozen.relocated(&target).map_err(withdraw)?;
-        source.before_write().and_then(|()| target.ensure_online()).map_err(withdraw)?;
-        retired.retire(partition).map_err(|error| match error.is_resource_exhausted() {
-            true => withdraw(error),
-            false => in_doubt(error),
-        })?;
+        source.before_write().map_err(withdraw)?;
+        target.ensure_online().map_err(withdraw)?;
+
+        // Step 2, the commit point: the source gives up the log's name. Only a lack of space or
+        // file descriptors shows that a failed rename has not happened.
+        if let Err(error) = retired.retire(partition) {
+            return Err(if error.is_resource_exhausted() {
+                withdraw(error)
+            } else {
+                in_doubt(error)
+            });
+        }
         source.sync_dir(source.path()).map_err(in_doubt)?;
+
+        // Step 3: the copy loses the marker that made it unconfirmed.
         target.confirm_copy(partition).map_err(in_doubt)?;
         Ok(log)
     }
@@ -216,6 +252,7 @@ impl LogCopy {
     fn complete(&mut self, frozen: &Log) -> Result<(), Error> {
         let source = frozen.copy_source();
         self.remove_outdated(&source)?;
+
         let bytes_max = if bug!(SwitchSkipsLastAppends) { 0 } else { u64::MAX };
         for base_offset in source.segments.keys() {
             if !self.segments.get(base_offset).is_some_and(|copied| copied.is_complete) {
@@ -223,30 +260,37 @@ impl LogCopy {
                 self.complete_segment(&source, *base_offset)?;
             }
         }
-        for offset in frozen.snapshots.iter().filter(|at| !source.segments.contains_key(at)) {
-            self.copy_file(&source, &file_name(*offset, SNAPSHOT))?;
+
+        // A snapshot at a segment's base offset was copied with that segment.
+        for offset in &frozen.snapshots {
+            if !source.segments.contains_key(offset) {
+                self.copy_file(&source, &file_name(*offset, SNAPSHOT))?;
+            }
         }
         self.copy_file(&source, leader_epoch_cache::FILE_NAME)?;
-        self.copy_file(&source, crate::checksums::FILE_NAME)?;
+        self.copy_file(&source, checksums::FILE_NAME)?;
+
         if frozen.log_start_offset > Offset(0) {
-            let (dir, path) = (Arc::clone(self.future.log_dir()), self.future.path());
-            super::StartJob {
-                dir,
-                path,
+            let job = StartJob {
+                dir: Arc::clone(self.future.log_dir()),
+                path: self.future.path(),
                 offset: frozen.log_start_offset,
                 reason: frozen.start_reason,
-            }
-            .run()?;
+            };
+            job.run()?;
         }
+
         self.future.log_dir().sync_dir(&self.future.path())
     }
 
     /// Removes the segments that the source has deleted or changed.
     fn remove_outdated(&mut self, source: &CopySource) -> Result<(), Error> {
         let is_outdated = |base_offset: &Offset, copied: &mut CopiedSegment| {
-            source.segments.get(base_offset).is_none_or(|it| it.content != copied.content)
+            source.segments.get(base_offset).is_none_or(|segment| segment.content != copied.content)
         };
-        let (dir, path) = (self.future.log_dir(), self.future.path());
+
+        let dir = self.future.log_dir();
+        let path = self.future.path();
         for (base_offset, _) in self.segments.extract_if(.., is_outdated) {
             for extension in COMPANIONS.into_iter().chain([LOG]) {
                 dir.remove_if_exists(&path.join(file_name(base_offset, extension)))?;
@@ -269,10 +313,12 @@ impl LogCopy {
             unsynced: None,
             is_complete: false,
         });
+
         let bytes = segment.size.saturating_sub(copied.size).min(bytes_max);
         if bytes == 0 {
             return Ok(0);
         }
+
         let name = file_name(base_offset, LOG);
         let pages = Arc::clone(&segment.pages);
         let from = SegmentFile::log(&source.dir, source.path.join(&name), Mode::Read, pages);
@@ -280,6 +326,7 @@ impl LogCopy {
             SegmentFile::writable(self.future.log_dir(), self.future.path().join(&name))
         });
         copy_range(&from, to, copied.size..copied.size + bytes, copied.size)?;
+
         copied.size += bytes;
         self.unsynced_bytes += bytes;
         Ok(bytes)
@@ -288,21 +335,27 @@ impl LogCopy {
     /// Copies the other files of a segment whose batches are copied, and syncs all of them. Returns
     /// the bytes copied.
     fn complete_segment(&mut self, source: &CopySource, base_offset: Offset) -> Result<u64, Error> {
-        let (mut bytes, log) = (0, file_name(base_offset, LOG));
         // The name of an empty segment's file may be the only record of the log end offset.
         let empty_log = (source.segments[&base_offset].size == 0).then_some(LOG);
+        let mut bytes = 0;
         for extension in COMPANIONS.into_iter().chain(empty_log) {
             bytes += self.copy_file(source, &file_name(base_offset, extension))?;
         }
+
+        // Retention counts from the modification time if the records have no timestamps.
+        let log_name = file_name(base_offset, LOG);
         let copied = self.segments.get_mut(&base_offset).expect("the batches are copied first");
         if copied.size > 0
-            && let Some(modified) = source.dir.modified(&source.path.join(&log))?
+            && let Some(modified) = source.dir.modified(&source.path.join(&log_name))?
         {
-            // Retention counts from this time if the records have no timestamps.
-            let (dir, path) = (self.future.log_dir(), self.future.path().join(&log));
+            let dir = self.future.log_dir();
+            let path = self.future.path().join(&log_name);
             dir.check(&path, dir.disk().set_modified(&path, modified))?;
         }
-        copied.unsynced.take().map_or(Ok(()), |file| sync(&file))?;
+
+        if let Some(file) = copied.unsynced.take() {
+            sync(&file)?;
+        }
         copied.is_complete = true;
         Ok(bytes)
     }
@@ -313,12 +366,14 @@ impl LogCopy {
         if !source.dir.check(from.path(), source.dir.disk().exists(from.path()))? {
             return Ok(0);
         }
+
         let to = SegmentFile::writable(self.future.log_dir(), self.future.path().join(name));
         let len = from.len()?;
         // An earlier attempt may have left a longer file.
         to.truncate(0)?;
         copy_range(&from, &to, 0..len, 0)?;
-        sync(&to).map(|()| len)
+        sync(&to)?;
+        Ok(len)
     }
 }
 
@@ -330,16 +385,19 @@ fn sync(file: &SegmentFile) -> Result<(), Error> {
 pub(super) fn copy_range(
     from: &SegmentFile,
     to: &SegmentFile,
-    std::ops::Range { start, end }: std::ops::Range<u64>,
+    Range { start, end }: Range<u64>,
     to_len: u64,
 ) -> Result<(), Error> {
-    let (mut buffer, mut position) = (Vec::new(), start);
+    let mut buffer = Vec::new();
+    let mut position = start;
     while position < end {
         let len = (end - position).min(BUFFER_BYTES.get());
         buffer.resize(usize::try_from(len).expect("at most BUFFER_BYTES"), 0);
-        if from.read_exactly(ReadMode::Blocking, &mut buffer, position)? != Some(buffer.len()) {
+        let read = from.read_exactly(ReadMode::Blocking, &mut buffer, position)?;
+        if read != Some(buffer.len()) {
             return Err(corrupt(from, position, &"the file is shorter than its segment"));
         }
+
         to.append(&buffer, to_len + position - start)?;
         position += len;
     }
@@ -362,8 +420,12 @@ impl Log {
             };
             (*base_offset, state)
         });
-        let segments = segments.collect();
-        CopySource { dir: Arc::clone(&self.dir), path: self.path.clone(), segments }
+
+        CopySource {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            segments: segments.collect(),
+        }
     }
 
     /// Returns the log to pass to [`LogCopy::switch`]. Until [`Log::finish_switch`], appends wait
@@ -384,12 +446,14 @@ impl Log {
     pub fn finish_switch(&mut self, moved: Option<Self>) -> Option<Self> {
         self.job = None;
         let mut moved = moved?;
+
         // These change under the partition lock alone, and may have since `begin_switch`.
         moved.config = self.config.clone();
         moved.epochs = self.epochs.clone();
         moved.damage = self.damage.clone();
         moved.tombstones_removed_before = self.tombstones_removed_before;
         moved.log_start_offset = self.log_start_offset;
+
         moved.dir.set_log_start_offset(&self.topic_partition, self.log_start_offset);
         self.dir.forget_log(&self.topic_partition);
         Some(std::mem::replace(self, moved))
@@ -398,7 +462,9 @@ impl Log {
     /// This log on a complete copy of its files in `dir`.
     fn relocated(&self, dir: &Arc<LogDir>) -> Result<Self, Error> {
         let mut log = self.working_copy();
-        (log.dir, log.path) = (Arc::clone(dir), dir.log_path(&self.topic_partition));
+        log.dir = Arc::clone(dir);
+        log.path = dir.log_path(&self.topic_partition);
+
         let active = self.active().base_offset;
         for (base_offset, segment) in &mut log.segments {
             segment.relocate(dir, &log.path);
@@ -410,6 +476,8 @@ impl Log {
                 segment.open_files()?;
             }
         }
+
+        // The copy is durable, and has no journal markers.
         log.snapshots_unsynced.clear();
         log.forget_markers(log.log_end_offset);
         log.dir_changes = Changes::default();

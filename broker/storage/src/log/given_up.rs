@@ -1,5 +1,5 @@
-//! The transactions around a hole that a repair cannot copy. Without its marker, a transaction would take the
-//! outcome of its producer's next one.
+//! Ending the transactions whose markers may be in a hole that no replica can fill. Without its
+//! marker, a transaction would take the outcome of its producer's next one.
 
 use std::{
     collections::BTreeMap,
@@ -21,14 +21,15 @@ use crate::{producer_snapshot::SnapshotFile, replay::is_marker};
 #[derive(Debug, Default)]
 pub(super) struct OpenTransactions {
     producers: BTreeMap<ProducerId, ProducerEpoch>,
+    /// The largest timestamp so far, which new markers get.
     latest: Timestamp,
 }
 
 impl OpenTransactions {
     pub(super) fn of_snapshot(snapshot: Option<SnapshotFile>) -> Self {
-        let open = snapshot.into_iter().flat_map(|it| it.open_entries);
+        let open = snapshot.into_iter().flat_map(|snapshot| snapshot.open_entries);
         Self {
-            producers: open.map(|it| (it.producer_id, it.producer_epoch)).collect(),
+            producers: open.map(|entry| (entry.producer_id, entry.producer_epoch)).collect(),
             ..Self::default()
         }
     }
@@ -46,7 +47,8 @@ impl OpenTransactions {
         self.producers.keys().copied()
     }
 
-    /// The markers that abort them all, as an operator's, at the start of `offsets`. `None` if they do not fit.
+    /// One abort marker for each open transaction, from the start of `offsets` on. Like an
+    /// operator's abort, they have no coordinator epoch. `None` if the offsets are too few.
     pub(super) fn abort_markers(
         &self,
         offsets: &Range<Offset>,
@@ -56,43 +58,54 @@ impl OpenTransactions {
             committed: false,
             coordinator_epoch: -1,
         });
-        let markers =
-            self.producers.iter().zip(0..).map(|((&producer_id, &producer_epoch), index)| {
-                let base_offset =
-                    Some(offsets.start.plus(index)).filter(|it| offsets.contains(it))?;
-                let options = BatchOptions {
-                    base_offset,
-                    partition_leader_epoch: epoch_at(base_offset),
-                    producer_id,
-                    producer_epoch,
-                    transactional: true,
-                    ..BatchOptions::default()
-                };
-                Some(abort.to_batch(self.latest, options))
-            });
-        markers.collect()
+
+        let mut markers = Vec::new();
+        for ((&producer_id, &producer_epoch), index) in self.producers.iter().zip(0..) {
+            let base_offset = offsets.start.plus(index);
+            if !offsets.contains(&base_offset) {
+                return None;
+            }
+
+            let options = BatchOptions {
+                base_offset,
+                partition_leader_epoch: epoch_at(base_offset),
+                producer_id,
+                producer_epoch,
+                transactional: true,
+                ..BatchOptions::default()
+            };
+            markers.push(abort.to_batch(self.latest, options));
+        }
+        Some(markers)
     }
 }
 
-/// The transaction marker at `offset` that these bytes were before one bit flipped, if its CRC confirms one.
+/// Restores the transaction marker at `offset` from bytes in which one bit has flipped. `None`
+/// unless the CRC confirms the result.
 ///
-/// `epochs` are the cached leader epochs at the marker and after it. Recovery assigns no epoch in a hole, so the
-/// first may be too low. It therefore replaces the marker's own only if that is the damaged field, or is impossible.
+/// `epochs` are the cached leader epochs at the marker and after it. Recovery assigns no epoch in a
+/// hole, so the first may be too low. It therefore replaces the marker's own epoch only if that is
+/// the damaged field, or is outside `epochs`.
 pub(super) fn corrected_marker(
     damaged: &[u8],
     offset: Offset,
     epochs: &RangeInclusive<LeaderEpoch>,
 ) -> Option<Bytes> {
-    (0..8 * damaged.len()).find_map(|bit| {
+    for bit in 0..8 * damaged.len() {
         let mut batch = damaged.to_vec();
         batch[bit / 8] ^= 1 << (bit % 8);
         set_base_offset(&mut batch, offset);
-        let header = validate(&batch).ok().filter(is_marker)?;
-        if batch == damaged || !epochs.contains(&header.partition_leader_epoch) {
+        let Some(header) = validate(&batch).ok().filter(is_marker) else { continue };
+
+        // The CRC covers neither the base offset nor the leader epoch. If the bytes are valid as
+        // they were, with the right base offset, only the epoch is left.
+        let is_epoch_damaged = batch == damaged;
+        if is_epoch_damaged || !epochs.contains(&header.partition_leader_epoch) {
             set_partition_leader_epoch(&mut batch, *epochs.start());
         }
-        Some(batch.into())
-    })
+        return Some(batch.into());
+    }
+    None
 }
 
 #[cfg(test)]

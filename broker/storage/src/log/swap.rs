@@ -30,14 +30,17 @@ const INDEXES: [&str; 3] = [INDEX, TIME_INDEX, txn_index::EXTENSION];
 
 /// Commits the swap of a synced cleaned segment, by renaming its files from `.cleaned` to `.swap`.
 pub(super) fn begin(dir: &LogDir, path: &Path, base_offset: Offset) -> Result<(), Error> {
-    let swap = |extension| {
+    let rename_to_swap = |extension| {
         let name = file_name(base_offset, extension);
         rename(dir, path, &(name.clone() + CLEANED), &(name + SWAP))
     };
-    INDEXES.into_iter().try_for_each(swap)?;
+    for extension in INDEXES {
+        rename_to_swap(extension)?;
+    }
+
     // The `.log.swap` file is the commit point, so the index renames must be durable first.
     sync(dir, path)?;
-    swap(LOG)
+    rename_to_swap(LOG)
 }
 
 /// Removes the files of a swap that is not committed. It needs no free space.
@@ -45,6 +48,7 @@ pub(super) fn abandon(dir: &LogDir, path: &Path) -> Result<(), Error> {
     for name in list(dir, path)?.iter().filter(|name| name.ends_with(SWAP)) {
         remove(dir, path, name)?;
     }
+
     // Without the `.cleaned` files, recovery would take the `.swap` files for committed.
     sync(dir, path)?;
     remove_cleaned(dir, path)
@@ -58,26 +62,32 @@ pub(super) fn finish(
     originals: &[Offset],
     deleted: &mut DeletedFiles,
 ) -> Result<(), Error> {
+    // The commit must be durable before any original is given up.
     sync(dir, path)?;
+
     for original in originals.iter().filter(|original| **original != base_offset) {
         for extension in INDEXES.into_iter().chain([LOG]) {
             deleted.rename(&path.join(file_name(*original, extension)))?;
         }
     }
-    // Only the log file: when recovery repeats this, the indexes of that name may be the new ones.
+
+    // Of the original with the new segment's name, only the `.log` file is renamed: when recovery
+    // repeats this, the indexes of that name may be the new ones.
     deleted.rename(&path.join(file_name(base_offset, LOG)))?;
     for extension in INDEXES {
         let name = file_name(base_offset, extension);
         rename(dir, path, &(name.clone() + SWAP), &name)?;
     }
     sync(dir, path)?;
+
+    // The `.log.swap` file goes last, because it makes recovery repeat the steps above.
     let name = file_name(base_offset, LOG);
     rename(dir, path, &(name.clone() + SWAP), &name)?;
     sync(dir, path)
 }
 
-/// Completes the swaps that a crash interrupted, and removes the uncommitted ones. Returns the names
-/// that the directory then has.
+/// Completes the swaps that a crash interrupted, and removes the uncommitted ones. Returns the
+/// names that the directory then has.
 pub(super) fn finish_interrupted(
     dir: &Arc<LogDir>,
     path: &Path,
@@ -87,13 +97,15 @@ pub(super) fn finish_interrupted(
     if ending(CLEANED).chain(ending(SWAP)).chain(ending(DELETED)).next().is_none() {
         return Ok(names);
     }
-    dir.before_write()?;
+
     // The directory entries may not be durable yet, and the next steps rely on them.
+    dir.before_write()?;
     sync(dir, path)?;
 
     // KAFKA-6264: Kafka also splits segments. A split is committed only if all of its parts are.
-    let first_incomplete = ending(CLEANED).find_map(|name| parse_file_name(name)).map(|(at, _)| at);
-    let is_complete = |at: Offset| first_incomplete.is_none_or(|incomplete| at < incomplete);
+    let first_incomplete =
+        ending(CLEANED).find_map(|name| parse_file_name(name)).map(|(base, _)| base);
+    let is_complete = |base: Offset| first_incomplete.is_none_or(|incomplete| base < incomplete);
     for name in ending(SWAP) {
         if parse_file_name(name).is_some_and(|(base_offset, _)| !is_complete(base_offset)) {
             remove(dir, path, name)?;
@@ -101,6 +113,7 @@ pub(super) fn finish_interrupted(
     }
     sync(dir, path)?;
 
+    // A committed segment replaces all segments that start within its offsets.
     for name in ending(SWAP) {
         if let Some((base_offset, extension)) = parse_file_name(name)
             && extension.strip_suffix(SWAP) == Some(LOG)
@@ -108,18 +121,20 @@ pub(super) fn finish_interrupted(
         {
             let end_offset =
                 read_end_offset(&SegmentFile::readable(dir, path.join(name)), base_offset)?;
-            let logs = names.iter().filter_map(|name| parse_file_name(name));
-            let originals: Vec<Offset> = logs
-                .filter(|(at, extension)| {
-                    *extension == LOG && (base_offset..end_offset).contains(at)
-                })
-                .map(|(at, _)| at)
+            let replaced = base_offset..end_offset;
+            let originals: Vec<Offset> = names
+                .iter()
+                .filter_map(|name| parse_file_name(name))
+                .filter(|(base, extension)| *extension == LOG && replaced.contains(base))
+                .map(|(base, _)| base)
                 .collect();
+
             let mut deleted = DeletedFiles::new(dir);
             finish(dir, path, base_offset, &originals, &mut deleted)?;
             deleted.remove()?;
         }
     }
+
     for name in ending(CLEANED).chain(ending(SWAP)).chain(ending(DELETED)) {
         remove(dir, path, name)?;
     }

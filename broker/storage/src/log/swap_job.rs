@@ -31,6 +31,7 @@ pub struct SwapJob {
     pub(super) repair: Option<Repaired>,
     /// The offsets of the producer snapshots inside the range.
     pub(super) snapshots: Vec<Offset>,
+    /// How many of `snapshots` are removed so far.
     pub(super) removed_snapshots: usize,
     pub(super) progress: Progress,
     pub(super) files: DeletedFiles,
@@ -64,13 +65,14 @@ pub(super) struct Repaired {
 }
 
 impl SwapJob {
-    /// Replaces the original segments' files, durably. After a crash the log has all new segments or
-    /// none. Blocks; needs no lock.
+    /// Replaces the original segments' files, durably. After a crash the log has all new segments
+    /// or none. Blocks; needs no lock.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. See also [`Self::needs_recovery`].
     pub fn run(&mut self) -> Result<(), Error> {
         self.dir.before_write()?;
+
         // Readers use the originals until `finish_swap`, so open their files before renaming them.
         for original in &self.originals {
             match original.open_files() {
@@ -79,50 +81,66 @@ impl SwapJob {
             }
             self.files.track_readers(original);
         }
+
         if let Some(repair) = &self.repair {
             // Another replica's records may be superseded here, or by each other.
             self.dir.lower_cleaner_offset(&repair.partition, self.offsets.start)?;
             // A snapshot may list a transaction whose marker the other replica has removed.
             self.remove_snapshots()?;
         }
-        if !self.checksums.write(&self.dir, &self.path)? {
-            // The old checksums would contradict the new segments.
+
+        // The old checksums would contradict the new segments, so a full disk stops the swap.
+        let is_written = self.checksums.write(&self.dir, &self.path)?;
+        if !is_written {
             return Err(Error::Io {
                 path: self.path.clone(),
                 source: std::io::ErrorKind::StorageFull.into(),
             });
         }
-        self.rename().inspect_err(|error| {
+
+        if let Err(error) = self.rename() {
             // A full disk leaves the other logs usable, and their retention may free it.
             if !error.is_resource_exhausted() {
-                self.dir.fail(&self.path, error);
+                self.dir.fail(&self.path, &error);
             }
-        })?;
-        for part in
-            self.parts.iter().filter(|part| part.txn_index.is_none() && self.repair.is_none())
-        {
-            // An empty file may have replaced the first original's.
-            self.dir.remove_if_exists(
-                &self.path.join(file_name(part.base_offset, txn_index::EXTENSION)),
-            )?;
+            return Err(error);
         }
+
+        // A cleaned segment without aborted transactions has no transaction index, but an empty
+        // file may have replaced the first original's.
+        if self.repair.is_none() {
+            for part in self.parts.iter().filter(|part| part.txn_index.is_none()) {
+                let name = file_name(part.base_offset, txn_index::EXTENSION);
+                self.dir.remove_if_exists(&self.path.join(name))?;
+            }
+        }
+
         self.remove_snapshots()
     }
 
+    /// Commits the swap, and then gives the new segments their final names.
     fn rename(&mut self) -> Result<(), Error> {
-        let (dir, path) = (&self.dir, &self.path);
+        let dir = &self.dir;
+        let path = &self.path;
         self.progress = Progress::Partial;
-        // Recovery drops every part from the first that is still `.cleaned`, so the first commits all.
-        let begin = |part: &Part| swap::begin(dir, path, part.base_offset);
-        let committed = self.parts.iter().rev().try_for_each(begin);
-        if committed.as_ref().is_err_and(Error::is_resource_exhausted) {
-            dir.ensure_online()?;
-            swap::abandon(dir, path)?;
-            self.progress = Progress::Unchanged;
+
+        // Recovery drops every part from the first that is still `.cleaned`. So the parts are
+        // renamed in descending order, and the first one commits them all.
+        for part in self.parts.iter().rev() {
+            if let Err(error) = swap::begin(dir, path, part.base_offset) {
+                // Nothing is committed, so after a lack of space the originals can stay in use.
+                if error.is_resource_exhausted() {
+                    dir.ensure_online()?;
+                    swap::abandon(dir, path)?;
+                    self.progress = Progress::Unchanged;
+                }
+                return Err(error);
+            }
         }
-        committed?;
-        for (at, part) in self.parts.iter().enumerate() {
-            let end = self.parts.get(at + 1).map_or(self.offsets.end, |next| next.base_offset);
+
+        // Each part replaces the originals up to the start of the next part.
+        for (index, part) in self.parts.iter().enumerate() {
+            let end = self.parts.get(index + 1).map_or(self.offsets.end, |next| next.base_offset);
             let originals = self.originals.iter().map(|original| original.base_offset);
             let originals: Vec<_> =
                 originals.filter(|base| (part.base_offset..end).contains(base)).collect();
@@ -167,17 +185,21 @@ impl Log {
         tombstones_removed_before: Offset,
     ) -> SwapJob {
         let mut checksums = self.known_checksums();
-        checksums.segments.retain_mut(|segment| {
-            if !offsets.contains(&segment.base_offset) {
-                return true;
-            }
-            // If the swap is not committed, a damaged segment's recorded size and end offset may be the
-            // only evidence of its hole.
-            segment.forget_content();
-            self.has_holes_in(segment.base_offset)
-        });
         checksums.tombstones_removed_before =
             self.tombstones_removed_before.max(tombstones_removed_before);
+
+        // The checksums must be valid before and after the swap, so the originals lose their
+        // entries. A damaged one keeps its size and end offset: if the swap is not committed, they
+        // may be the only evidence of its hole.
+        checksums.segments.retain(|entry| {
+            !offsets.contains(&entry.base_offset) || self.has_holes_in(entry.base_offset)
+        });
+        for entry in &mut checksums.segments {
+            if offsets.contains(&entry.base_offset) {
+                entry.forget_content();
+            }
+        }
+
         SwapJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -185,12 +207,13 @@ impl Log {
             originals: self
                 .segments
                 .range(offsets.clone())
-                .map(|(_, it)| Segment::clone(it))
+                .map(|(_, segment)| Segment::clone(segment))
                 .collect(),
             checksums,
             clean_end: None,
             repair: None,
-            snapshots: self.snapshots_where(|_, at| offsets.start < at && at < offsets.end),
+            snapshots: self
+                .snapshots_where(|_, offset| offsets.start < offset && offset < offsets.end),
             removed_snapshots: 0,
             progress: Progress::Unchanged,
             files: DeletedFiles::new(&self.dir),
@@ -207,6 +230,8 @@ impl Log {
         if job.progress != Progress::Swapped {
             return;
         }
+
+        // The new segments take the creation time of the last original.
         let mut created = self.active().created;
         for original in &job.originals {
             self.segments.remove(&original.base_offset);
@@ -216,15 +241,18 @@ impl Log {
             let mut segment =
                 Segment::closed(&self.dir, &self.path, part.base_offset, part.size, created);
             segment.txn_index.adopt(part.txn_index.clone());
+            // A repair writes no transaction index, so a check has to rebuild it.
             segment.txn_index.is_verified = job.repair.is_none();
             self.segments.insert(part.base_offset, Box::new(segment));
         }
         self.dir_changes.changed += 1;
+
         self.inherit_tombstones_removed_before(job.checksums.tombstones_removed_before);
         self.forget_damage(|base_offset| job.offsets.contains(&base_offset));
         if let Some(clean_end) = job.clean_end {
             self.dir.set_cleaner_offset(&self.topic_partition, clean_end);
         }
+
         if let Some(epochs) = job.repair.as_ref().and_then(|repair| repair.epochs.as_ref()) {
             self.epochs = self.epochs.spliced(epochs, &job.offsets);
             self.epochs.truncate_from_start(self.log_start_offset);
