@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use protocol::{LeaderEpoch, Offset, ProducerId, Timestamp, records::BatchHeader};
-use storage::EpochEntry;
+use storage::{EpochEnd, EpochEntry};
 
 /// An index holds offsets and positions within a segment in 31 bits.
 const RELATIVE_MAX: i64 = i32::MAX as i64;
@@ -119,8 +119,10 @@ impl LogSummary {
     }
 
     /// The leader epoch of the last batch, and the offset after that batch.
-    pub(crate) fn last_epoch(&self) -> Option<(LeaderEpoch, Offset)> {
-        self.epochs.last().map(|(epoch, offsets)| (*epoch, offsets.end))
+    pub(crate) fn last_epoch(&self) -> Option<EpochEnd> {
+        self.epochs
+            .last()
+            .map(|(epoch, offsets)| EpochEnd { epoch: *epoch, end_offset: offsets.end })
     }
 
     pub(crate) fn records(&self) -> u64 {

@@ -87,9 +87,9 @@ pub(crate) fn choose(
     let mut leader_epoch_max = LeaderEpoch::default();
     for (other, log) in replicas {
         // Compaction may have removed the batches that would show the divergence (KIP-279).
-        if let Some((epoch, last_end)) = log.last_epoch()
-            && let Some(next) = epochs.iter().find(|entry| entry.epoch > epoch)
-            && next.start_offset < last_end
+        if let Some(last) = log.last_epoch()
+            && let Some(next) = epochs.iter().find(|entry| entry.epoch > last.epoch)
+            && next.start_offset < last.end_offset
         {
             return Err(diverged(partition, [replica, other], next.start_offset));
         }
@@ -99,7 +99,7 @@ pub(crate) fn choose(
             return Err(Problem::MissingRecords { partition, end: end_offset, broker, reached });
         }
         let checkpointed = other.checkpointed_epochs.iter().map(|entry| entry.epoch);
-        let known = checkpointed.chain(log.last_epoch().map(|(epoch, _)| epoch));
+        let known = checkpointed.chain(log.last_epoch().map(|last| last.epoch));
         leader_epoch_max = known.fold(leader_epoch_max, Ord::max);
     }
     if let Some((producer, first_offset)) = summary.open_transactions.first_key_value() {

@@ -44,9 +44,7 @@ pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, rep
 pub use mirror::MirrorAppendError;
 pub(crate) use observer::ReplicaObserver;
 pub use produce::append::{AppendInfo, AppendResult, ProduceContext};
-use protocol::{
-    ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
-};
+use protocol::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 pub use replica::{
     Acks, ActiveProducer, FetchIsolation, Follower, MirrorLog, OffsetSpec, TierStatus,
     TimestampAndOffset, TransactionMarker, VerificationGuard,
@@ -56,7 +54,7 @@ pub use role::Leadership;
 pub(crate) use state::{PartitionState, index_entry, log_config};
 pub(crate) use status::log_extent;
 pub use status::{ReplicaStatus, ReplicaUsage};
-use storage::NoWaitScope;
+use storage::{EpochEnd, NoWaitScope};
 pub use tier::PendingRead;
 pub(crate) use tier::{LocalState, RemoteRead, TierSignals, copy_lag};
 
@@ -201,7 +199,7 @@ impl Partition {
         &self,
         current_leader_epoch: LeaderEpoch,
         epoch: LeaderEpoch,
-    ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
+    ) -> Result<EpochEnd, ErrorCode> {
         let state = self.state();
         state.replica.check_leader_epoch(current_leader_epoch)?;
         state.replica.leader()?;

@@ -8,12 +8,13 @@ use base::{
     security::{Operation, Resource},
 };
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, TopicName,
+    ErrorCode, TopicName,
     api::offset_for_leader_epoch::{
         EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
         OffsetForLeaderPartition, OffsetForLeaderTopic, OffsetForLeaderTopicResult,
     },
 };
+use storage::EpochEnd;
 use tokio::time::Instant;
 
 use super::shared::topic_access;
@@ -31,9 +32,9 @@ pub(super) async fn handle(
         for requested in requested {
             budget.maybe_yield().await;
             let found = find(&broker, &context, &topic, &requested, started_at).await;
-            let (error_code, (leader_epoch, end_offset)) = match found {
+            let (error_code, EpochEnd { epoch: leader_epoch, end_offset }) = match found {
                 Ok(end) => (ErrorCode::None, end),
-                Err(error_code) => (error_code, (LeaderEpoch(-1), Offset(-1))),
+                Err(error_code) => (error_code, EpochEnd::UNDEFINED),
             };
             let partition = requested.partition;
             partitions.push(EpochEndOffset { error_code, partition, leader_epoch, end_offset });
@@ -49,7 +50,7 @@ async fn find(
     topic: &TopicName,
     requested: &OffsetForLeaderPartition,
     started_at: Instant,
-) -> Result<(LeaderEpoch, Offset), ErrorCode> {
+) -> Result<EpochEnd, ErrorCode> {
     // A follower needs no right on the topic.
     if !context.may_see(broker, Operation::ClusterAction, Resource::Cluster) {
         topic_access::authorize(broker, context, Operation::Describe, topic)?;

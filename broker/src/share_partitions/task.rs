@@ -10,8 +10,11 @@ use coordinator::share::{
 };
 use metadata::config::ShareOffsetReset;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, api::read_share_group_state::LogEpoch, bug,
-    share_record::ShareSnapshotValue, sometimes,
+    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::{fetch::EpochEndOffset, read_share_group_state::LogEpoch},
+    bug,
+    share_record::ShareSnapshotValue,
+    sometimes,
 };
 use replica::ServedBy;
 use replica_manager::partition::{FetchIsolation, FetchWaiter, OffsetSpec};
@@ -77,7 +80,7 @@ impl Task<'_> {
         loop {
             // No append wakes this waiter, but a change of the replica's role does.
             let waiter = FetchWaiter::new(i64::MAX);
-            self.handle.partition.commit_state(&waiter, (LeaderEpoch(-1), Offset(0)));
+            self.handle.partition.commit_state(&waiter, LeaderEpoch(-1), Offset(0));
             if self.handle.current_epoch().is_err() {
                 return;
             }
@@ -147,7 +150,10 @@ impl Task<'_> {
         if !handle.has_state_changes {
             return Ok(stored);
         }
-        let end_of = |epoch| handle.partition.epoch_end_offset(handle.current_epoch()?, epoch);
+        let end_of = |epoch| -> Result<_, ErrorCode> {
+            let end = handle.partition.epoch_end_offset(handle.current_epoch()?, epoch)?;
+            Ok(EpochEndOffset { epoch: end.epoch, end_offset: end.end_offset })
+        };
         let Some(offset) = truncation_offset(&stored, end_of).map_err(|_| RELOAD)? else {
             return Ok(stored);
         };

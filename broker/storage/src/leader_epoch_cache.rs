@@ -12,7 +12,11 @@
 //! The file only has to be complete below the recovery point, since recovery scans the batches
 //! above it.
 
-use std::{fmt::Write as _, path::Path, sync::Arc};
+use std::{
+    fmt::{self, Write as _},
+    path::Path,
+    sync::Arc,
+};
 
 use protocol::{LeaderEpoch, Offset, bug};
 
@@ -31,6 +35,28 @@ pub struct EpochEntry {
     pub epoch: LeaderEpoch,
     /// The offset of its first record.
     pub start_offset: Offset,
+}
+
+/// A leader epoch and the offset at which it ends in one log. Two logs find their divergence by
+/// comparing these (KIP-101, KIP-279). Ordered by epoch, and then by offset.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EpochEnd {
+    /// The leader epoch.
+    pub epoch: LeaderEpoch,
+    /// The start offset of the next epoch, or the log end offset if there is none.
+    pub end_offset: Offset,
+}
+
+impl EpochEnd {
+    /// Kafka's response for an epoch whose end the log cannot determine.
+    pub const UNDEFINED: Self = Self { epoch: LeaderEpoch(-1), end_offset: Offset(-1) };
+}
+
+/// Prints a plain pair, which is the form that log messages show.
+impl fmt::Debug for EpochEnd {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&(self.epoch, self.end_offset), formatter)
+    }
 }
 
 /// The leader epoch cache of one log. Epochs and offsets both increase strictly.
@@ -128,10 +154,10 @@ impl LeaderEpochCache {
         &self,
         requested: LeaderEpoch,
         log_end_offset: Offset,
-    ) -> Option<(LeaderEpoch, Offset)> {
+    ) -> Option<EpochEnd> {
         let latest = self.latest()?;
         if requested == latest.epoch {
-            return Some((requested, log_end_offset));
+            return Some(EpochEnd { epoch: requested, end_offset: log_end_offset });
         }
         let higher = self.entries.partition_point(|entry| entry.epoch <= requested);
         let next = self.entries.get(higher)?;
@@ -141,7 +167,7 @@ impl LeaderEpochCache {
         // An epoch older than the whole log ends where the earliest cached epoch starts.
         let known = higher.checked_sub(1).filter(|_| !bug!(UnknownEpochEndsAtLaterEpoch));
         let epoch = known.map_or(requested, |index| self.entries[index].epoch);
-        Some((epoch, next.start_offset))
+        Some(EpochEnd { epoch, end_offset: next.start_offset })
     }
 
     /// Drops the epochs that start at or after `offset`, the new log end offset.
@@ -212,8 +238,11 @@ mod tests {
     #[test]
     fn epoch_ends_where_the_next_starts() {
         let epochs = epochs(&[(1, 10), (3, 20), (4, 30)]);
-        let end =
-            |epoch| epochs.end_offset_for(LeaderEpoch(epoch), Offset(35)).map(|(e, o)| (e.0, o.0));
+        let end = |epoch| {
+            epochs
+                .end_offset_for(LeaderEpoch(epoch), Offset(35))
+                .map(|end| (end.epoch.0, end.end_offset.0))
+        };
         assert_eq!(end(-1), None);
         assert_eq!(end(0), Some((0, 10)), "epoch older than the log");
         assert_eq!(end(1), Some((1, 20)));

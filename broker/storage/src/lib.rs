@@ -37,7 +37,7 @@ pub use deleted_files::DeletedFiles;
 pub use error::Error;
 pub use file_range::FileRange;
 pub use journal::{Journal, JournalSync};
-pub use leader_epoch_cache::{EpochEntry, LeaderEpochCache};
+pub use leader_epoch_cache::{EpochEnd, EpochEntry, LeaderEpochCache};
 pub use log::{
     AgeLookup, BootCheckpoint, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource,
     DeletionJob, Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob,

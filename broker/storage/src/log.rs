@@ -44,7 +44,7 @@ use std::{
 use protocol::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
 
 use crate::{
-    Error, LogConfig, LogDir, ProducerState,
+    EpochEnd, Error, LogConfig, LogDir, ProducerState,
     leader_epoch_cache::LeaderEpochCache,
     producer_snapshot,
     segment::{SNAPSHOT, Segment, file_name},
@@ -355,7 +355,7 @@ impl Log {
     /// Returns the largest epoch up to `requested` and its end offset (KIP-101, KIP-279). `None` if
     /// `requested` is negative or later than every cached epoch.
     #[must_use]
-    pub fn epoch_end_offset(&self, requested: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+    pub fn epoch_end_offset(&self, requested: LeaderEpoch) -> Option<EpochEnd> {
         self.epochs.end_offset_for(requested, self.log_end_offset)
     }
 

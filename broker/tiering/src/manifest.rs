@@ -7,6 +7,7 @@ use protocol::{
     LeaderEpoch, Offset, PartitionIndex, ProducerId, ProducerStateEntry, Timestamp, TopicId,
     TopicName, bug,
 };
+use storage::EpochEnd;
 
 use crate::{AbortedRange, Directory, ObjectId};
 
@@ -314,18 +315,14 @@ impl Manifest {
     /// The largest epoch up to `requested` and its end offset, for an epoch that is older than every one in
     /// the local log, which starts at `local_start`.
     #[must_use]
-    pub fn epoch_end_offset(
-        &self,
-        requested: LeaderEpoch,
-        local_start: Offset,
-    ) -> (LeaderEpoch, Offset) {
+    pub fn epoch_end_offset(&self, requested: LeaderEpoch, local_start: Offset) -> EpochEnd {
         if bug!(EpochEndIgnoresRemoteEpochs) {
-            return (requested, local_start);
+            return EpochEnd { epoch: requested, end_offset: local_start };
         }
         let known = self.epochs.partition_point(|it| it.epoch <= requested);
         let epoch = self.epochs[..known].last().map_or(requested, |it| it.epoch);
         let end = self.epochs.get(known).map_or(local_start, |next| next.start_offset);
-        (epoch, end.min(local_start).max(self.start_offset))
+        EpochEnd { epoch, end_offset: end.min(local_start).max(self.start_offset) }
     }
 }
 
@@ -373,8 +370,8 @@ mod tests {
         let mut manifest = manifest(3);
         manifest.advance_start(Offset(12), None);
         let end = |epoch| {
-            let (epoch, end) = manifest.epoch_end_offset(LeaderEpoch(epoch), Offset(30));
-            (epoch.0, end.0)
+            let end = manifest.epoch_end_offset(LeaderEpoch(epoch), Offset(30));
+            (end.epoch.0, end.end_offset.0)
         };
         assert_eq!([0, 2, 3, 4, 5].map(end), [(0, 12), (2, 20), (2, 20), (4, 30), (4, 30)]);
     }

@@ -7,6 +7,7 @@ use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, TopicId, Uuid,
 };
 use replica::{ActiveBrokers, CommittedIsr, FetchPosition, IsrProposal};
+use storage::EpochEnd;
 
 pub(crate) const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 pub(crate) const MIN_INSYNC_REPLICAS: usize = 2;
@@ -52,7 +53,7 @@ pub(crate) enum Body {
     },
     Diverging {
         position: FetchPosition,
-        leader_end: (LeaderEpoch, Offset),
+        leader_end: EpochEnd,
     },
     AlterPartition(IsrProposal),
     PartitionAltered(IsrProposal, Result<CommittedIsr, ErrorCode>),

@@ -5,7 +5,9 @@
 use std::cmp::Reverse;
 
 use protocol::{
-    LeaderEpoch, Offset, api::read_share_group_state::LogEpoch, share_record::ShareSnapshotValue,
+    LeaderEpoch, Offset,
+    api::{fetch::EpochEndOffset, read_share_group_state::LogEpoch},
+    share_record::ShareSnapshotValue,
 };
 
 /// The epochs of a log of which only the latest epoch is known.
@@ -29,19 +31,19 @@ pub(super) fn after_write(stored: Vec<LogEpoch>, written: &[LogEpoch]) -> Vec<Lo
 /// Those of `end_of`.
 pub fn truncation_offset<E>(
     state: &ShareSnapshotValue,
-    end_of: impl Fn(LeaderEpoch) -> Result<(LeaderEpoch, Offset), E>,
+    end_of: impl Fn(LeaderEpoch) -> Result<EpochEndOffset, E>,
 ) -> Result<Option<Offset>, E> {
     let last = state.state_batches.last();
     let state_end =
         last.map_or(state.start_offset, |it| Offset(it.last_offset.0.saturating_add(1)));
     let mut common_end = state_end;
     for LogEpoch { epoch, start_offset } in state.log_epochs.iter().rev() {
-        let (found, end) = end_of(*epoch)?;
-        if found < LeaderEpoch(0) {
+        let found = end_of(*epoch)?;
+        if found.epoch < LeaderEpoch(0) {
             continue;
         }
-        common_end = common_end.min(end);
-        if found == *epoch {
+        common_end = common_end.min(found.end_offset);
+        if found.epoch == *epoch {
             break;
         }
         common_end = common_end.min(*start_offset);

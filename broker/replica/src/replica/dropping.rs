@@ -2,7 +2,7 @@
 //! repair rewrite segments instead, and move neither end of the log.
 
 use protocol::{LeaderEpoch, Offset, bug};
-use storage::StartReason;
+use storage::{EpochEnd, StartReason};
 
 use super::{FetchPosition, Operation, Refusal, Replica, Truncation};
 use crate::{LogView, Term};
@@ -27,7 +27,7 @@ pub enum DropReason {
     TornWrite(Offset),
 
     /// The leader has other records, or none, after this end of its last common epoch (KIP-595).
-    Diverged { fetch: FetchPosition, leader_end: (LeaderEpoch, Offset), leader_start: Offset },
+    Diverged { fetch: FetchPosition, leader_end: EpochEnd, leader_start: Offset },
     /// The fetch offset is outside the leader's log.
     OutOfRange { fetch: FetchPosition, leader_start: Offset },
     /// The leader's batch at the fetch offset starts before it.
@@ -37,9 +37,9 @@ pub enum DropReason {
     MissedTombstones { fetch: FetchPosition, leader_start: Offset },
     /// A follower is new, or behind its leader's local log. It restarts at the end of the remote
     /// log.
-    MovedToTier { fetch: FetchPosition, tiered_end: (LeaderEpoch, Offset) },
+    MovedToTier { fetch: FetchPosition, tiered_end: EpochEnd },
     /// An uncleanly elected replica lacks tiered records. It restarts at the end of the remote log.
-    ElectedBehindTier { term: Term, tiered_end: (LeaderEpoch, Offset) },
+    ElectedBehindTier { term: Term, tiered_end: EpochEnd },
 
     /// The topic is deleted, or a reassignment has moved the replica.
     Unassigned,
@@ -133,8 +133,7 @@ impl Replica {
             })),
 
             Diverged { leader_end, leader_start, .. } => {
-                let (diverging_epoch, _) = leader_end;
-                let own_end = log.epochs.end_offset_for(diverging_epoch, self.log.log_end_offset);
+                let own_end = log.epochs.end_offset_for(leader_end.epoch, self.log.log_end_offset);
                 truncate(Truncation::for_diverging_epoch(
                     self.log,
                     leader_end,
@@ -162,8 +161,8 @@ impl Replica {
                 Err(Refusal::MustKeep)
             }
             MissedTombstones { leader_start: offset, .. }
-            | MovedToTier { tiered_end: (_, offset), .. }
-            | ElectedBehindTier { tiered_end: (_, offset), .. } => {
+            | MovedToTier { tiered_end: EpochEnd { end_offset: offset, .. }, .. }
+            | ElectedBehindTier { tiered_end: EpochEnd { end_offset: offset, .. }, .. } => {
                 truncate(Some(Truncation::FullyAndStartAt(offset)))
             }
 
@@ -265,13 +264,13 @@ impl Replica {
     fn epoch_of_emptied_log(&self, reason: &DropReason, requested: Truncation) -> LeaderEpoch {
         let current = self.elected_in().unwrap_or(self.leader_epoch);
         let by_preference = match *reason {
-            DropReason::Diverged { leader_end: (common, end), .. }
-                if requested == Truncation::To(end) =>
+            DropReason::Diverged { leader_end, .. }
+                if requested == Truncation::To(leader_end.end_offset) =>
             {
-                [current, common]
+                [current, leader_end.epoch]
             }
-            DropReason::MovedToTier { tiered_end: (last, _), .. }
-            | DropReason::ElectedBehindTier { tiered_end: (last, _), .. } => [last, current],
+            DropReason::MovedToTier { tiered_end, .. }
+            | DropReason::ElectedBehindTier { tiered_end, .. } => [tiered_end.epoch, current],
             _ => [current; 2],
         };
 
@@ -292,7 +291,7 @@ impl Replica {
 
         Some(DropReason::Diverged {
             fetch,
-            leader_end: (fetch.leader_epoch, fetch.high_watermark),
+            leader_end: EpochEnd { epoch: fetch.leader_epoch, end_offset: fetch.high_watermark },
             leader_start: Offset(0),
         })
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, bug};
-use storage::LeaderEpochCache;
+use storage::{EpochEnd, LeaderEpochCache};
 use tiering::{FollowerLog, FollowerStart};
 
 use super::{Advance, Operation, Replica};
@@ -34,7 +34,7 @@ pub struct Served {
     pub bounds: ReadBounds,
     /// The epoch and its end offset at which the fetcher's log diverges (KIP-595). It then gets no
     /// records.
-    pub diverging: Option<(LeaderEpoch, Offset)>,
+    pub diverging: Option<EpochEnd>,
     /// The offset that now counts as the follower's log end, and the advance that this caused.
     pub acknowledged: Option<(Offset, Option<Advance>)>,
 }
@@ -100,7 +100,7 @@ impl Replica {
             if checks_epochs {
                 Ok(self.epoch_end_offset(epoch, epochs))
             } else {
-                Ok((epoch, fetch.offset))
+                Ok(EpochEnd { epoch, end_offset: fetch.offset })
             }
         };
         let served = self.serve(fetch, end_of)?;
@@ -108,9 +108,9 @@ impl Replica {
 
         // A diverging fetch acknowledges nothing. A mirror remembers the truncation, because a
         // delayed fetch from before it may no longer diverge, and must not count either.
-        if let Some((_, end)) = served.diverging {
+        if let Some(diverging) = served.diverging {
             if let Some(mirror) = &mut self.mirror {
-                mirror.follower_diverged(broker, end, fetch.offset, now);
+                mirror.follower_diverged(broker, diverging.end_offset, fetch.offset, now);
             }
             return Ok(served);
         }
@@ -126,9 +126,10 @@ impl Replica {
         let is_tiered_start = self.tier.is_some() && log.offsets.is_empty();
         if !self.electable.contains(&broker)
             && !is_tiered_start
-            && let Some(end) = self.check_first_fetch(broker, log.offsets)?
+            && let Some(end_offset) = self.check_first_fetch(broker, log.offsets)?
         {
-            return Ok(Served { diverging: Some((log.last_epoch, end)), ..served });
+            let diverging = EpochEnd { epoch: log.last_epoch, end_offset };
+            return Ok(Served { diverging: Some(diverging), ..served });
         }
 
         // The fetch offset counts only now that the log is known not to diverge (KAFKA-8400).
@@ -146,7 +147,7 @@ impl Replica {
     fn serve(
         &self,
         fetch: &Fetch,
-        end_of: impl FnOnce(LeaderEpoch) -> Result<(LeaderEpoch, Offset), ErrorCode>,
+        end_of: impl FnOnce(LeaderEpoch) -> Result<EpochEnd, ErrorCode>,
     ) -> Result<Served, ErrorCode> {
         let served = Served {
             bounds: self.read_bounds(fetch.isolation),
@@ -155,15 +156,15 @@ impl Replica {
         };
 
         if fetch.last_fetched_epoch >= LeaderEpoch(0) {
-            let (epoch, end) = end_of(fetch.last_fetched_epoch)?;
+            let end = end_of(fetch.last_fetched_epoch)?;
             // This log cannot determine where the fetcher's last epoch ends.
-            if epoch < LeaderEpoch(0) {
+            if end.epoch < LeaderEpoch(0) {
                 return Err(ErrorCode::OffsetOutOfRange);
             }
 
             // The fetcher has an epoch that this log lacks, or more records of it (KIP-595).
-            if epoch < fetch.last_fetched_epoch || end < fetch.offset {
-                return Ok(Served { diverging: Some((epoch, end)), ..served });
+            if end.epoch < fetch.last_fetched_epoch || end.end_offset < fetch.offset {
+                return Ok(Served { diverging: Some(end), ..served });
             }
         }
 

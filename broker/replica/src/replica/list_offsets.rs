@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp};
-use storage::LeaderEpochCache;
+use storage::{EpochEnd, LeaderEpochCache};
 use tiering::Manifest;
 
 use super::Replica;
@@ -123,27 +123,24 @@ impl Replica {
         self.tier().and_then(Tier::manifest).map(Some).ok_or(unloaded)
     }
 
-    /// The end offset of a leader epoch, or (-1, -1) if the local log cannot determine it. The
-    /// current epoch ends at the log end offset, even if it has no records.
-    pub fn epoch_end_offset(
-        &self,
-        epoch: LeaderEpoch,
-        epochs: &LeaderEpochCache,
-    ) -> (LeaderEpoch, Offset) {
-        let end = self.log.log_end_offset;
+    /// The end offset of a leader epoch, or [`EpochEnd::UNDEFINED`] if the local log cannot
+    /// determine it. The current epoch ends at the log end offset, even if it has no records.
+    pub fn epoch_end_offset(&self, epoch: LeaderEpoch, epochs: &LeaderEpochCache) -> EpochEnd {
+        let end_offset = self.log.log_end_offset;
         if epoch == self.leader_epoch {
-            return (epoch, end);
+            return EpochEnd { epoch, end_offset };
         }
 
         let is_past_epoch = (LeaderEpoch(0)..self.leader_epoch).contains(&epoch);
-        match epochs.end_offset_for(epoch, end) {
+        match epochs.end_offset_for(epoch, end_offset) {
             Some(found) => found,
             // A mirror's cache lacks the current epoch until that has a record. The current epoch
             // then starts at the log end offset.
             None if self.mirror.is_some() && is_past_epoch => {
-                (epochs.latest().map_or(epoch, |latest| latest.epoch), end)
+                let epoch = epochs.latest().map_or(epoch, |latest| latest.epoch);
+                EpochEnd { epoch, end_offset }
             }
-            None => (LeaderEpoch(-1), Offset(-1)),
+            None => EpochEnd::UNDEFINED,
         }
     }
 
@@ -155,7 +152,7 @@ impl Replica {
         &self,
         epoch: LeaderEpoch,
         epochs: &LeaderEpochCache,
-    ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
+    ) -> Result<EpochEnd, ErrorCode> {
         let local = self.epoch_end_offset(epoch, epochs);
 
         // The remote log matters only for an epoch that ended before the local log starts.

@@ -6,6 +6,7 @@
 //! so also here: the replicas find their divergence as in any other partition (KIP-101).
 
 use protocol::{LeaderEpoch, Offset, bug};
+use storage::EpochEnd;
 
 use super::{Operation, Replica};
 use crate::{ActiveProducer, LogView};
@@ -98,7 +99,9 @@ impl Replica {
         // retention may have moved it, unless it is offset 0.
         let last_copied_epoch = LeaderEpoch(first_local_epoch.0 - 1);
         let copied_end = match log.epochs.end_offset_for(last_copied_epoch, end_offset) {
-            Some((_, end)) if end > start_offset || end == Offset(0) => Some(end),
+            Some(EpochEnd { end_offset: end, .. }) if end > start_offset || end == Offset(0) => {
+                Some(end)
+            }
             Some(_) => None,
             None => Some(end_offset),
         };

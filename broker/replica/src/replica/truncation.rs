@@ -1,5 +1,7 @@
 //! Truncation of a follower's log where it diverges from the leader's (KIP-101, KIP-279, KIP-595).
 
+use storage::EpochEnd;
+
 use super::*;
 
 /// How to truncate a log.
@@ -13,12 +15,12 @@ pub enum Truncation {
 
 impl Truncation {
     /// The truncation for a fetch response with a diverging epoch (KIP-595). `leader_end` and
-    /// `own_end` are as for [`truncation_offset`]. `None` if it would remove nothing.
+    /// `own_end` are `leader` and `own` of [`truncation_offset`]. `None` if it would remove nothing.
     #[must_use]
     pub fn for_diverging_epoch(
         log: LogOffsets,
-        leader_end: (LeaderEpoch, Offset),
-        own_end: Option<(LeaderEpoch, Offset)>,
+        leader_end: EpochEnd,
+        own_end: Option<EpochEnd>,
         leader_log_start_offset: Offset,
     ) -> Option<Self> {
         let offset = truncation_offset(leader_end, own_end, log.log_end_offset);
@@ -113,24 +115,24 @@ impl Replica {
     }
 }
 
-/// The offset to which a follower truncates. `leader_epoch` and `leader_end` are the diverging
-/// epoch: the leader's largest epoch not above the follower's last, with that epoch's end offset.
-/// `own` is the same lookup for `leader_epoch` in the follower's log.
+/// The offset to which a follower truncates. `leader` is the diverging epoch: the leader's
+/// largest epoch not above the follower's last, with that epoch's end offset. `own` is the same
+/// lookup for `leader.epoch` in the follower's log.
 ///
 /// If the follower lacks that epoch, it truncates to the end of its own previous one, since later
 /// records cannot be in the leader's log. The next fetch checks the earlier records.
 #[must_use]
 pub fn truncation_offset(
-    (leader_epoch, leader_end): (LeaderEpoch, Offset),
-    own: Option<(LeaderEpoch, Offset)>,
+    leader: EpochEnd,
+    own: Option<EpochEnd>,
     log_end_offset: Offset,
 ) -> Offset {
     let truncate_to = match own {
         // Both logs have the epoch, and agree up to the earlier of its two ends.
-        Some((own_epoch, own_end)) if own_epoch == leader_epoch => own_end.min(leader_end),
+        Some(own) if own.epoch == leader.epoch => own.end_offset.min(leader.end_offset),
         // This log lacks the epoch, so the leader's end offset says nothing about it (KIP-279).
-        Some((_, own_end)) => own_end,
-        None => leader_end,
+        Some(own) => own.end_offset,
+        None => leader.end_offset,
     };
     truncate_to.min(log_end_offset)
 }
@@ -142,8 +144,8 @@ mod tests {
         *,
     };
 
-    fn end(epoch: i32, offset: i64) -> (LeaderEpoch, Offset) {
-        (LeaderEpoch(epoch), Offset(offset))
+    fn end(epoch: i32, offset: i64) -> EpochEnd {
+        EpochEnd { epoch: LeaderEpoch(epoch), end_offset: Offset(offset) }
     }
 
     #[test]
@@ -191,7 +193,7 @@ mod tests {
     #[test]
     fn diverging_log_keeps_only_a_prefix_that_both_still_have() {
         let truncation = |log, leader_end, leader_start| {
-            let leader_end = (LeaderEpoch(1), Offset(leader_end));
+            let leader_end = end(1, leader_end);
             Truncation::for_diverging_epoch(log, leader_end, None, Offset(leader_start))
         };
         assert_eq!(truncation(log(0, 10), 6, 2), Some(To(Offset(6))));

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::{Bytes, BytesMut};
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol};
 use replica::{AppendOrigin, Operation, ServedBy};
-use storage::FirstBatch;
+use storage::{EpochEnd, FirstBatch};
 
 use super::{Acks, FetchWaiter, Partition, produce::append::Append};
 use crate::{log_dirs::DiskSpaceState, validation::ProducedBatch};
@@ -19,7 +19,7 @@ pub struct CommitState {
     pub high_watermark: Offset,
     /// If this broker is the leader: its leader epoch, and the log end offset including queued
     /// appends.
-    pub leadership: Option<(LeaderEpoch, Offset)>,
+    pub leadership: Option<EpochEnd>,
     /// A reader below this offset may have missed a tombstone or a marker.
     pub tombstones_removed_before: Offset,
     /// Whether the log still contains the records that the caller has read.
@@ -27,12 +27,13 @@ pub struct CommitState {
 }
 
 impl Partition {
-    /// Takes a snapshot, and registers `waiter` for later changes. `(epoch, end)` is the leader
-    /// epoch of the last batch that the caller has read, and the offset after it.
+    /// Takes a snapshot, and registers `waiter` for later changes. `last_epoch` is the leader
+    /// epoch of the last batch that the caller has read, and `end` is the offset after it.
     pub fn commit_state(
         &self,
         waiter: &Arc<FetchWaiter>,
-        (epoch, end): (LeaderEpoch, Offset),
+        last_epoch: LeaderEpoch,
+        end: Offset,
     ) -> CommitState {
         let mut state = self.state();
         state.consumers.register(waiter);
@@ -40,14 +41,16 @@ impl Partition {
         let log_end = state.log.log_end_offset();
         // If the log was truncated below `end` and has grown again, the new records have another
         // epoch.
-        let (found, found_end) = state.replica.epoch_end_offset(epoch, state.log.epochs());
+        let found = state.replica.epoch_end_offset(last_epoch, state.log.epochs());
         CommitState {
             log_start_offset: state.log.log_start_offset(),
             high_watermark: state.replica.high_watermark(),
-            leadership: is_leader
-                .then(|| (state.replica.leader_epoch(), state.queued.end_offset(log_end))),
+            leadership: is_leader.then(|| EpochEnd {
+                epoch: state.replica.leader_epoch(),
+                end_offset: state.queued.end_offset(log_end),
+            }),
             tombstones_removed_before: state.log.tombstones_removed_before(),
-            is_same_log: end == Offset(0) || (found == epoch && found_end >= end),
+            is_same_log: end == Offset(0) || (found.epoch == last_epoch && found.end_offset >= end),
         }
     }
 

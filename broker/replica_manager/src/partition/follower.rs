@@ -13,7 +13,7 @@ use protocol::{
     sometimes,
 };
 use replica::{DropReason, FetchPosition, Operation, Refusal, Replica};
-use storage::StartReason;
+use storage::{EpochEnd, StartReason};
 
 use super::{ChangedPartitions, Partition, StateGuard};
 use crate::{
@@ -133,7 +133,10 @@ impl Partition {
             sometimes!("a fetch response has a diverging epoch");
             // Ignore the response's high watermark: the local records below it may be the ones that
             // diverge (KAFKA-14704).
-            let leader_end = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+            let leader_end = EpochEnd {
+                epoch: data.diverging_epoch.epoch,
+                end_offset: data.diverging_epoch.end_offset,
+            };
             let reason = DropReason::Diverged { fetch, leader_end, leader_start };
             return self.truncate(reason, None, now).await;
         }

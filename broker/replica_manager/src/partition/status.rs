@@ -222,7 +222,7 @@ pub(crate) fn log_extent(log: &Log, high_watermark: Offset) -> LogExtent {
         log_end_offset: end,
         high_watermark: high_watermark.max(start).min(end),
         last_epoch: last_epoch.unwrap_or_default(),
-        last_epoch_start: previous.map_or(start, |(_, end)| end.max(start)),
+        last_epoch_start: previous.map_or(start, |previous| previous.end_offset.max(start)),
     }
 }
 
@@ -234,7 +234,7 @@ fn latest_epochs(log: &Log, count_max: usize) -> Vec<EpochStart> {
     {
         // An epoch starts where the previous one ends.
         let previous = log.epoch_end_offset(LeaderEpoch(epoch.0 - 1));
-        end = previous.map_or_else(|| log.log_start_offset(), |(_, end)| end);
+        end = previous.map_or_else(|| log.log_start_offset(), |previous| previous.end_offset);
         epochs.push(EpochStart { epoch, start_offset: end });
         if end <= log.log_start_offset() {
             break;

@@ -11,6 +11,7 @@ use protocol::{
     api::fetch::{EpochEndOffset, PartitionData},
 };
 use shuttle::future::{JoinHandle, spawn, yield_now};
+use storage::EpochEnd;
 
 use super::{FetchBlocked, FetchOutcome, Partition};
 use crate::sync::explore;
@@ -137,7 +138,7 @@ fn epoch_of_an_elected_follower_starts_at_its_log_end() {
             Ok(end.plus(1))
         );
         let epoch_end = partition.epoch_end_offset(LeaderEpoch(1), LeaderEpoch(0));
-        assert_eq!(epoch_end, Ok((LeaderEpoch(0), end)));
+        assert_eq!(epoch_end, Ok(EpochEnd { epoch: LeaderEpoch(0), end_offset: end }));
         host.stop().await;
     });
 }

@@ -16,6 +16,7 @@ use replica_manager::{
         ReadShortcuts, ReadSpec, Records, StoredBatches,
     },
 };
+use storage::EpochEnd;
 use tiering::FollowerLog;
 use tokio::time::Instant;
 
@@ -218,7 +219,7 @@ impl<'a> Fetch<'a> {
         );
 
         let diverging_epoch = match diverging {
-            Some((epoch, end_offset)) => EpochEndOffset { epoch, end_offset },
+            Some(EpochEnd { epoch, end_offset }) => EpochEndOffset { epoch, end_offset },
             None => EpochEndOffset::default(),
         };
         let data = PartitionData {

@@ -22,7 +22,7 @@ use protocol::{
     ErrorCode, Offset, bug, limit, records::BatchError, sometimes, sync::Mutex, variation::Limit,
 };
 use replica_manager::partition::{CommitState, FetchWaiter, Partition};
-use storage::FirstBatch;
+use storage::{EpochEnd, FirstBatch};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -377,7 +377,7 @@ impl<M: StateMachine> Shard<M> {
 
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(wake_bytes);
-            let log = self.partition.commit_state(&waiter, (applied.leader_epoch, applied.offset));
+            let log = self.partition.commit_state(&waiter, applied.leader_epoch, applied.offset);
 
             if self.partition.log_dir().path() != log_dir {
                 // The log has moved. The view is rebuilt beside it, so that this disk can be removed.
@@ -502,7 +502,7 @@ impl<M: StateMachine> Shard<M> {
         log: &CommitState,
         applied: Offset,
     ) -> Result<(), store::Error> {
-        let leading_epoch = log.leadership.map(|(epoch, _)| epoch);
+        let leading_epoch = log.leadership.map(|leadership| leadership.epoch);
         let active_epoch = match &*self.state() {
             CoordinatorState::Active { coordinator, .. } => Some(coordinator.leader_epoch),
             _ => None,
@@ -518,7 +518,10 @@ impl<M: StateMachine> Shard<M> {
         }
 
         // Only a leader without a coordinator for its epoch has to load one.
-        let Some((leader_epoch, log_end_offset)) = log.leadership else { return Ok(()) };
+        let Some(EpochEnd { epoch: leader_epoch, end_offset: log_end_offset }) = log.leadership
+        else {
+            return Ok(());
+        };
         if active_epoch == Some(leader_epoch) {
             return Ok(());
         }

@@ -62,7 +62,7 @@ impl SchemaRegistry {
             let end = log_after(shard.partition(), position, &FetchWaiter::new(1))
                 .ok()
                 .and_then(|log| log.leadership);
-            is_appended = end.is_some_and(|(_, end)| end == position.offset)
+            is_appended = end.is_some_and(|end| end.end_offset == position.offset)
                 || bug!(RegistryIgnoresUncommitted);
             Ok(if is_appended {
                 Effects { responses: Vec::new(), write: Some((id, records)) }
@@ -134,15 +134,16 @@ fn log_after(
     position: &ReadSchemasRequest,
     waiter: &Arc<FetchWaiter>,
 ) -> Result<CommitState, ErrorCode> {
-    let log = partition.commit_state(waiter, (position.last_epoch, position.offset));
-    let Some((_, end)) = log.leadership.filter(|_| partition.key().0 == position.topic_id) else {
+    let log = partition.commit_state(waiter, position.last_epoch, position.offset);
+    let Some(leadership) = log.leadership.filter(|_| partition.key().0 == position.topic_id) else {
         return Err(ErrorCode::NotCoordinator);
     };
     let removed =
         Some(log.tombstones_removed_before).filter(|it| *it != position.tombstones_removed_before);
     let has_missed_records = (Offset(1)..log.log_start_offset.max(removed.unwrap_or_default()))
         .contains(&position.offset);
-    let has_diverged = position.offset > end || position.last_epoch.0 >= 0 && !log.is_same_log;
+    let has_diverged =
+        position.offset > leadership.end_offset || position.last_epoch.0 >= 0 && !log.is_same_log;
     if has_missed_records || has_diverged { Err(ErrorCode::OffsetOutOfRange) } else { Ok(log) }
 }
 

@@ -13,7 +13,7 @@ use protocol::{
 
 use super::{Cleaner, CleanerStep};
 use crate::{
-    Error, FirstBatch, Log, LogConfig, LogDir,
+    EpochEnd, Error, FirstBatch, Log, LogConfig, LogDir,
     disk::{Disk as _, OsDisk, read_file},
 };
 
@@ -378,7 +378,7 @@ fn keeps_first_batch_of_each_leader_epoch() {
     fixture.roll_and_sync();
     let ends = |log: &Log| [0, 3, 4, 7].map(|epoch| log.epoch_end_offset(LeaderEpoch(epoch)));
     let before = ends(&fixture.log);
-    assert_eq!(before[1], Some((LeaderEpoch(3), Offset(6))));
+    assert_eq!(before[1], Some(EpochEnd { epoch: LeaderEpoch(3), end_offset: Offset(6) }));
     assert!(fixture.clean());
     assert_eq!(fixture.dump(), "15 a=2");
 

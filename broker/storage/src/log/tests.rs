@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use super::{FirstBatch, Log};
-use crate::{Error, LogConfig, LogDir, Replay, disk::OsDisk};
+use crate::{EpochEnd, Error, LogConfig, LogDir, Replay, disk::OsDisk};
 
 const TOPIC_ID: Uuid = Uuid([9; 16]);
 
@@ -310,7 +310,10 @@ fn follower_appends_may_have_offset_gaps() {
     assert_eq!(read(0), batches[0]);
     assert_eq!(read(7), batches[1]);
     assert_eq!(read(22), far, "in the next segment");
-    assert_eq!(fixture.log.epoch_end_offset(LeaderEpoch(1)), Some((LeaderEpoch(1), Offset(20))));
+    assert_eq!(
+        fixture.log.epoch_end_offset(LeaderEpoch(1)),
+        Some(EpochEnd { epoch: LeaderEpoch(1), end_offset: Offset(20) })
+    );
 }
 
 #[test]

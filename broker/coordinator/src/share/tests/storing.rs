@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use protocol::{
     LeaderEpoch, Timestamp,
     api::{
+        fetch::EpochEndOffset,
         read_share_group_state::{LogEpoch, StateBatch},
         share_fetch::{ACKNOWLEDGE_ACCEPT as ACCEPT, ACKNOWLEDGE_RELEASE as RELEASE},
     },
@@ -154,7 +155,9 @@ fn state_is_truncated_where_its_log_diverges() {
         ..Default::default()
     };
     let with_last_epoch = |epoch, end| {
-        truncation_offset(&state, |_| Ok::<_, ()>((LeaderEpoch(epoch), Offset(end)))).unwrap()
+        let end_of =
+            |_| Ok::<_, ()>(EpochEndOffset { epoch: LeaderEpoch(epoch), end_offset: Offset(end) });
+        truncation_offset(&state, end_of).unwrap()
     };
     assert_eq!(with_last_epoch(2, 80), None);
     assert_eq!(with_last_epoch(2, 70), Some(Offset(70)));

@@ -1,6 +1,6 @@
 //! The reasons to drop records.
 
-use storage::{LeaderEpochCache, StartReason};
+use storage::{EpochEnd, LeaderEpochCache, StartReason};
 
 use super::{DropReason::*, *};
 use crate::LogView;
@@ -35,7 +35,11 @@ fn log_start_never_passes_the_high_watermark() {
 #[test]
 fn electable_replica_keeps_its_committed_records_and_a_stale_response_drops_none() {
     let (fetch, leader_start) = (follower(&[2]).fetch_position().unwrap(), Offset(0));
-    let in_hole = Diverged { fetch, leader_end: (LeaderEpoch(0), Offset(7)), leader_start };
+    let in_hole = Diverged {
+        fetch,
+        leader_end: EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset(7) },
+        leader_start,
+    };
     for reason in [in_hole, MissedTombstones { fetch, leader_start }] {
         assert_eq!(decide(&follower(&[1, 2]), reason.clone()), Err(Refusal::MustKeep));
         let mut replica = follower(&[2]);
@@ -71,7 +75,7 @@ fn committed_records_are_truncated_only_after_a_lossy_election_and_then_set_asid
         let replica = protected_follower(isr, protected_from);
         let reason = Diverged {
             fetch: replica.fetch_position().unwrap(),
-            leader_end: (LeaderEpoch(0), Offset(end)),
+            leader_end: EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset(end) },
             leader_start: Offset(0),
         };
         let Dropped::Truncated(plan) = replica.decide_drop(&reason, &log)? else { panic!() };

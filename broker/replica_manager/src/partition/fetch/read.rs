@@ -6,7 +6,7 @@ use base::runtime::{blocking, observer::Event};
 use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction};
 use replica::{Fetch, FetchIsolation, Follower, Operation, Served, ServedBy};
-use storage::Slice;
+use storage::{EpochEnd, Slice};
 use tokio::time::Instant;
 
 use crate::{
@@ -61,7 +61,7 @@ pub struct LogReadInfo {
     pub readable_end: Offset,
     /// The diverging epoch and its end offset, if the fetcher's log diverges from this one
     /// (KIP-595).
-    pub diverging: Option<(LeaderEpoch, Offset)>,
+    pub diverging: Option<EpochEnd>,
     /// Whether the follower may now join the ISR.
     pub may_join_isr: bool,
     /// For a follower: the log's [`storage::Log::tombstones_removed_before`], if it is above the fetch

@@ -16,7 +16,7 @@ use replica::{
     AppendOrigin, DropReason, FetchPosition, Operation, Refusal, Replica, Term, Tier,
     TransactionMarker,
 };
-use storage::ProducerState as _;
+use storage::{EpochEnd, ProducerState as _};
 use tiering::{FollowerLog, FollowerStart, LocalLog, TieredStart};
 
 use crate::partition::{FetchOutcome, Partition, PartitionState};
@@ -44,8 +44,8 @@ impl Partition {
         let Some(storage) = state.remote_storage().filter(|_| has_begun).cloned() else { return };
         let this = Arc::clone(self);
         tokio::spawn(async move {
-            let reason =
-                DropReason::MovedToTier { fetch, tiered_end: (start.last_epoch, start.offset) };
+            let tiered_end = EpochEnd { epoch: start.last_epoch, end_offset: start.offset };
+            let reason = DropReason::MovedToTier { fetch, tiered_end };
             let restarted = this.restart_at(&storage, start, reason).await;
             if let Err(error) = &restarted {
                 warn!(partition = %this.name, leader = fetch.leader.0, error, "failed to start at the tiered offset; retrying");
@@ -64,7 +64,8 @@ impl Partition {
         start: TieredStart,
     ) -> Result<(), String> {
         sometimes!("an elected replica restarts at the tiered offset");
-        let (term, tiered_end) = (term.clone(), (start.last_epoch, start.offset));
+        let term = term.clone();
+        let tiered_end = EpochEnd { epoch: start.last_epoch, end_offset: start.offset };
         self.restart_at(storage, start, DropReason::ElectedBehindTier { term, tiered_end }).await
     }
 
