@@ -18,6 +18,7 @@ use protocol::{
 };
 use replica::ServedBy;
 use replica_manager::partition::{FetchIsolation, FetchWaiter, OffsetSpec};
+use storage::EpochEntry;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
@@ -134,7 +135,7 @@ impl Task<'_> {
             {
                 return Ok(epochs
                     .into_iter()
-                    .map(|(epoch, start_offset)| LogEpoch { epoch, start_offset })
+                    .map(|EpochEntry { epoch, start_offset }| LogEpoch { epoch, start_offset })
                     .collect());
             }
         }

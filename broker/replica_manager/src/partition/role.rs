@@ -8,6 +8,7 @@ use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, sometimes};
 use replica::{
     ActiveBrokers, Assigned, Assignment, CommittedIsr, IsrProposal, Replica, RoleChange, Transition,
 };
+use storage::EpochEntry;
 use tokio::time::Instant;
 
 use crate::partition::{Partition, PartitionState, StateGuard};
@@ -29,17 +30,13 @@ impl Partition {
     }
 
     /// As the leader in `epoch`: the log's latest epochs with their start offsets, up to that epoch.
-    pub fn latest_epochs(
-        &self,
-        epoch: LeaderEpoch,
-        count: usize,
-    ) -> Option<Vec<(LeaderEpoch, Offset)>> {
+    pub fn latest_epochs(&self, epoch: LeaderEpoch, count: usize) -> Option<Vec<EpochEntry>> {
         let state = self.state();
-        let cached = || state.log.epochs().iter().map(|it| (it.epoch, it.start_offset));
+        let cached = || state.log.epochs().iter();
         let mut epochs: Vec<_> = cached().skip(cached().count().saturating_sub(count)).collect();
         // A mirror's records have the source's epochs, which go on changing within this one.
-        if epochs.last().is_none_or(|(last, _)| *last < epoch) {
-            epochs = vec![(epoch, Offset(i64::MAX))];
+        if epochs.last().is_none_or(|last| last.epoch < epoch) {
+            epochs = vec![EpochEntry { epoch, start_offset: Offset(i64::MAX) }];
         }
         state.replica.leads_in(epoch).then_some(epochs)
     }
