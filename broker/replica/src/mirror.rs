@@ -14,10 +14,16 @@ const FETCH_DELAY_MAX: Duration = Duration::from_secs(120);
 #[derive(Clone, Debug, Default)]
 pub struct Mirror {
     record: Arc<MirrorTopicRecord>,
-    /// The source's log start offset, capped at this log's end, and the local leader epoch in which
-    /// it is valid.
-    source_start: Option<(LeaderEpoch, Offset)>,
+    source_start: Option<SourceStart>,
     truncated: BTreeMap<BrokerId, FollowerTruncation>,
+}
+
+/// The source's log start offset, capped at this log's end.
+#[derive(Clone, Copy, Debug)]
+struct SourceStart {
+    /// The local leader epoch in which the offset is valid.
+    leader_epoch: LeaderEpoch,
+    offset: Offset,
 }
 
 /// The recent truncations of one follower.
@@ -50,11 +56,13 @@ impl Mirror {
     }
 
     pub(crate) fn set_source_start(&mut self, leader_epoch: LeaderEpoch, start: Offset) {
-        self.source_start = Some((leader_epoch, start));
+        self.source_start = Some(SourceStart { leader_epoch, offset: start });
     }
 
     pub(crate) fn source_start(&self, leader_epoch: LeaderEpoch) -> Option<Offset> {
-        self.source_start.filter(|(epoch, _)| *epoch == leader_epoch).map(|(_, start)| start)
+        self.source_start
+            .filter(|start| start.leader_epoch == leader_epoch)
+            .map(|start| start.offset)
     }
 
     /// Records that a follower must truncate from `offset` to `end`.
