@@ -15,7 +15,7 @@ use protocol::{
 use replica::{DropReason, FetchPosition, Operation, Refusal, Replica};
 use storage::{EpochEnd, StartReason};
 
-use super::{ChangedPartitions, Partition, StateGuard};
+use super::{ChangedPartitions, Partition, StateGuard, state::LeaderHighWatermark};
 use crate::{
     log_dirs::DiskSpaceState,
     validation::fetched::{FetchedBatches, first_base_offset},
@@ -289,7 +289,10 @@ impl StateGuard<'_> {
     /// moved the log start offset, and the new one is not stored yet.
     fn follow_offsets(&mut self, data: &PartitionData) -> Result<bool, Refusal> {
         self.leader_high_watermark = Some(data.high_watermark);
-        self.last_leader_high_watermark = Some((self.replica.leader_epoch(), data.high_watermark));
+        self.last_leader_high_watermark = Some(LeaderHighWatermark {
+            leader_epoch: self.replica.leader_epoch(),
+            offset: data.high_watermark,
+        });
         let advance = self.replica.update_high_watermark_from_leader(data.high_watermark);
         self.complete_delayed_requests(advance);
 

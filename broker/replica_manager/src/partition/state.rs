@@ -27,6 +27,13 @@ use crate::{
     tail_cache::UnreplicatedBatches,
 };
 
+/// A high watermark from a fetch response, and the epoch of the leader that sent it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LeaderHighWatermark {
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) offset: Offset,
+}
+
 #[derive(Debug)]
 pub(crate) struct PartitionState {
     pub(crate) replica: Replica,
@@ -61,7 +68,7 @@ pub(crate) struct PartitionState {
     pub(super) leader_high_watermark: Option<Offset>,
     /// The same with that leader's epoch, kept after a leader change: it bounds the loss of an
     /// unclean election.
-    pub(super) last_leader_high_watermark: Option<(LeaderEpoch, Offset)>,
+    pub(super) last_leader_high_watermark: Option<LeaderHighWatermark>,
     pub(super) syncs: Syncs,
     seed: u64,
     /// The log end offset at the last check for expired producers.

@@ -9,7 +9,7 @@ use protocol::{
 use replica::{Operation, Role};
 use storage::{CleanerBacklog, Log, LogExtent};
 
-use super::Partition;
+use super::{Partition, state::LeaderHighWatermark};
 
 /// A snapshot of a replica's role and replication progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -188,16 +188,16 @@ impl Partition {
             let log_end_offset = state.replica.leader().ok()?.follower_end_offset(*broker)?;
             Some(FollowerPosition { broker_id: *broker, log_end_offset })
         });
-        let (leader_high_watermark_epoch, leader_high_watermark) =
-            state.last_leader_high_watermark.unwrap_or((LeaderEpoch(-1), Offset(-1)));
+        let unknown = LeaderHighWatermark { leader_epoch: LeaderEpoch(-1), offset: Offset(-1) };
+        let reported = state.last_leader_high_watermark.unwrap_or(unknown);
         Ok(DescribedReplica {
             partition_index: self.name.partition,
             error_code: ErrorCode::None,
             log_start_offset: state.log.log_start_offset(),
             log_end_offset: state.log.log_end_offset(),
             high_watermark: state.replica.high_watermark(),
-            leader_high_watermark,
-            leader_high_watermark_epoch,
+            leader_high_watermark: reported.offset,
+            leader_high_watermark_epoch: reported.leader_epoch,
             epochs: if include_epochs { latest_epochs(&state.log, EPOCHS_MAX) } else { Vec::new() },
             followers: followers.collect(),
             cleaned_end: state.log.cleaned_end(),
