@@ -15,7 +15,7 @@ use protocol::{ErrorCode, TopicName};
 pub use self::{
     actions::{KeptTopic, RecoveryAction, WaitingPartition},
     advance::{AdvanceError, BROKER_EPOCH_MARGIN, EPOCH_MARGIN, NewGeneration, PRODUCER_ID_MARGIN},
-    log_choice::LogPosition,
+    log_choice::{LogPosition, LogRank},
     reports::{LogReports, ReportedLog},
 };
 use crate::{ClusterImage, Partition, Refusal, record::QuorumGeneration};

@@ -20,11 +20,18 @@ protocol::wire_struct! {
     }
 }
 
+/// Orders logs by their last leader epoch, and then by their log end offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogRank {
+    last_epoch: LeaderEpoch,
+    log_end_offset: Offset,
+}
+
 impl LogPosition {
-    /// Orders logs by their last leader epoch, and then by their log end offset.
+    /// This log's place in the order of logs.
     #[must_use]
-    pub fn rank(&self) -> (LeaderEpoch, Offset) {
-        (self.last_epoch, self.log_end_offset)
+    pub fn rank(&self) -> LogRank {
+        LogRank { last_epoch: self.last_epoch, log_end_offset: self.log_end_offset }
     }
 
     /// Whether this log lacks offsets that `other` knows to be committed, although it ranks higher.
@@ -43,7 +50,7 @@ impl LogPosition {
 }
 
 /// The rank of the most complete logs. Logs of equal rank have the same records.
-pub(crate) fn best_rank(logs: &[LogPosition]) -> Option<(LeaderEpoch, Offset)> {
+pub(crate) fn best_rank(logs: &[LogPosition]) -> Option<LogRank> {
     let is_complete = |log: &&LogPosition| !logs.iter().any(|other| log.lacks_committed_of(other));
     let best = logs.iter().filter(is_complete).map(LogPosition::rank).max();
     best.or_else(|| logs.iter().map(LogPosition::rank).max())
@@ -62,7 +69,7 @@ mod tests {
             high_watermark: Offset(high_watermark),
         };
         let logs: Vec<_> = logs.iter().map(position).collect();
-        best_rank(&logs).map(|(epoch, end)| (epoch.0, end.0))
+        best_rank(&logs).map(|rank| (rank.last_epoch.0, rank.log_end_offset.0))
     }
 
     #[test]
