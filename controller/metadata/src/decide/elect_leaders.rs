@@ -191,7 +191,7 @@ impl ClusterImage {
         {
             let message = if self.is_in_slow_dir(partition, preferred) {
                 "The preferred leader's log directory is slow."
-            } else if partition.impairment(preferred) != (false, false) {
+            } else if partition.impairment(preferred).fails_requests() {
                 "The preferred leader's log is damaged, or cannot be written."
             } else {
                 "The preferred leader is catching up with the metadata or a coordinator's view."

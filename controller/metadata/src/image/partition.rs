@@ -62,6 +62,20 @@ pub struct Partition {
     pub leader_recovery_state: LeaderRecoveryState,
 }
 
+/// Orders the replicas as leaders, best first. Failing writes is worse than failing reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Impairment {
+    fails_writes: bool,
+    /// Whether the replica fails the reads of some offsets.
+    fails_reads: bool,
+}
+
+impl Impairment {
+    pub(crate) fn fails_requests(self) -> bool {
+        self.fails_writes || self.fails_reads
+    }
+}
+
 impl Partition {
     /// The log directory of the replica on `broker`: zero if unassigned, and `None` if the broker
     /// is not a replica.
@@ -120,12 +134,12 @@ impl Partition {
             || (!self.is_protected() && self.is_damaged(broker))
     }
 
-    /// Orders the replicas as leaders, best first: whether one fails writes, and whether it fails some reads.
-    pub(crate) fn impairment(&self, broker: BrokerId) -> (bool, bool) {
-        (
-            self.has_damage(broker, DamageKind::Unwritable),
-            self.is_protected() && self.is_damaged(broker),
-        )
+    /// The requests that a replica would fail as the leader.
+    pub(crate) fn impairment(&self, broker: BrokerId) -> Impairment {
+        Impairment {
+            fails_writes: self.has_damage(broker, DamageKind::Unwritable),
+            fails_reads: self.is_protected() && self.is_damaged(broker),
+        }
     }
 
     /// Whether a replica is in the ISR or the ELR.
