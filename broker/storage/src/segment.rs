@@ -44,6 +44,15 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
     well_formed.then(|| digits.parse().ok()).flatten().map(|base| (Offset(base), extension))
 }
 
+/// The end of a batch in a segment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BatchEnd {
+    /// The position after its last byte.
+    pub(crate) position: u64,
+    /// The offset after its last record.
+    pub(crate) next_offset: Offset,
+}
+
 /// Identifies the batches of a segment. While it stays the same, the `.log` file only grows.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ContentId(Arc<()>);
@@ -607,18 +616,20 @@ impl Segment {
     pub(crate) fn truncation_point(
         &self,
         offset: Offset,
-        resume: Option<(u64, Offset)>,
-    ) -> Result<(u64, Offset), Error> {
+        resume: Option<BatchEnd>,
+    ) -> Result<BatchEnd, Error> {
         let mut scan = self.scan_from(offset.plus(-1))?;
-        let (start, mut end) = resume.unwrap_or((0, self.base_offset));
-        scan.seek(scan.position().max(start));
+        let start = resume.unwrap_or(BatchEnd { position: 0, next_offset: self.base_offset });
+        scan.seek(scan.position().max(start.position));
+
+        let mut next_offset = start.next_offset;
         loop {
             let position = scan.position();
             match scan.next()? {
                 Step::Batch(_, header) if header.last_offset() < offset => {
-                    end = header.next_offset();
+                    next_offset = header.next_offset();
                 }
-                Step::Batch(..) | Step::End => return Ok((position, end)),
+                Step::Batch(..) | Step::End => return Ok(BatchEnd { position, next_offset }),
                 Step::Invalid(error) => return Err(corrupt(&self.log, position, &error)),
                 Step::WouldBlock => unreachable!("a blocking scan always completes"),
             }

@@ -7,7 +7,7 @@ use protocol::{Offset, Timestamp, Uuid};
 use super::Log;
 use crate::{
     Error,
-    segment::{LOG, file_name},
+    segment::{BatchEnd, LOG, file_name},
     segment_file::{ReadMode, SegmentFile},
 };
 
@@ -22,7 +22,7 @@ impl Log {
     /// [`Error::Io`], [`Error::Corrupt`], [`Error::LogDirOffline`]. The log is unchanged.
     pub fn set_aside(&self, offset: Offset, space: u64, now: Timestamp) -> Result<PathBuf, Error> {
         let offset = offset.max(self.first_base_offset());
-        let (position, first) = self.truncation_point(offset)?;
+        let BatchEnd { position, next_offset: first } = self.truncation_point(offset)?;
         let base_offset = self.floor_base_offset(offset);
 
         let sizes = self.segments.range(base_offset..).map(|(_, segment)| segment.size);

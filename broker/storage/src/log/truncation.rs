@@ -19,8 +19,12 @@ use protocol::{LeaderEpoch, Offset, Timestamp, bug};
 
 use super::{Job, Log, StartReason, copy::copy_range};
 use crate::{
-    Error, Hole, checksums, disk::replace_file_unsynced, error::is_resource_exhausted,
-    leader_epoch_cache, segment::Segment, segment_file::SegmentFile,
+    Error, Hole, checksums,
+    disk::replace_file_unsynced,
+    error::is_resource_exhausted,
+    leader_epoch_cache,
+    segment::{BatchEnd, Segment},
+    segment_file::SegmentFile,
 };
 
 /// Detects whether a log was truncated after this value was created.
@@ -103,7 +107,7 @@ impl Log {
         // The steps that need free space come first. If one fails, the log still has all its records,
         // and the truncation can be retried.
         let base_offset = self.floor_base_offset(offset);
-        let (position, end) = self.truncation_point(offset)?;
+        let BatchEnd { position, next_offset: end } = self.truncation_point(offset)?;
         self.lower_checkpoints(end, end)?;
         let copy = self.copy_if_shared(base_offset, position)?;
         self.is_partially_truncated = true;
@@ -139,7 +143,7 @@ impl Log {
 
     /// The position and the end offset of a truncation at `offset`. A truncation within a hole removes
     /// the whole hole.
-    pub(super) fn truncation_point(&self, offset: Offset) -> Result<(u64, Offset), Error> {
+    pub(super) fn truncation_point(&self, offset: Offset) -> Result<BatchEnd, Error> {
         let base_offset = self.floor_base_offset(offset);
         let is_before =
             |hole: &&Hole| hole.segment == Some(base_offset) && hole.offsets.start <= offset;
@@ -147,12 +151,13 @@ impl Log {
         if let Some(hole) = last_hole
             && offset <= hole.offsets.end
         {
-            return Ok((hole.position, hole.offsets.start));
+            return Ok(BatchEnd { position: hole.position, next_offset: hole.offsets.start });
         }
 
         // The scan for the batch must start after the hole's damaged bytes.
-        let resume =
-            last_hole.and_then(|hole| Some((hole.resume?.position.into(), hole.offsets.end)));
+        let resume = last_hole.and_then(|hole| {
+            Some(BatchEnd { position: hole.resume?.position.into(), next_offset: hole.offsets.end })
+        });
         self.segments[&base_offset].truncation_point(offset, resume)
     }
 

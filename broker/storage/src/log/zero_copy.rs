@@ -21,6 +21,7 @@ use crate::{
     offset_index::OffsetEntry,
     page_tracker::Residency,
     scan::{Scan, Step},
+    segment::BatchEnd,
     segment_file::ReadMode,
     sparse_index::{Floor, IndexView},
 };
@@ -47,14 +48,6 @@ pub struct ZeroCopy {
 pub(super) struct RangeFinder {
     conditions: ZeroCopy,
     index: IndexView<OffsetEntry>,
-}
-
-/// The end of a batch.
-#[derive(Clone, Copy, Debug)]
-struct BatchEnd {
-    /// The position after its last byte.
-    position: u64,
-    next_offset: Offset,
 }
 
 impl Log {
