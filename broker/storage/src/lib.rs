@@ -40,9 +40,9 @@ pub use journal::{Journal, JournalSync};
 pub use leader_epoch_cache::{EpochEnd, EpochEntry, LeaderEpochCache};
 pub use log::{
     AgeLookup, BootCheckpoint, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource,
-    DeletionJob, Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob,
-    SegmentCheck, SegmentSummary, Slice, SnapshotRead, StartJob, StartReason, SwapJob,
-    SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy,
+    DeletionJob, ExpiredSegments, Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan,
+    RepairStep, RollJob, SegmentCheck, SegmentSummary, Slice, SnapshotRead, StartJob, StartReason,
+    SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy,
 };
 pub use log_dir::{
     FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, SetAside, StoppedLog,

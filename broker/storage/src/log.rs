@@ -58,7 +58,7 @@ pub use copy::{CopyProgress, CopySource, LogCopy, SwitchFailure};
 pub use read::{Fetched, FirstBatch, Slice};
 pub(crate) use read::{OVERLAP, check_epoch};
 pub use repair::{Repair, RepairPlan, RepairStep};
-pub use retention::DeletionJob;
+pub use retention::{DeletionJob, ExpiredSegments};
 pub use roll::RollJob;
 pub use segment_age::AgeLookup;
 pub use start::{StartJob, StartReason};

@@ -13,7 +13,7 @@ use protocol::{
 use replica::{
     DropReason, Dropped, Operation, ProducerStates, Refusal, Truncation, TruncationPlan,
 };
-use storage::{Log, Removal, StartReason};
+use storage::{ExpiredSegments, Log, Removal, StartReason};
 
 use crate::{
     log_dirs::{DiskSpaceState, ProducerStateReplay},
@@ -171,8 +171,8 @@ impl Partition {
                     return Err(Refusal::Obsolete);
                 }
                 let expired = state.log.expired_segments(now, limit(state));
-                let (count, start) = state.check(expired)?;
-                state.drop_records(&DropReason::Retention(start))?;
+                let ExpiredSegments { count, log_start_offset } = state.check(expired)?;
+                state.drop_records(&DropReason::Retention(log_start_offset))?;
                 state.log.begin_deletion_of(count).ok_or(Refusal::Obsolete)
             },
             |mut job| (job.run(), job),

@@ -17,6 +17,15 @@ use crate::{
 /// log's own syncs.
 const DELETED_AT_ONCE_MAX: Limit = limit!(8, 1..=2);
 
+/// The closed segments that exceed retention.
+#[derive(Clone, Copy, Debug)]
+pub struct ExpiredSegments {
+    /// Their number, counted from the oldest segment.
+    pub count: usize,
+    /// The log start offset without them.
+    pub log_start_offset: Offset,
+}
+
 /// The deletion of the oldest segments. No sync, swap, truncation or other deletion of the log may
 /// overlap with it.
 #[derive(Debug)]
@@ -164,12 +173,12 @@ impl Log {
         now: Timestamp,
         last_stable_offset: Offset,
     ) -> Result<Option<DeletionJob>, Error> {
-        let (count, start) = self.expired_segments(now, last_stable_offset)?;
-        self.advance_log_start_offset(start, StartReason::Retention)?;
-        Ok(self.begin_deletion_of(count))
+        let expired = self.expired_segments(now, last_stable_offset)?;
+        self.advance_log_start_offset(expired.log_start_offset, StartReason::Retention)?;
+        Ok(self.begin_deletion_of(expired.count))
     }
 
-    /// The number of closed segments that exceed retention, and the log start offset without them.
+    /// Finds the closed segments that exceed retention.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -177,14 +186,14 @@ impl Log {
         &self,
         now: Timestamp,
         last_stable_offset: Offset,
-    ) -> Result<(usize, Offset), Error> {
+    ) -> Result<ExpiredSegments, Error> {
         let closed_count = self.segments.len() - 1;
         let count = self.deletable_segments(now, last_stable_offset)?.min(closed_count);
 
         let first_kept = if count > 0 { self.segment_base_offsets().nth(count) } else { None };
-        let start =
+        let log_start_offset =
             first_kept.unwrap_or_default().clamp(self.log_start_offset, self.log_end_offset);
-        Ok((count, start))
+        Ok(ExpiredSegments { count, log_start_offset })
     }
 
     /// Like [`Log::begin_deletion`], for those of the first `count` segments that the log start
