@@ -17,8 +17,12 @@ use std::{
 use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug, records::BatchError, sometimes};
 
 use super::{
-    Log, StartReason, checksum_job::SyncPromise, epoch_check::EpochValidator,
-    offset_validator::OffsetValidator, start, swap,
+    Log, StartReason,
+    checksum_job::SyncPromise,
+    epoch_check::EpochValidator,
+    offset_validator::OffsetValidator,
+    start::{self, StoredStart},
+    swap,
 };
 use crate::{
     Error, LogConfig, LogDir, Replay,
@@ -41,7 +45,7 @@ struct Files {
     txn_indexes: BTreeSet<Offset>,
     snapshots: BTreeSet<Offset>,
     /// The log start offset and its reason, from the name of the `log-start-*` file.
-    start: Option<(Offset, StartReason)>,
+    start: Option<StoredStart>,
 }
 
 impl Files {
@@ -86,13 +90,15 @@ impl Files {
 
         // A truncation that restarts the log at a lower offset may have been interrupted. A first
         // segment above that offset then shows no loss, and the follower repeats the truncation.
-        if let Some((restart_offset, StartReason::Restarting)) = files.start {
+        if let Some(StoredStart { offset: restart_offset, reason: StartReason::Restarting }) =
+            files.start
+        {
             let offset = files.logs.first().copied().unwrap_or(restart_offset);
             let reason = StartReason::Restart;
             let job =
                 start::StartJob { dir: Arc::clone(dir), path: path.to_owned(), offset, reason };
             job.try_run()?;
-            files.start = Some((offset, reason));
+            files.start = Some(StoredStart { offset, reason });
         }
         Ok(files)
     }
@@ -123,8 +129,9 @@ impl Log {
         let checksums = Checksums::read(dir, &path)?;
         let checksums = checksums.as_ref();
 
-        let (stored_start, stored_reason) =
-            files.start.unwrap_or((Offset(0), StartReason::Checkpoint));
+        let StoredStart { offset: stored_start, reason: stored_reason } = files
+            .start
+            .unwrap_or(StoredStart { offset: Offset(0), reason: StartReason::Checkpoint });
         let mut start = dir.log_start_offset(&partition).unwrap_or(Offset(0)).max(stored_start);
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));
         let durable_end = recovery_point.max(journaled_end);

@@ -61,9 +61,16 @@ impl From<i8> for StartReason {
     }
 }
 
+/// The log start offset and its reason, as the file's name stores them. Ordered by offset first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StoredStart {
+    pub(super) offset: Offset,
+    pub(super) reason: StartReason,
+}
+
 /// Parses the file's name. `None` unless its CRC is right: a wrong offset would delete records on all
 /// replicas.
-pub(super) fn parse_name(name: &str) -> Option<(Offset, StartReason)> {
+pub(super) fn parse_name(name: &str) -> Option<StoredStart> {
     let (body, _crc) = name.strip_prefix(PREFIX)?.rsplit_once('-')?;
     let (offset, reason_text) = body.split_once('-')?;
     if name != file_name(body) {
@@ -73,7 +80,7 @@ pub(super) fn parse_name(name: &str) -> Option<(Offset, StartReason)> {
     let offset = Offset(offset.parse().ok()?);
     let known = REASONS.iter().find(|(_, text)| *text == reason_text);
     let reason = known.map_or(StartReason::Checkpoint, |(reason, _)| *reason);
-    Some((offset, reason))
+    Some(StoredStart { offset, reason })
 }
 
 fn file_name(body: &str) -> String {
@@ -180,7 +187,10 @@ mod tests {
     #[test]
     fn name_with_a_flipped_bit_does_not_count() {
         let name = file_name("100-delete-records");
-        assert_eq!(parse_name(&name), Some((Offset(100), StartReason::DeleteRecords)));
+        assert_eq!(
+            parse_name(&name),
+            Some(StoredStart { offset: Offset(100), reason: StartReason::DeleteRecords })
+        );
         assert_eq!(parse_name(&name.replacen('1', "3", 1)), None);
     }
 }
