@@ -42,7 +42,7 @@ pub use log::{
     AgeLookup, BootCheckpoint, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource,
     DeletionJob, ExpiredSegments, Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan,
     RepairStep, RollJob, SegmentCheck, SegmentSummary, Slice, SnapshotRead, StartJob, StartReason,
-    SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy,
+    SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy, ZeroCopyTerms,
 };
 pub use log_dir::{
     FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, SetAside, StoppedLog,

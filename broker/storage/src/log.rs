@@ -68,7 +68,7 @@ pub use sync::SyncJob;
 pub use tiering::{BootCheckpoint, SegmentSummary, SnapshotRead};
 pub use timestamp::{TimestampOffset, TimestampSearch};
 pub(crate) use truncation::TruncationWatch;
-pub use zero_copy::ZeroCopy;
+pub use zero_copy::{ZeroCopy, ZeroCopyTerms};
 
 /// The log of one partition.
 #[derive(Debug)]

@@ -43,6 +43,15 @@ pub struct ZeroCopy {
     pub is_for_follower: bool,
 }
 
+/// The size limit and the conditions of a read that may yield a [`FileRange`].
+#[derive(Clone, Copy, Debug)]
+pub struct ZeroCopyTerms {
+    /// The size limit of the read.
+    pub bytes_max: usize,
+    /// The conditions that were passed to [`Log::allow_zero_copy`].
+    pub conditions: ZeroCopy,
+}
+
 /// The data that a read needs to find its end in a segment.
 #[derive(Clone, Debug)]
 pub(super) struct RangeFinder {
@@ -77,12 +86,12 @@ impl Slice {
     /// The size limit and the conditions of a read that could have yielded a [`FileRange`], had its
     /// batches been verified. `None` also if the disk cannot tell which pages are cached.
     #[must_use]
-    pub fn zero_copy_terms(&self) -> Option<(usize, ZeroCopy)> {
+    pub fn zero_copy_terms(&self) -> Option<ZeroCopyTerms> {
         let segment = self.segments[0].as_ref()?;
         let conditions = segment.range_finder.as_ref()?.conditions;
         // Only a probe: any answer shows that the disk knows which pages are cached.
         segment.log.hold_open()?.file().is_cached(&(0..1))?;
-        Some((self.max_bytes, conditions))
+        Some(ZeroCopyTerms { bytes_max: self.max_bytes, conditions })
     }
 
     /// The batches from `first`, which is at `position`, if they can be sent from the file.

@@ -6,7 +6,7 @@ use std::{ops::Range, sync::Arc};
 
 use base::{config::BrokerConfig, runtime::blocking};
 use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug, records::Batches};
-use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
+use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy, ZeroCopyTerms};
 
 use super::read_ahead::ReadAhead;
 use crate::partition::{
@@ -214,7 +214,7 @@ impl Partition {
         };
         let batches =
             StoredBatches::from(fetched.map_err(|error| self.handle_read_error(&error, from))?);
-        if let Some((bytes_max, conditions)) = next_terms
+        if let Some(ZeroCopyTerms { bytes_max, conditions }) = next_terms
             && batches.size_in_bytes() >= conditions.bytes_min
             && let Some(next_offset) = batches.next_offset()
         {
