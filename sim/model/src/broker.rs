@@ -11,7 +11,7 @@ use protocol::{
 };
 use replica::{
     Acks, AppendOrigin, CommittedIsr, DropReason, Dropped, Fetch, FetchIsolation, FetchPosition,
-    Follower, IsrProposal, IsrRejection, LogOffsets, LogView, Operation, ProduceWait,
+    FetchSender, Follower, IsrProposal, IsrRejection, LogOffsets, LogView, Operation, ProduceWait,
     ProducerStates, Refusal, Replica, ReplicaConfig, RoleChange, ServedBy, Transition, Truncation,
     TruncationPlan,
 };
@@ -305,7 +305,8 @@ impl Broker {
             isolation: FetchIsolation::LogEnd,
             served_by: ServedBy::Leader,
         };
-        let sender = (Follower { broker: request.requester, epoch: request.broker_epoch }, None);
+        let follower = Follower { broker: request.requester, epoch: request.broker_epoch };
+        let sender = FetchSender { follower, sent_after: None };
         let served =
             self.replica.serve_follower(&fetch, Some(sender), false, &self.epochs, NOW).ok()?;
         if let Some(leader_end) = served.diverging {

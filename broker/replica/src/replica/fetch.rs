@@ -16,6 +16,14 @@ pub struct Follower {
     pub epoch: BrokerEpoch,
 }
 
+/// The follower that sent a fetch, and when.
+#[derive(Clone, Copy, Debug)]
+pub struct FetchSender {
+    pub follower: Follower,
+    /// A time after which the request was certainly sent, if one is known.
+    pub sent_after: Option<Duration>,
+}
+
 /// One partition of a Fetch request.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetch {
@@ -69,12 +77,11 @@ impl Replica {
     }
 
     /// Checks a replica's fetch. With a `sender`, the fetch offset acknowledges the records before
-    /// it. `sender` includes a time after which the request was certainly sent, if one is known.
-    /// `skips_tiered` is as for [`tiering::follower_start`].
+    /// it. `skips_tiered` is as for [`tiering::follower_start`].
     pub fn serve_follower(
         &mut self,
         fetch: &Fetch,
-        sender: Option<(Follower, Option<Duration>)>,
+        sender: Option<FetchSender>,
         skips_tiered: bool,
         epochs: &LeaderEpochCache,
         now: Duration,
@@ -104,7 +111,8 @@ impl Replica {
             }
         };
         let served = self.serve(fetch, end_of)?;
-        let Some((Follower { broker, epoch }, sent_after)) = sender else { return Ok(served) };
+        let Some(FetchSender { follower, sent_after }) = sender else { return Ok(served) };
+        let Follower { broker, epoch } = follower;
 
         // A diverging fetch acknowledges nothing. A mirror remembers the truncation, because a
         // delayed fetch from before it may no longer diverge, and must not count either.

@@ -5,7 +5,7 @@ use std::{ops::Range, sync::Arc};
 use base::runtime::{blocking, observer::Event};
 use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction};
-use replica::{Fetch, FetchIsolation, Follower, Operation, Served, ServedBy};
+use replica::{Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy};
 use storage::{EpochEnd, Slice};
 use tokio::time::Instant;
 
@@ -90,7 +90,10 @@ impl PartitionState {
             );
         }
         let since_open = |at: Instant| at.checked_duration_since(self.opened_at);
-        let sender = spec.follower.map(|it| (it.follower, it.sent_after.and_then(since_open)));
+        let sender = spec.follower.map(|origin| FetchSender {
+            follower: origin.follower,
+            sent_after: origin.sent_after.and_then(since_open),
+        });
         let skips_tiered = spec.offset <= spec.log_start_offset && self.skips_tiered();
         // A read after the wait of a fetch acknowledges nothing, and needs no clock.
         let now = sender.map_or(std::time::Duration::ZERO, |_| {
