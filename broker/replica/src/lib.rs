@@ -29,10 +29,10 @@ pub use producer_state::{
 };
 pub use read_bounds::{FetchIsolation, ReadBounds, ServedBy};
 pub use replica::{
-    Advance, Appended, Assigned, Assignment, DropReason, Dropped, Fetch, FetchPosition,
-    FetchSender, Follower, Hold, LogOffsets, MirrorLog, OffsetSpec, Operation, Phase, Refusal,
-    Replica, ReplicaConfig, Role, RoleChange, Served, TimestampAndOffset, Transition, Truncation,
-    TruncationPlan, truncation_offset,
+    Acknowledgement, Advance, Appended, Assigned, Assignment, DropReason, Dropped, Fetch,
+    FetchPosition, FetchSender, Follower, Hold, LogOffsets, MirrorLog, OffsetSpec, Operation,
+    Phase, Refusal, Replica, ReplicaConfig, Role, RoleChange, Served, TimestampAndOffset,
+    Transition, Truncation, TruncationPlan, truncation_offset,
 };
 pub use tier::{Term, Tier, TierStatus, TierUpdate};
 pub use verification::VerificationGuard;

@@ -35,7 +35,7 @@ mod truncation;
 
 pub use assignment::{Assigned, Assignment, Role, Transition};
 pub use dropping::{DropReason, Dropped, TruncationPlan};
-pub use fetch::{Fetch, FetchSender, Follower, Served};
+pub use fetch::{Acknowledgement, Fetch, FetchSender, Follower, Served};
 pub use following::FetchPosition;
 pub use lifecycle::{Hold, Operation, Phase, Refusal, RoleChange};
 pub use list_offsets::{OffsetSpec, TimestampAndOffset};

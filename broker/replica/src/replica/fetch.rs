@@ -43,8 +43,17 @@ pub struct Served {
     /// The epoch and its end offset at which the fetcher's log diverges (KIP-595). It then gets no
     /// records.
     pub diverging: Option<EpochEnd>,
-    /// The offset that now counts as the follower's log end, and the advance that this caused.
-    pub acknowledged: Option<(Offset, Option<Advance>)>,
+    /// Present if the fetch counts as a follower's acknowledgement.
+    pub acknowledged: Option<Acknowledgement>,
+}
+
+/// The effect of a follower's fetch on the leader.
+#[derive(Clone, Copy, Debug)]
+pub struct Acknowledgement {
+    /// The offset that now counts as the follower's log end.
+    pub offset: Offset,
+    /// The advance that this caused.
+    pub advance: Option<Advance>,
 }
 
 impl Replica {
@@ -148,7 +157,7 @@ impl Replica {
         }
         self.update_follower_log_start_offset(broker, fetch.log_start_offset);
 
-        Ok(Served { acknowledged: Some((offset, advance)), ..served })
+        Ok(Served { acknowledged: Some(Acknowledgement { offset, advance }), ..served })
     }
 
     /// Compares the fetcher's last epoch and its offset with this log.

@@ -5,7 +5,9 @@ use std::{ops::Range, sync::Arc};
 use base::runtime::{blocking, observer::Event};
 use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction};
-use replica::{Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy};
+use replica::{
+    Acknowledgement, Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy,
+};
 use storage::{EpochEnd, Slice};
 use tokio::time::Instant;
 
@@ -125,7 +127,9 @@ impl Partition {
         if diverging.is_some() {
             return Ok(read);
         }
-        if let Some((origin, (fetch_offset, advance))) = spec.follower.zip(acknowledged) {
+        if let Some(origin) = spec.follower
+            && let Some(Acknowledgement { offset: fetch_offset, advance }) = acknowledged
+        {
             let Follower { broker: follower, epoch: broker_epoch } = origin.follower;
             state.observer.emit(&Event::FollowerFetched { follower, broker_epoch, fetch_offset });
             state.complete_delayed_requests(advance);
