@@ -18,6 +18,7 @@ use super::{
     Key, ReplicaManager, assignment_log,
     log_dirs::{OpenRequest, Opened, Retry},
     partition::Partition,
+    partitions::MissingLog,
     replica_fetcher::LeaderAndEpoch,
 };
 
@@ -77,7 +78,7 @@ impl ReplicaManager {
             removed.extend(Arc::make_mut(hosted).remove(&key));
             self.fetchers.remove_partition(key);
             let missing = self.partitions.missing().remove(&key);
-            unopened.extend(missing.map(|(request, _)| request));
+            unopened.extend(missing.map(|missing| missing.request));
         }
 
         // A log that failed to open may still have files.
@@ -162,7 +163,8 @@ impl ReplicaManager {
                 if is_unavailable {
                     // The log returns with its directory. In another directory it would restart
                     // empty.
-                    self.partitions.missing().insert((*id, *index), (request, Retry::Never));
+                    let missing = MissingLog { request, retry: Retry::Never };
+                    self.partitions.missing().insert((*id, *index), missing);
                 } else {
                     requests.push(request);
                 }
@@ -194,7 +196,7 @@ impl ReplicaManager {
                     hosted.insert(key, partition);
                 }
                 Err(retry) => {
-                    self.partitions.missing().insert(key, (request, retry));
+                    self.partitions.missing().insert(key, MissingLog { request, retry });
                 }
             }
         }
@@ -258,8 +260,9 @@ impl ReplicaManager {
                 let missing = self.partitions.missing();
                 let start = after.map_or(Bound::Unbounded, Bound::Excluded);
                 let next = missing.range((start, Bound::Unbounded));
-                let retriable =
-                    next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
+                let retriable = next
+                    .map(|(_, missing)| missing)
+                    .filter(|missing| missing.retry == Retry::Later);
 
                 let image = self.cluster.metadata.image();
                 let config = |request: &OpenRequest| {
@@ -269,7 +272,10 @@ impl ReplicaManager {
                 };
                 retriable
                     .take(OPEN_RETRIES_PER_CALL_MAX.get())
-                    .map(|(request, _)| OpenRequest { config: config(request), ..request.clone() })
+                    .map(|MissingLog { request, .. }| OpenRequest {
+                        config: config(request),
+                        ..request.clone()
+                    })
                     .collect()
             };
             let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;

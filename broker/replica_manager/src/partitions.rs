@@ -21,7 +21,14 @@ use super::{
 pub struct Partitions {
     pub(crate) hosted: ArcSwap<BTreeMap<Key, Arc<Partition>>>,
     /// Partitions that are assigned to this broker, but whose logs could not be opened.
-    missing: Mutex<BTreeMap<Key, (OpenRequest, Retry)>>,
+    missing: Mutex<BTreeMap<Key, MissingLog>>,
+}
+
+/// A log that is not open: the request to open it, and whether that is retried.
+#[derive(Debug)]
+pub(crate) struct MissingLog {
+    pub(crate) request: OpenRequest,
+    pub(crate) retry: Retry,
 }
 
 impl Partitions {
@@ -97,22 +104,22 @@ impl Partitions {
     }
 
     pub(crate) fn is_open_retriable(&self, key: &Key) -> bool {
-        self.missing().get(key).is_some_and(|(_, retry)| *retry != Retry::Never)
+        self.missing().get(key).is_some_and(|missing| missing.retry != Retry::Never)
     }
 
     /// The stalled directory in which a partition's log is being opened.
     pub(crate) fn pending_dir(&self, key: &Key) -> Option<protocol::DirectoryId> {
-        match self.missing().get(key)? {
-            (_, Retry::Pending(dir)) => Some(*dir),
-            _ => None,
+        match self.missing().get(key)?.retry {
+            Retry::Pending(dir) => Some(dir),
+            Retry::Later | Retry::Never => None,
         }
     }
 
     pub(crate) fn has_open_failed_permanently(&self, key: &Key) -> bool {
-        self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Never)
+        self.missing().get(key).is_some_and(|missing| missing.retry == Retry::Never)
     }
 
-    pub(crate) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, (OpenRequest, Retry)>> {
+    pub(crate) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, MissingLog>> {
         self.missing.lock()
     }
 }
