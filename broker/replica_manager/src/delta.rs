@@ -16,7 +16,7 @@ use replica::{ActiveBrokers, DropReason};
 
 use super::{
     Key, ReplicaManager, assignment_log,
-    log_dirs::{OpenRequest, Opened, Retry},
+    log_dirs::{OpenAttempt, OpenRequest, Retry},
     partition::Partition,
     partitions::MissingLog,
     replica_fetcher::LeaderAndEpoch,
@@ -186,11 +186,11 @@ impl ReplicaManager {
     }
 
     /// Adds the opened logs to `hosted`, and records the others as missing.
-    fn host(&self, opened: Opened, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
+    fn host(&self, opened: Vec<OpenAttempt>, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
         let count = opened.len();
-        for (request, opened) in opened {
+        for OpenAttempt { request, result } in opened {
             let key = (request.topic_id, request.name.partition);
-            match opened {
+            match result {
                 Ok(partition) => {
                     self.partitions.missing().remove(&key);
                     hosted.insert(key, partition);
@@ -291,13 +291,13 @@ impl ReplicaManager {
     /// metadata has removed since. Returns whether it hosted any.
     pub fn finish_pending_opens(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            let is_awaited = |(request, _): &(OpenRequest, _)| {
+            let is_awaited = |OpenAttempt { request, .. }: &OpenAttempt| {
                 self.partitions.pending_dir(&(request.topic_id, request.name.partition)).is_some()
             };
-            let (opened, removed): (Opened, Opened) =
+            let (opened, removed): (Vec<_>, Vec<_>) =
                 self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
 
-            let removed = removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect();
+            let removed = removed.into_iter().filter_map(|attempt| attempt.result.ok()).collect();
             self.log_dirs.delete_all(removed, DropReason::Unassigned).await;
             if opened.is_empty() {
                 return false;
@@ -305,7 +305,7 @@ impl ReplicaManager {
 
             let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
             let image = self.cluster.metadata.owned_image();
-            for partition in opened.iter().flat_map(|(_, partition)| partition) {
+            for partition in opened.iter().flat_map(|attempt| &attempt.result) {
                 // The configuration may have changed since the open began.
                 let config =
                     topic_config::resolve(&self.config, &image, partition.topic().as_str());

@@ -64,7 +64,7 @@ pub use handle::LogDirHandle;
 pub(crate) use keeping::Kept;
 use locations::Locations;
 pub(crate) use mover::LogMover;
-pub(crate) use opening::Opened;
+pub(crate) use opening::OpenAttempt;
 
 /// How many threads create, sync, delete or close logs. They mostly wait for the device, and concurrent
 /// syncs share that wait.
@@ -116,7 +116,7 @@ pub struct LogManager {
     /// The names of the logs that are being opened or deleted. On a stalled directory, that outlasts the
     /// metadata change.
     busy: Mutex<BTreeSet<TopicPartition>>,
-    pending_opens: Mutex<Vec<JoinHandle<Opened>>>,
+    pending_opens: Mutex<Vec<JoinHandle<Vec<OpenAttempt>>>>,
     pub moves: moves::Moves,
     /// The directories of the moves that the previous process has left unfinished.
     interrupted: Vec<MoveDir>,

@@ -34,8 +34,12 @@ const JOBS_PER_THREAD_MIN: usize = 8;
 /// From this many new logs on, syncing the whole file system is likely to be faster than syncing each.
 const BULK_CREATION_LOGS_MIN: Limit = limit!(1000, 1..=4);
 
-/// The result of each request.
-pub(crate) type Opened = Vec<(OpenRequest, Result<Arc<Partition>, Retry>)>;
+/// A request to open a log, and its result.
+#[derive(Debug)]
+pub(crate) struct OpenAttempt {
+    pub(crate) request: OpenRequest,
+    pub(crate) result: Result<Arc<Partition>, Retry>,
+}
 
 /// The state of a log's directory before it is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +55,9 @@ type Placed = (OpenRequest, Directory);
 impl LogManager {
     /// Opens or creates logs in parallel on the blocking pool. Failures are logged. The logs on a stalled
     /// directory are [`Retry::Pending`], until [`LogManager::finished_opens`] returns them.
-    pub(crate) async fn open_all(self: &Arc<Self>, requests: Vec<OpenRequest>) -> Opened {
-        let (mut opened, mut by_dir) = (Opened::new(), BTreeMap::<usize, Vec<Placed>>::new());
+    pub(crate) async fn open_all(self: &Arc<Self>, requests: Vec<OpenRequest>) -> Vec<OpenAttempt> {
+        let mut opened = Vec::new();
+        let mut by_dir = BTreeMap::<usize, Vec<Placed>>::new();
         for request in requests {
             let key = (request.topic_id, request.name.partition);
             if self.in_doubt.contains(&key) {
@@ -60,14 +65,14 @@ impl LogManager {
                     partition = %request.name,
                     "failed to open the log: it was moving between directories, and may be in one that is offline"
                 );
-                opened.push((request, Err(Retry::Never)));
+                opened.push(OpenAttempt { request, result: Err(Retry::Never) });
             } else if self.busy.lock().insert(request.name.clone()) {
                 let (dir_index, exists) =
                     self.locate_or_assign(&request.name, self.moves.preferred(key));
                 let directory = if exists { Directory::Existing } else { Directory::Missing };
                 by_dir.entry(dir_index).or_default().push((request, directory));
             } else {
-                opened.push((request, Err(Retry::Later)));
+                opened.push(OpenAttempt { request, result: Err(Retry::Later) });
             }
         }
         let start = |(dir_index, placed): (usize, Vec<Placed>)| {
@@ -84,11 +89,10 @@ impl LogManager {
                 Err(task) => {
                     warn!(path = %dir.path().display(), count = placed.len(), "log directory stalls; opening its logs in the background");
                     self.pending_opens.lock().push(task);
-                    opened.extend(
-                        placed
-                            .into_iter()
-                            .map(|(request, _)| (request, Err(Retry::Pending(dir.id())))),
-                    );
+                    opened.extend(placed.into_iter().map(|(request, _)| OpenAttempt {
+                        request,
+                        result: Err(Retry::Pending(dir.id())),
+                    }));
                 }
             }
         }
@@ -96,27 +100,31 @@ impl LogManager {
     }
 
     /// The results of the pending opens that have finished.
-    pub(crate) async fn finished_opens(&self) -> Opened {
+    pub(crate) async fn finished_opens(&self) -> Vec<OpenAttempt> {
         let finished: Vec<_> = {
             let mut pending = self.pending_opens.lock();
             pending.extract_if(.., |task| task.is_finished()).collect()
         };
-        let mut opened = Opened::new();
+        let mut opened = Vec::new();
         for task in finished {
             opened.extend(self.release(task.await.expect("opening logs does not panic")));
         }
         opened
     }
 
-    fn release(&self, opened: Opened) -> Opened {
+    fn release(&self, opened: Vec<OpenAttempt>) -> Vec<OpenAttempt> {
         let mut busy = self.busy.lock();
-        for (request, _) in &opened {
-            busy.remove(&request.name);
+        for attempt in &opened {
+            busy.remove(&attempt.request.name);
         }
         opened
     }
 
-    async fn open_in_dir(self: Arc<Self>, dir_index: usize, mut requests: Vec<Placed>) -> Opened {
+    async fn open_in_dir(
+        self: Arc<Self>,
+        dir_index: usize,
+        mut requests: Vec<Placed>,
+    ) -> Vec<OpenAttempt> {
         let are_new = requests.iter().all(|(_, directory)| *directory == Directory::Missing);
         self.create_in_bulk(dir_index, &mut requests).await;
         // Opening a clean log is faster than dispatching a job, so each job opens several. A log
@@ -140,12 +148,12 @@ impl LogManager {
                 opened
             }));
         }
-        let mut opened = Vec::with_capacity(requests.len());
+        let mut opened: Vec<OpenAttempt> = Vec::with_capacity(requests.len());
         for job in jobs {
             opened.extend(job.await.expect("a panic while opening a log is caught in the job"));
         }
         let in_use: Vec<_> =
-            opened.iter().flat_map(|(_, partition)| partition).map(Arc::downgrade).collect();
+            opened.iter().flat_map(|attempt| &attempt.result).map(Arc::downgrade).collect();
         if !in_use.is_empty() {
             // Checkpoint the recovery points, so that this recovery is not repeated.
             self.dirs[dir_index].checkpoint_on_pool().await;
@@ -180,7 +188,7 @@ impl LogManager {
     }
 
     /// Opens or creates logs sequentially. Blocks.
-    fn open_sequentially(&self, dir_index: usize, requests: Vec<Placed>) -> Opened {
+    fn open_sequentially(&self, dir_index: usize, requests: Vec<Placed>) -> Vec<OpenAttempt> {
         let mut has_created = false;
         let mut opened = Vec::with_capacity(requests.len());
         for (request, directory) in requests {
@@ -188,7 +196,7 @@ impl LogManager {
             let open = AssertUnwindSafe(|| {
                 self.open_partition(&request, dir_index, directory, &mut has_created)
             });
-            let partition = match catch_unwind(open) {
+            let result = match catch_unwind(open) {
                 Ok(Ok(partition)) => Ok(partition),
                 Ok(Err(error)) => {
                     error!(partition = %request.name, error = %error, "failed to open the log");
@@ -204,7 +212,7 @@ impl LogManager {
                     Err(Retry::Never)
                 }
             };
-            opened.push((request, partition));
+            opened.push(OpenAttempt { request, result });
         }
         // One sync makes the new logs durable, before any of them is written to.
         if has_created {

@@ -73,7 +73,8 @@ impl Host {
             has_peers: true,
             recovery: Default::default(),
         };
-        let partition = Arc::new(logs.unwrap()).open_all(vec![request]).await.remove(0).1.unwrap();
+        let partition =
+            Arc::new(logs.unwrap()).open_all(vec![request]).await.remove(0).result.unwrap();
         assign(&partition, leader, 0);
         let (shutdown, dir) = (Shutdown::default(), || Arc::clone(partition.log_dir()));
         let threads = [
