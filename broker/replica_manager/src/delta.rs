@@ -19,7 +19,7 @@ use super::{
     log_dirs::{OpenAttempt, OpenRequest, Retry},
     partition::Partition,
     partitions::MissingLog,
-    replica_fetcher::LeaderAndEpoch,
+    replica_fetcher::{FetchAssignment, LeaderAndEpoch},
 };
 
 /// The most logs that one call of `retry_failed_opens` opens.
@@ -376,7 +376,7 @@ impl ReplicaManager {
                     .filter(|leader| *leader != node_id && !partition.has_unreported_loss());
                 let epoch = newer.leader_epoch;
                 let followed = leader.map(|leader| LeaderAndEpoch { leader, epoch });
-                following.push((Arc::clone(partition), followed));
+                following.push(FetchAssignment { partition: Arc::clone(partition), followed });
             }
         }
 

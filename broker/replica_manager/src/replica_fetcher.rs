@@ -48,6 +48,14 @@ pub(crate) struct LeaderAndEpoch {
     pub(crate) epoch: LeaderEpoch,
 }
 
+/// A partition whose metadata has changed, and the leader to fetch it from.
+#[derive(Debug)]
+pub(crate) struct FetchAssignment {
+    pub(crate) partition: Arc<Partition>,
+    /// `None` if the partition has no leader to follow.
+    pub(crate) followed: Option<LeaderAndEpoch>,
+}
+
 #[derive(Debug, Default)]
 struct ManagerState {
     /// The leader of each follower partition.
@@ -67,14 +75,14 @@ impl ReplicaFetcherManager {
     /// follow. `partitions` are those that `delta` changes.
     pub(crate) fn update_partitions(
         &self,
-        partitions: Vec<(Arc<Partition>, Option<LeaderAndEpoch>)>,
+        partitions: Vec<FetchAssignment>,
         image: &ClusterImage,
         delta: &Delta,
     ) {
         let mut state = self.state();
         let mut added: BTreeMap<BrokerId, Vec<_>> = BTreeMap::new();
         let mut kept = Vec::new();
-        for (partition, followed) in partitions {
+        for FetchAssignment { partition, followed } in partitions {
             let key = partition.key();
             if state.leaders.get(&key).copied() == followed {
                 kept.extend(followed.map(|followed| (key, followed.leader)));
