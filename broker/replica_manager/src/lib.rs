@@ -48,7 +48,7 @@ pub use kept_logs::KeptLogs;
 use log_dirs::LogManager;
 pub use partitions::Partitions;
 use remote_log::RemoteLogManager;
-pub use replica_fetcher::session::FetchSessionHandler;
+pub use replica_fetcher::session::{FetchSessionHandler, PartitionResponse};
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
 pub(crate) use signals::ReplicaSignals;
 use throttle::Throttles;

@@ -27,7 +27,7 @@ use protocol::{
 };
 use replica::FetchPosition;
 use replica_manager::{
-    FetchSessionHandler, Key,
+    FetchSessionHandler, Key, PartitionResponse,
     partition::{FollowerFetch, MirrorAppendError, MirrorLog},
 };
 use tokio::{
@@ -321,18 +321,18 @@ impl Fetcher {
     async fn process(
         &mut self,
         connection: &Connection,
-        responses: Vec<(Key, FollowerFetch, PartitionData)>,
+        responses: Vec<PartitionResponse>,
         sent_at: Instant,
     ) -> Result<(), Problem> {
         let is_out_of_range = |data: &PartitionData| data.error_code == ErrorCode::OffsetOutOfRange;
-        let out_of_range = responses.iter().filter(|(.., data)| is_out_of_range(data));
-        let out_of_range = out_of_range.filter_map(|(key, ..)| self.entries.get(key));
+        let out_of_range = responses.iter().filter(|response| is_out_of_range(&response.data));
+        let out_of_range = out_of_range.filter_map(|response| self.entries.get(&response.key));
         let queries =
             out_of_range.map(|it| (it.route.copy.partition.name().clone(), it.route.leader_epoch));
         let starts = source::list_offsets(connection, Bound::Start, &queries.collect()).await?;
         let starts = &starts;
         let mut work = Vec::with_capacity(responses.len());
-        for (key, _, data) in responses {
+        for PartitionResponse { key, data, .. } in responses {
             let Some(mut entry) = self.entries.remove(&key) else { continue };
             self.to_check.insert(key);
             work.push(async move {

@@ -36,7 +36,7 @@ use super::{
     fetcher_partitions::{FetcherPartitions, ResponseSummary},
     lane::Lane,
     pending_writes::PendingWrites,
-    session::FetchSessionHandler,
+    session::{FetchSessionHandler, PartitionResponse},
 };
 use crate::{
     partition::{FetchBlocked, FetchOutcome, FollowerFetch, Partition, Stall},
@@ -403,10 +403,10 @@ impl ReplicaFetcher {
 
     /// Appends or truncates for each partition in a response, then waits for the syncs that the
     /// next fetch depends on.
-    async fn process_response(&mut self, responses: Vec<(Key, FollowerFetch, PartitionData)>) {
+    async fn process_response(&mut self, responses: Vec<PartitionResponse>) {
         let mut unsynced = Vec::new();
         let mut budget = YieldBudget::start();
-        for (key, requested, data) in responses {
+        for PartitionResponse { key, requested, data } in responses {
             let Some(partition) = self.fetchable.get(&key).cloned() else { continue };
             let is_repeated = !self.to_check.insert(key);
             if is_repeated {

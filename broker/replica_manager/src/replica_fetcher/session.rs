@@ -28,6 +28,14 @@ pub struct FetchSessionHandler {
     changed: BTreeSet<Key>,
 }
 
+/// One partition of a response, with the fetch parameters that it responds to.
+#[derive(Debug)]
+pub struct PartitionResponse {
+    pub key: Key,
+    pub requested: FollowerFetch,
+    pub data: PartitionData,
+}
+
 impl FetchSessionHandler {
     /// Adds a partition to the following requests, or updates it.
     pub fn set(&mut self, key: Key, fetch: FollowerFetch) {
@@ -78,7 +86,7 @@ impl FetchSessionHandler {
     pub fn handle_response(
         &mut self,
         response: FetchResponse,
-    ) -> Result<Vec<(Key, FollowerFetch, PartitionData)>, ErrorCode> {
+    ) -> Result<Vec<PartitionResponse>, ErrorCode> {
         let error = response.error_code;
         if !self.next.advance(error, response.session_id) {
             self.reset();
@@ -89,7 +97,7 @@ impl FetchSessionHandler {
             for data in topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
                 if let Some(requested) = self.partitions.get(&key) {
-                    responses.push((key, *requested, data));
+                    responses.push(PartitionResponse { key, requested: *requested, data });
                 }
             }
         }
@@ -201,7 +209,7 @@ mod tests {
         assert_eq!((request.session_id, request.session_epoch, listed), (0, 0, vec![0, 1]));
         let responses = session.handle_response(fetch_response(9, &[1])).unwrap();
         assert_eq!(responses.len(), 1);
-        assert_eq!((responses[0].0, responses[0].1), (key(1), fetch(5, 1)));
+        assert_eq!((responses[0].key, responses[0].requested), (key(1), fetch(5, 1)));
 
         let (request, listed) = build_request(&mut session, &[(0, fetch(5, 3)), (1, fetch(6, 3))]);
         assert_eq!((request.session_id, request.session_epoch), (9, 1));
