@@ -148,8 +148,8 @@ impl ReplicaFetcher {
     /// The fetch loop. Never returns.
     pub(super) async fn run(mut self) {
         loop {
-            for (key, fetched, outcome) in self.pending.finished().await {
-                self.handle_outcome(key, fetched, outcome);
+            for write in self.pending.finished().await {
+                self.handle_outcome(write.key, write.context, write.outcome);
             }
 
             let next_retry = self.update_session();
@@ -431,8 +431,8 @@ impl ReplicaFetcher {
             }
         }
 
-        for (key, fetched, outcome) in self.pending.finished().await {
-            unsynced.extend(self.handle_outcome(key, fetched, outcome));
+        for write in self.pending.finished().await {
+            unsynced.extend(self.handle_outcome(write.key, write.context, write.outcome));
         }
 
         // All syncs are requested by now, so these waits overlap.

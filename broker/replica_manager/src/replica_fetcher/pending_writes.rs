@@ -32,6 +32,14 @@ struct Pending<Context> {
     awaited_until: Instant,
 }
 
+/// A write that is no longer pending.
+#[derive(Debug)]
+pub(super) struct FinishedWrite<Context> {
+    pub(super) key: Key,
+    pub(super) context: Context,
+    pub(super) outcome: FetchOutcome,
+}
+
 impl<Context> PendingWrites<Context> {
     pub(super) fn new() -> Self {
         Self { tasks: BTreeMap::new() }
@@ -60,7 +68,7 @@ impl<Context> PendingWrites<Context> {
     }
 
     /// The writes that have finished, after a short wait for the new ones.
-    pub(super) async fn finished(&mut self) -> Vec<(Key, Context, FetchOutcome)> {
+    pub(super) async fn finished(&mut self) -> Vec<FinishedWrite<Context>> {
         let mut finished = Vec::new();
         for (key, mut pending) in std::mem::take(&mut self.tasks) {
             let joined = match pending.awaited_until.checked_duration_since(Instant::now()) {
@@ -69,7 +77,8 @@ impl<Context> PendingWrites<Context> {
             };
             match joined {
                 Some(outcome) => {
-                    finished.push((key, pending.context, outcome.unwrap_or(FetchOutcome::Failed)))
+                    let outcome = outcome.unwrap_or(FetchOutcome::Failed);
+                    finished.push(FinishedWrite { key, context: pending.context, outcome });
                 }
                 None => drop(self.tasks.insert(key, pending)),
             }
