@@ -17,7 +17,9 @@ mod socket_server;
 
 pub use attachments::{Attachments, Part};
 pub use frame_reader::Frame;
-pub use handler::{ConnectionContext, Handler, Handling, ListenerKind, LoginLimits, Outcome};
+pub use handler::{
+    ConnectionContext, Handled, Handler, Handling, ListenerKind, LoginLimits, Outcome,
+};
 pub use listener::Acceptor;
 pub use memory_budget::{MemoryBudget, MemoryPermit};
 pub use response::{AnyResponse, EncodedResponse, ErrorCounts};

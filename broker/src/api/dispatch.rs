@@ -19,8 +19,8 @@ use std::{
 use base::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
-        AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler,
-        Handling, LoginLimits, MemoryPermit, Outcome,
+        AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handled,
+        Handler, Handling, LoginLimits, MemoryPermit, Outcome,
     },
 };
 use bytes::Bytes;
@@ -285,7 +285,8 @@ impl Call {
             // The response has version 0, so that any client can read it and retry (KIP-511).
             let response =
                 EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
-            return Ok((summary, Box::pin(ready((Outcome::Response(response), Waits::default())))));
+            let handled = Handled { outcome: Outcome::Response(response), waits: Waits::default() };
+            return Ok((summary, Box::pin(ready(handled))));
         }
 
         // A listing's size is known only once it is built. If it exceeds the free response memory,
@@ -313,7 +314,7 @@ impl Call {
     }
 
     /// Decodes the request, runs its handler, applies the quotas and encodes the reply.
-    async fn serve(self, api: &Api) -> (Outcome, Waits) {
+    async fn serve(self, api: &Api) -> Handled {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
 
@@ -328,7 +329,9 @@ impl Call {
         let mut replying = match (api.start)(arguments) {
             Ok(replying) => replying,
             // Kafka has no response for a malformed body: it closes the connection.
-            Err(reason) => return (Outcome::Close(reason), Waits::default()),
+            Err(reason) => {
+                return Handled { outcome: Outcome::Close(reason), waits: Waits::default() };
+            }
         };
 
         // A request that may wait for minutes releases its memory permit here. Any other holds it
@@ -359,7 +362,7 @@ impl Call {
             Reply::Close(reason) => Outcome::Close(reason),
             Reply::Last(response) => Outcome::Last(response.map(encode)),
         };
-        (outcome, waits)
+        Handled { outcome, waits }
     }
 }
 

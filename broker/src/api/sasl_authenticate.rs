@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::{
     metrics::{RequestKind, RequestSummary, Waiting},
-    network::{EncodedResponse, Frame, Handling, Outcome},
+    network::{EncodedResponse, Frame, Handled, Handling, Outcome},
 };
 use protocol::{
     ApiKey, CorrelationId, Secret,
@@ -56,7 +56,7 @@ pub(super) fn start_bare(
             Some(result) => Outcome::Response(EncodedResponse::bare(result.token.expose().clone())),
             None => Outcome::Last(None),
         };
-        (outcome, waiting.waits(started.elapsed()))
+        Handled { outcome, waits: waiting.waits(started.elapsed()) }
     };
     (summary, Box::pin(handling))
 }

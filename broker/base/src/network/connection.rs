@@ -25,12 +25,12 @@ use tokio::{
 };
 
 use super::{
-    ConnectionContext, EncodedResponse, Handler, ListenerKind, Outcome, SocketServer,
+    ConnectionContext, EncodedResponse, Handled, Handler, ListenerKind, Outcome, SocketServer,
     frame_reader::{Frame, FrameError, FrameReader},
     response_writer::ResponseWriter,
 };
 use crate::{
-    metrics::{OpenConnection, RequestTrace, Waits},
+    metrics::{OpenConnection, RequestTrace},
     runtime::{
         Shutdown, Timer,
         log::{debug, warn},
@@ -65,7 +65,7 @@ pub(super) struct Connection<H> {
     /// The requests that are read but not yet started.
     read_ahead: VecDeque<ReceivedFrame>,
     /// The one request whose handler is running.
-    starting: Option<InFlight<(Outcome, Waits)>>,
+    starting: Option<InFlight<Handled>>,
     /// The responses that are deferred, or queued behind a deferred one, in request order.
     pending_responses: VecDeque<InFlight<EncodedResponse>>,
     /// Present while a quota keeps requests from starting. The connection is then not idle.
@@ -227,9 +227,9 @@ impl<H: Handler> Connection<H> {
             tokio::select! {
                 biased;
                 () = &mut shutdown_requested, if self.is_reading => self.is_reading = false,
-                (outcome, waits) = poll_in_place(&mut self.starting), if self.starting.is_some() => {
+                handled = poll_in_place(&mut self.starting), if self.starting.is_some() => {
                     let trace = self.starting.take().expect("it was just polled").trace;
-                    self.on_started(outcome, waits, trace);
+                    self.on_started(handled, trace);
                 }
                 response = await_front(&mut self.pending_responses),
                     if !self.pending_responses.is_empty() && self.writer.has_capacity() =>
@@ -350,7 +350,8 @@ impl<H: Handler> Connection<H> {
     }
 
     /// Acts on the outcome of a handler that has returned.
-    fn on_started(&mut self, outcome: Outcome, waits: Waits, mut trace: RequestTrace) {
+    fn on_started(&mut self, handled: Handled, mut trace: RequestTrace) {
+        let Handled { outcome, waits } = handled;
         let now = Instant::now();
         trace.handled(waits, now);
         self.mute = self.handler.take_mute();

@@ -47,8 +47,15 @@ pub struct LoginLimits {
     pub deadline: Instant,
 }
 
-/// A running handler. It yields its result, and the part of its time that it spent waiting.
-pub type Handling = BoxFuture<'static, (Outcome, Waits)>;
+/// A running handler.
+pub type Handling = BoxFuture<'static, Handled>;
+
+/// The result of a handler that has returned.
+pub struct Handled {
+    pub outcome: Outcome,
+    /// The part of the handler's time that it spent waiting.
+    pub waits: Waits,
+}
 
 /// The result of starting a request.
 pub enum Outcome {

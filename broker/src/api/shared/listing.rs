@@ -4,22 +4,26 @@
 //! not fit the budget is dropped, and built again when its memory is reserved. These APIs only read, so
 //! the repetition has no effect.
 
-use base::network::{MemoryBudget, MemoryPermit, Outcome};
+use base::network::{Handled, MemoryBudget, MemoryPermit, Outcome};
 
 /// A response up to this size never waits. A connection queues no further one behind it.
 const UNRESERVED_BYTES_MAX: usize = 1 << 20;
 
-pub(in crate::api) async fn within_budget<W, F>(
+pub(in crate::api) async fn within_budget<F>(
     memory: &MemoryBudget,
     serve: impl Fn() -> F,
-) -> (Outcome, W)
+) -> Handled
 where
-    F: Future<Output = (Outcome, W)>,
+    F: Future<Output = Handled>,
 {
     let bytes = match serve().await {
-        (Outcome::Response(response), waits) if response.len() > UNRESERVED_BYTES_MAX => {
+        Handled { outcome: Outcome::Response(response), waits }
+            if response.len() > UNRESERVED_BYTES_MAX =>
+        {
             match memory.try_acquire(response.len(), &MemoryPermit::default()) {
-                Some(permit) => return (Outcome::Response(response.holding(permit)), waits),
+                Some(permit) => {
+                    return Handled { outcome: Outcome::Response(response.holding(permit)), waits };
+                }
                 None => response.len(),
             }
         }
@@ -27,8 +31,8 @@ where
     };
     let permit = memory.acquire(bytes, &MemoryPermit::default()).await;
     match serve().await {
-        (Outcome::Response(response), waits) => {
-            (Outcome::Response(response.holding(permit)), waits)
+        Handled { outcome: Outcome::Response(response), waits } => {
+            Handled { outcome: Outcome::Response(response.holding(permit)), waits }
         }
         served => served,
     }
@@ -41,13 +45,16 @@ mod tests {
     use futures_util::{FutureExt as _, poll};
 
     use super::*;
-    use base::network::EncodedResponse;
+    use base::{metrics::Waits, network::EncodedResponse};
 
     #[tokio::test]
     async fn large_response_waits_for_an_unread_one_but_a_small_one_does_not() {
         let memory = MemoryBudget::new(3 << 20);
         let of = |bytes: usize| {
-            move || ready((Outcome::Response(EncodedResponse::bare(vec![0; bytes].into())), ()))
+            move || {
+                let response = EncodedResponse::bare(vec![0; bytes].into());
+                ready(Handled { outcome: Outcome::Response(response), waits: Waits::default() })
+            }
         };
         let unread = within_budget(&memory, of(2 << 20)).await;
         let mut waiting = pin!(within_budget(&memory, of(2 << 20)));
