@@ -19,6 +19,7 @@ pub use attachments::{Attachments, Part};
 pub use frame_reader::Frame;
 pub use handler::{
     ConnectionContext, Handled, Handler, Handling, ListenerKind, LoginLimits, Outcome,
+    StartedRequest,
 };
 pub use listener::Acceptor;
 pub use memory_budget::{MemoryBudget, MemoryPermit};

@@ -20,7 +20,7 @@ use base::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
         AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handled,
-        Handler, Handling, LoginLimits, MemoryPermit, Outcome,
+        Handler, LoginLimits, MemoryPermit, Outcome, StartedRequest,
     },
 };
 use bytes::Bytes;
@@ -154,7 +154,7 @@ impl RequestHandler {
 }
 
 impl Handler for RequestHandler {
-    fn start(&self, frame: Frame, received: Instant) -> Result<(RequestSummary, Handling), String> {
+    fn start(&self, frame: Frame, received: Instant) -> Result<StartedRequest, String> {
         let broker = Arc::clone(&self.broker);
         let state = Arc::clone(&self.state);
         let login = self.state.login.as_deref();
@@ -254,7 +254,7 @@ impl Call {
     }
 
     /// Starts the request's handler. The error is the reason to close the connection.
-    pub(super) fn dispatch(mut self) -> Result<(RequestSummary, Handling), String> {
+    pub(super) fn dispatch(mut self) -> Result<StartedRequest, String> {
         let RequestHeader { api_key, api_version, correlation_id, .. } = self.header;
         let kind = self.context.connection.kind;
         let Some(api) = Api::find(kind, api_key) else {
@@ -286,7 +286,7 @@ impl Call {
             let response =
                 EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
             let handled = Handled { outcome: Outcome::Response(response), waits: Waits::default() };
-            return Ok((summary, Box::pin(ready(handled))));
+            return Ok(StartedRequest { summary, handling: Box::pin(ready(handled)) });
         }
 
         // A listing's size is known only once it is built. If it exceeds the free response memory,
@@ -296,10 +296,10 @@ impl Call {
                 let memory = &self.broker.socket_server.response_memory;
                 listing::within_budget(memory, || Box::pin(self.copy().serve(api))).await
             };
-            return Ok((summary, Box::pin(serving)));
+            return Ok(StartedRequest { summary, handling: Box::pin(serving) });
         }
 
-        Ok((summary, Box::pin(self.serve(api))))
+        Ok(StartedRequest { summary, handling: Box::pin(self.serve(api)) })
     }
 
     /// A copy of the request that shares its frame. The original keeps the frame's memory permit.

@@ -92,7 +92,7 @@ async fn dispatch_inner(
     }
     // The enclosed request is timed as part of the Envelope. The forwarding broker counts its errors.
     let outcome = match call.dispatch() {
-        Ok((_, handling)) => handling.await.outcome,
+        Ok(started) => started.handling.await.outcome,
         Err(reason) => Outcome::Close(reason),
     };
     match outcome {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::{
     metrics::{RequestKind, RequestSummary, Waiting},
-    network::{EncodedResponse, Frame, Handled, Handling, Outcome},
+    network::{EncodedResponse, Frame, Handled, Outcome, StartedRequest},
 };
 use protocol::{
     ApiKey, CorrelationId, Secret,
@@ -41,7 +41,7 @@ pub(super) fn start_bare(
     broker: Arc<Broker>,
     state: Arc<ConnectionState>,
     frame: Frame,
-) -> (RequestSummary, Handling) {
+) -> StartedRequest {
     let (key, waiting) = (ApiKey::SaslAuthenticate, Waiting::Requested);
     broker.metrics.requests.record(key);
     let (kind, correlation_id) = (RequestKind::Api(key), CorrelationId(-1));
@@ -58,5 +58,5 @@ pub(super) fn start_bare(
         };
         Handled { outcome, waits: waiting.waits(started.elapsed()) }
     };
-    (summary, Box::pin(handling))
+    StartedRequest { summary, handling: Box::pin(handling) }
 }

@@ -26,6 +26,7 @@ use tokio::{
 
 use super::{
     ConnectionContext, EncodedResponse, Handled, Handler, ListenerKind, Outcome, SocketServer,
+    StartedRequest,
     frame_reader::{Frame, FrameError, FrameReader},
     response_writer::ResponseWriter,
 };
@@ -341,8 +342,8 @@ impl<H: Handler> Connection<H> {
         let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
         let now = Instant::now();
         match self.handler.start(frame, received) {
-            Ok((request, handling)) => {
-                let trace = RequestTrace::start(request, queued, now);
+            Ok(StartedRequest { summary, handling }) => {
+                let trace = RequestTrace::start(summary, queued, now);
                 self.starting = Some(InFlight { future: handling, trace });
             }
             Err(reason) => self.refuse(reason),

@@ -18,7 +18,7 @@ pub trait Handler: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason to close the connection, for a frame that is no request of a served API.
-    fn start(&self, frame: Frame, received: Instant) -> Result<(RequestSummary, Handling), String>;
+    fn start(&self, frame: Frame, received: Instant) -> Result<StartedRequest, String>;
 
     /// The limits of a connection that has yet to log in. `None` once it has, or if it need not.
     fn login_limits(&self) -> Option<LoginLimits>;
@@ -45,6 +45,12 @@ pub trait Handler: Send + Sync + 'static {
 pub struct LoginLimits {
     pub request_bytes_max: usize,
     pub deadline: Instant,
+}
+
+/// A request whose handler has been created.
+pub struct StartedRequest {
+    pub summary: RequestSummary,
+    pub handling: Handling,
 }
 
 /// A running handler.
