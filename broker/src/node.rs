@@ -35,6 +35,7 @@ use base::{
 use controller::Controller;
 use futures_util::future::BoxFuture;
 use replica_manager::log_dirs::LogManager;
+use storage::LogDir;
 use tiering::ObjectStore;
 use tokio::{
     sync::Notify,
@@ -75,6 +76,9 @@ pub struct Node {
     replaced: Shutdown,
     phase: NodePhase,
     admin: Option<AdminPort>,
+    /// Keeps a separate `metadata.log.dir` locked. Other nodes and `ottla recover` take a directory
+    /// without a lock for that of a stopped node.
+    _metadata_dir: Option<Arc<LogDir>>,
 }
 
 impl Node {
@@ -253,6 +257,7 @@ impl Node {
                 replaced: Shutdown::default(),
                 phase: phase.clone(),
                 admin: None,
+                _metadata_dir: identity.metadata_dir,
                 broker,
                 controller,
             };

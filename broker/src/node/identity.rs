@@ -67,8 +67,8 @@ pub(crate) struct Identity {
     pub(crate) log_dirs: Vec<(Arc<LogDir>, DirectoryId)>,
     /// Whether any directory of `log.dirs` failed to open.
     pub(crate) has_failed_log_dirs: bool,
-    /// Keeps `metadata.log.dir` locked if it is not in `log.dirs`.
-    _metadata_dir: Option<Arc<LogDir>>,
+    /// Holds the lock of `metadata.log.dir`, if that is not in `log.dirs`.
+    pub(crate) metadata_dir: Option<Arc<LogDir>>,
 }
 
 impl Identity {
@@ -142,8 +142,8 @@ impl Identity {
         });
         let log_dirs = log_dirs.collect();
         let has_failed_log_dirs = failed.iter().any(|(path, _)| config.log_dirs.contains(path));
-        let _metadata_dir = opened.into_values().next();
-        Ok(Self { cluster_id, log_dirs, has_failed_log_dirs, _metadata_dir })
+        let metadata_dir = opened.into_values().next();
+        Ok(Self { cluster_id, log_dirs, has_failed_log_dirs, metadata_dir })
     }
 }
 

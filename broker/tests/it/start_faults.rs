@@ -72,6 +72,18 @@ async fn store_of_another_cluster_is_rejected() {
 }
 
 #[tokio::test]
+async fn metadata_directory_of_a_running_node_is_locked() {
+    let host = Host::new(&[]);
+    let metadata_dir = host.metadata_dir().display().to_string();
+    let _running = host.start().await;
+
+    let mut second = Host::new(&[]);
+    second.set(&format!("metadata.log.dir={metadata_dir}"));
+    let line = start_error(second).await;
+    assert!(line.contains(&format!("{metadata_dir} is in use by another process")), "{line}");
+}
+
+#[tokio::test]
 async fn broker_only_node_does_not_format_itself() {
     let mut host = Host::new(&[
         "process.roles=broker",
