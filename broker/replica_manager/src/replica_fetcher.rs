@@ -80,14 +80,19 @@ impl ReplicaFetcherManager {
         delta: &Delta,
     ) {
         let mut state = self.state();
+
+        // A partition keeps its place only if both its leader and its leader epoch are unchanged.
         let mut added: BTreeMap<BrokerId, Vec<_>> = BTreeMap::new();
         let mut kept = Vec::new();
         for FetchAssignment { partition, followed } in partitions {
             let key = partition.key();
             if state.leaders.get(&key).copied() == followed {
-                kept.extend(followed.map(|followed| (key, followed.leader)));
+                if let Some(followed) = followed {
+                    kept.push((key, followed.leader));
+                }
                 continue;
             }
+
             state.remove(key);
             if let Some(followed) = followed {
                 state.leaders.insert(key, followed);
@@ -95,6 +100,8 @@ impl ReplicaFetcherManager {
                 added.entry(followed.leader).or_default().push((partition, followed.epoch, policy));
             }
         }
+
+        // The lane of a kept partition depends on its ISR membership and on its throttle.
         if !delta.configs.is_empty() {
             // The throttle of any partition may have changed.
             kept = state.leaders.iter().map(|(key, followed)| (*key, followed.leader)).collect();
@@ -103,6 +110,7 @@ impl ReplicaFetcherManager {
             let policy = self.prepare_lanes(&mut state, key, leader, image);
             state.partitions_of(leader).set_policy(key, policy);
         }
+
         for (leader, partitions) in added {
             state.partitions_of(leader).add(partitions);
         }

@@ -63,10 +63,13 @@ async fn dispatch_inner(
 ) -> Result<Bytes, ErrorCode> {
     admit(&broker, &outer)?;
     let kind = outer.connection.kind;
+
     let principal = envelope.request_principal.and_then(Principal::from_bytes);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     // ACLs apply to the client's host, and not to the forwarding broker's.
     let client_address = address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
+
+    // A handler sets this flag if it finds that this controller is not the active one.
     let misdirected = Arc::<AtomicBool>::default();
     let (connection_state, marker) = match kind {
         ListenerKind::Controller => (outer.connection_state, Some(Arc::clone(&misdirected))),
@@ -79,9 +82,11 @@ async fn dispatch_inner(
         misdirected: marker,
         ..RequestContext::new(outer.connection, connection_state, header)
     };
+
     // The Envelope's own memory permit covers these bytes.
     let frame = Frame { bytes: envelope.request_data, permit: MemoryPermit::default() };
     let call = Call::new(broker, frame, context).map_err(|_| ErrorCode::InvalidRequest)?;
+
     let api = Api::find(kind, call.header.api_key).filter(|api| match kind {
         ListenerKind::Controller => api.is_forwardable,
         ListenerKind::Broker => ACTION_APIS.contains(&api.key),
@@ -90,11 +95,13 @@ async fn dispatch_inner(
     if !api.versions.contains(&call.header.api_version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
+
     // The enclosed request is timed as part of the Envelope. The forwarding broker counts its errors.
     let outcome = match call.dispatch() {
         Ok(started) => started.handling.await.outcome,
         Err(reason) => Outcome::Close(reason),
     };
+
     match outcome {
         // As in Kafka, the error goes on the Envelope, so that the broker retries and not its
         // client.

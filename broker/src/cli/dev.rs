@@ -266,16 +266,19 @@ fn print_welcome(
 ) -> Result<(), Error> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
-    let list = |field: &str, suffix: &str| {
+    let list_per_node = |field: &str, suffix: &str| {
         Vec::from_iter(nodes.iter().map(|node| text(&node[field]) + suffix)).join(", ")
     };
     let bootstrap = text(&status["bootstrap"]);
+
+    // Each of these lines appears only if the cluster has the feature.
     let console = console.map(|url| format!("The console is on {url}\n"));
     let registry =
         status["registry"].as_str().map(|url| format!("The schema registry is on {url}\n"));
     let control = status["control"]
         .as_str()
         .map(|url| format!("Faults are injected on request: curl -X POST {url}/nodes/1/isolate\n"));
+
     let Process { program, output_is_terminal, output, .. } = process;
     let examples = match credentials {
         Some(credentials) => {
@@ -285,15 +288,16 @@ fn print_welcome(
     };
     let tiering = config.remote_storage.as_ref();
     let tiering = tiering.map(|remote| tiered::welcome(&remote.url, &bootstrap, program));
+
+    let pids = list_per_node("pid", "");
+    let metrics_urls = list_per_node("admin", "/metrics");
     writeln!(
         output,
         "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
-         Their process ids are {}: kill -9 one to see a failover.\n\
-         Their metrics are on {}.\n{}{}{}{}{examples}{}",
+         Their process ids are {pids}: kill -9 one to see a failover.\n\
+         Their metrics are on {metrics_urls}.\n{}{}{}{}{examples}{}",
         nodes.len(),
         dir.display(),
-        list("pid", ""),
-        list("admin", "/metrics"),
         console.unwrap_or_default(),
         registry.unwrap_or_default(),
         control.unwrap_or_default(),

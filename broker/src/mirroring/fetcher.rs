@@ -324,17 +324,22 @@ impl Fetcher {
         responses: Vec<PartitionResponse>,
         sent_at: Instant,
     ) -> Result<(), Problem> {
+        // The source's log start offset shows whether OFFSET_OUT_OF_RANGE is due to deleted records
+        // or to a divergence.
         let is_out_of_range = |data: &PartitionData| data.error_code == ErrorCode::OffsetOutOfRange;
         let out_of_range = responses.iter().filter(|response| is_out_of_range(&response.data));
         let out_of_range = out_of_range.filter_map(|response| self.entries.get(&response.key));
-        let queries =
-            out_of_range.map(|it| (it.route.copy.partition.name().clone(), it.route.leader_epoch));
+        let queries = out_of_range
+            .map(|entry| (entry.route.copy.partition.name().clone(), entry.route.leader_epoch));
         let starts = source::list_offsets(connection, Bound::Start, &queries.collect()).await?;
         let starts = &starts;
+
+        // Each future owns its entry, so that several partitions can wait for the disk at once.
         let mut work = Vec::with_capacity(responses.len());
         for PartitionResponse { key, data, .. } in responses {
             let Some(mut entry) = self.entries.remove(&key) else { continue };
             self.to_check.insert(key);
+
             work.push(async move {
                 let applied = match starts.get(entry.route.copy.partition.name()) {
                     Some(Ok(start)) => {
@@ -343,12 +348,16 @@ impl Fetcher {
                     Some(Err(error)) => Err(entry.refused(*error)),
                     None => entry.apply(&data, sent_at).await,
                 };
+
+                // A failed entry is dropped, which returns its partition to the router. A failure
+                // that is expected to pass has no problem to report.
                 if let Err(Some(problem)) = &applied {
                     entry.failed(problem.clone(), false);
                 }
                 applied.is_ok().then_some((key, entry))
             });
         }
+
         let kept: Vec<_> = stream::iter(work).buffered(DISK_WAITS_MAX.get()).collect().await;
         self.entries.extend(kept.into_iter().flatten());
         Ok(())

@@ -75,6 +75,7 @@ impl Identity {
     /// Opens and checks the directories. Formats empty ones where that is allowed. Blocks.
     pub(crate) fn load_or_format(config: &BrokerConfig, env: &Env) -> Result<Self, Error> {
         let mut directories = Directories::open(config, env)?;
+
         // The container image's default cluster id applies only to new nodes, since the operator
         // did not choose it.
         let is_new = directories.cluster_id(config)?.is_none();
@@ -83,38 +84,45 @@ impl Identity {
             auto_format::format_empty_directories(config, env, directories, given)?;
             directories = Directories::open(config, env)?;
         }
+
+        // A directory that is still empty stops the start, unless a sole voter may format itself.
         if let Some(path) = directories.unformatted() {
             let known = directories.cluster_id(config)?;
-            let empty = |path: PathBuf, cluster_id| {
+            let empty_directory_error = |path: PathBuf, cluster_id| {
                 let advice = directories.format_command(config, cluster_id);
                 Error::EmptyDirectory { path, node_id: config.node_id, advice }
             };
             if !config.is_quorum_of_one {
                 return Err(match known {
-                    Some(cluster_id) => empty(path, &cluster_id),
+                    Some(cluster_id) => empty_directory_error(path, &cluster_id),
                     None => Error::Unformatted { path },
                 });
             }
+
             // The store is formatted before the directories, so an interrupted format may have
             // chosen the cluster id already.
             let store = format::formatted(&*env.stores, &store_path(config))?;
-            let has_begun = format::has_voted(&*env.stores, &store_path(config))?;
+            let has_voted = format::has_voted(&*env.stores, &store_path(config))?;
             let cluster_id = match (known, store) {
                 (Some(_), None) => return Err(Error::StoreLost { path: store_path(config) }),
-                (Some(cluster_id), Some(_)) if has_begun || !config.formats_itself => {
-                    return Err(empty(path, &cluster_id));
+                // After a vote, an empty directory may be an unmounted disk with data.
+                (Some(cluster_id), Some(_)) if has_voted || !config.formats_itself => {
+                    return Err(empty_directory_error(path, &cluster_id));
                 }
                 (Some(cluster_id), Some(_)) => cluster_id,
                 (None, _) if !config.formats_itself => return Err(Error::Unformatted { path }),
                 (None, Some(store)) => store.format.cluster_id,
                 (None, None) => env.entropy.uuid().to_string(),
             };
+
+            // Formatting opens the directories itself, and needs their locks.
             drop(directories);
             let initial = InitialControllers::Configured;
             format_node(config, env, &cluster_id, &initial, FormatMode::MissingOnly)?;
             info!(cluster_id, "formatted a new single-node cluster");
             directories = Directories::open(config, env)?;
         }
+
         let cluster_id = directories.cluster_id(config)?.expect("formatted, as checked above");
         if let Some(given) = given.filter(|given| given.id != cluster_id) {
             warn!(
@@ -124,9 +132,11 @@ impl Identity {
                 "the directories are formatted with another cluster id, which is kept"
             );
         }
+
         if directories.assign_missing_ids(config, env, &cluster_id)? {
             directories = Directories::open(config, env)?;
         }
+
         let Directories { mut opened, failed } = directories;
         for (path, fault) in &failed {
             error!(
@@ -135,6 +145,7 @@ impl Identity {
                 "log directory failed to open; starting without it"
             );
         }
+
         let log_dirs = config.log_dirs.iter().filter_map(|path| {
             let dir = opened.remove(path)?;
             let id = dir.meta_properties().and_then(|meta| meta.directory_id);
@@ -142,6 +153,8 @@ impl Identity {
         });
         let log_dirs = log_dirs.collect();
         let has_failed_log_dirs = failed.iter().any(|(path, _)| config.log_dirs.contains(path));
+
+        // Only a `metadata.log.dir` outside `log.dirs` can be left.
         let metadata_dir = opened.into_values().next();
         Ok(Self { cluster_id, log_dirs, has_failed_log_dirs, metadata_dir })
     }

@@ -66,28 +66,37 @@ impl LogManager {
                     "failed to open the log: it was moving between directories, and may be in one that is offline"
                 );
                 opened.push(OpenAttempt { request, result: Err(Retry::Never) });
-            } else if self.busy.lock().insert(request.name.clone()) {
-                let (dir_index, exists) =
-                    self.locate_or_assign(&request.name, self.moves.preferred(key));
-                let directory = if exists { Directory::Existing } else { Directory::Missing };
-                by_dir.entry(dir_index).or_default().push((request, directory));
-            } else {
-                opened.push(OpenAttempt { request, result: Err(Retry::Later) });
+                continue;
             }
+
+            // On a stalled directory, an earlier open or deletion of this name may still be running.
+            let is_claimed = self.busy.lock().insert(request.name.clone());
+            if !is_claimed {
+                opened.push(OpenAttempt { request, result: Err(Retry::Later) });
+                continue;
+            }
+
+            let (dir_index, exists) =
+                self.locate_or_assign(&request.name, self.moves.preferred(key));
+            let directory = if exists { Directory::Existing } else { Directory::Missing };
+            by_dir.entry(dir_index).or_default().push((request, directory));
         }
-        let start = |(dir_index, placed): (usize, Vec<Placed>)| {
-            (
-                dir_index,
-                placed.clone(),
-                tokio::spawn(Arc::clone(self).open_in_dir(dir_index, placed)),
-            )
-        };
-        for (dir_index, placed, task) in by_dir.into_iter().map(start).collect::<Vec<_>>() {
+
+        // All tasks start before any is awaited, so that the directories work in parallel.
+        let mut tasks = Vec::with_capacity(by_dir.len());
+        for (dir_index, placed) in by_dir {
+            let task = tokio::spawn(Arc::clone(self).open_in_dir(dir_index, placed.clone()));
+            tasks.push((dir_index, placed, task));
+        }
+
+        for (dir_index, placed, task) in tasks {
             let dir = &self.dirs[dir_index];
             match dir.unless_stalled(task).await {
                 Ok(results) => opened.extend(self.release(results)),
                 Err(task) => {
                     warn!(path = %dir.path().display(), count = placed.len(), "log directory stalls; opening its logs in the background");
+
+                    // The names stay busy until `finished_opens` collects the results.
                     self.pending_opens.lock().push(task);
                     opened.extend(placed.into_iter().map(|(request, _)| OpenAttempt {
                         request,
@@ -127,16 +136,20 @@ impl LogManager {
     ) -> Vec<OpenAttempt> {
         let are_new = requests.iter().all(|(_, directory)| *directory == Directory::Missing);
         self.create_in_bulk(dir_index, &mut requests).await;
+
         // Opening a clean log is faster than dispatching a job, so each job opens several. A log
         // that needs recovery delays the rest of its job, so each thread's share is split into
         // several jobs.
-        let (threads, jobs_per_thread) = match are_new {
-            true => (SYNCING_THREADS.get(), 1),
-            false => (self.recovery_threads.load(Ordering::Relaxed), JOBS_PER_THREAD_MIN),
+        let threads = if are_new {
+            SYNCING_THREADS.get()
+        } else {
+            self.recovery_threads.load(Ordering::Relaxed)
         };
-        let permits = Arc::new(Semaphore::new(threads));
+        let jobs_per_thread = if are_new { 1 } else { JOBS_PER_THREAD_MIN };
         let logs_per_job =
             (requests.len() / threads / jobs_per_thread).clamp(1, LOGS_PER_JOB_MAX.get());
+
+        let permits = Arc::new(Semaphore::new(threads));
         let mut jobs = Vec::new();
         for requests in requests.chunks(logs_per_job).map(<[Placed]>::to_vec) {
             let permit =
@@ -148,10 +161,12 @@ impl LogManager {
                 opened
             }));
         }
+
         let mut opened: Vec<OpenAttempt> = Vec::with_capacity(requests.len());
         for job in jobs {
             opened.extend(job.await.expect("a panic while opening a log is caught in the job"));
         }
+
         let in_use: Vec<_> =
             opened.iter().flat_map(|attempt| &attempt.result).map(Arc::downgrade).collect();
         if !in_use.is_empty() {
@@ -196,6 +211,7 @@ impl LogManager {
             let open = AssertUnwindSafe(|| {
                 self.open_partition(&request, dir_index, directory, &mut has_created)
             });
+
             let result = match catch_unwind(open) {
                 Ok(Ok(partition)) => Ok(partition),
                 Ok(Err(error)) => {
@@ -214,6 +230,7 @@ impl LogManager {
             };
             opened.push(OpenAttempt { request, result });
         }
+
         // One sync makes the new logs durable, before any of them is written to.
         if has_created {
             self.dirs[dir_index].sync_entries();

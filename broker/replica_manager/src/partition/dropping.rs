@@ -158,10 +158,17 @@ impl Partition {
     ) -> Result<usize, Refusal> {
         let lookup = Log::age_lookup_for_retention;
         let limit = move |state: &PartitionState| state.replica.last_stable_offset().min(end);
-        if self.with_segment_ages(lookup, |it| it.log.is_all_deletable(now, limit(it))).await? {
+
+        // The active segment has to be rolled before it can be deleted.
+        let is_all_deletable = self
+            .with_segment_ages(lookup, |state| state.log.is_all_deletable(now, limit(state)))
+            .await?;
+        if is_all_deletable {
             // If the roll finds the disk full, deleting the other segments frees space for it.
             let _logged = self.roll(move |state| state.begin_roll(now)).await;
         }
+
+        // The job is prepared under the state lock, where it must not read segment ages from disk.
         self.with_segment_ages(lookup, |_| Ok(())).await?;
         let deletion = self.run_job(
             Operation::Maintain,
@@ -170,6 +177,7 @@ impl Partition {
                     // Another thread has just changed the configuration.
                     return Err(Refusal::Obsolete);
                 }
+
                 let expired = state.log.expired_segments(now, limit(state));
                 let ExpiredSegments { count, log_start_offset } = state.check(expired)?;
                 state.drop_records(&DropReason::Retention(log_start_offset))?;
@@ -179,6 +187,8 @@ impl Partition {
             |state, (result, job)| Ok((state.log.finish_deletion(&job), result, job)),
         );
         let (deleted, result, job) = deletion.await?;
+
+        // A job that failed may still have deleted some segments, so its error is checked last.
         self.delete_later(move || job.into_deleted_files()).await;
         self.state().check(result).and(Ok(deleted))
     }

@@ -39,15 +39,19 @@ impl SchemaRegistry {
         caller: &Caller,
         request: &Request,
     ) -> Result<CallRegistryResponse, Error> {
+        // One change at a time, from its decision to its commit, so that each sees the one before.
         let _changing =
             Some(self.changing.lock().await).filter(|_| !bug!(RegistryIgnoresUncommitted));
         let Some(shard) =
-            self.runtime.shard(PartitionIndex(0)).filter(|it| it.partition().is_leader())
+            self.runtime.shard(PartitionIndex(0)).filter(|shard| shard.partition().is_leader())
         else {
             return Ok(not_leader());
         };
+
+        // The decision must see every change that has been acknowledged.
         let is_current = self.catch_up(Instant::now()).await;
         let Some(state) = self.replayed().filter(|_| is_current) else { return Ok(not_leader()) };
+
         let mut decision = self.decide(Arc::clone(&state), caller, request).await?;
         let records = std::mem::take(&mut decision.records);
         if records.is_empty() {
@@ -56,13 +60,17 @@ impl SchemaRegistry {
         if let Some(defect) = self.cluster.metadata.image().schemas_topic_defect() {
             return Err(Code::NotPermitted.error(defect));
         }
-        let (position, mut is_appended) = (&state.position, false);
+
+        // The records are appended only if the log still ends at the state that they were decided on.
+        let position = &state.position;
+        let mut is_appended = false;
         let appending = shard.submit(|_, id, _| {
             // A change that has timed out may still be uncommitted, and so is not in the state.
-            let end = log_after(shard.partition(), position, &FetchWaiter::new(1))
+            let leadership = log_after(shard.partition(), position, &FetchWaiter::new(1))
                 .ok()
                 .and_then(|log| log.leadership);
-            is_appended = end.is_some_and(|end| end.end_offset == position.offset)
+            is_appended = leadership
+                .is_some_and(|leadership| leadership.end_offset == position.offset)
                 || bug!(RegistryIgnoresUncommitted);
             Ok(if is_appended {
                 Effects { responses: Vec::new(), write: Some((id, records)) }
@@ -70,7 +78,8 @@ impl SchemaRegistry {
                 respond(id, Err(ErrorCode::NotCoordinator))
             })
         });
-        // The topic of another registry has no flush.messages.
+
+        // The sync is explicit, because a topic that another registry created has no flush.messages.
         let committed = async {
             appending.await??;
             shard.sync().await
@@ -79,6 +88,7 @@ impl SchemaRegistry {
             Ok(()) => Ok(success(decision)),
             Err(ErrorCode::MessageTooLarge) => Err(Code::TooLarge
                 .error(format!("the record exceeds max.message.bytes of {SCHEMAS_TOPIC}"))),
+            // The records may still commit, so the request must not be retried as if it had failed.
             Err(_) if is_appended && !request.is_repeatable() => Err(unknown_outcome()),
             Err(_) => Ok(not_leader()),
         }

@@ -112,6 +112,9 @@ impl Partition {
     pub fn read(self: &Arc<Self>, spec: &ReadSpec) -> Result<LogReadInfo, ErrorCode> {
         let mut state = self.state();
         let Served { bounds, diverging, acknowledged } = state.serve(spec)?;
+
+        let is_replica = spec.isolation == FetchIsolation::LogEnd;
+        let follower_starts_earlier = is_replica && spec.log_start_offset < bounds.log_start_offset;
         let mut read = LogReadInfo {
             offsets: CachedOffsets::of(&bounds),
             readable_end: bounds.up_to,
@@ -119,14 +122,15 @@ impl Partition {
             may_join_isr: false,
             tombstones_removed_before: Some(state.log.tombstones_removed_before())
                 .filter(|offset| spec.follower.is_some() && *offset > spec.offset),
-            start_reason: (spec.isolation == FetchIsolation::LogEnd
-                && spec.log_start_offset < bounds.log_start_offset)
-                .then(|| state.log.start_reason()),
+            start_reason: follower_starts_earlier.then(|| state.log.start_reason()),
             records: None,
         };
+
+        // A fetcher whose log diverges must truncate before it gets records (KIP-595).
         if diverging.is_some() {
             return Ok(read);
         }
+
         if let Some(origin) = spec.follower
             && let Some(Acknowledgement { offset: fetch_offset, advance }) = acknowledged
         {
@@ -134,15 +138,20 @@ impl Partition {
             state.observer.emit(&Event::FollowerFetched { follower, broker_epoch, fetch_offset });
             state.complete_delayed_requests(advance);
             read.may_join_isr = state.replica.needs_expand_isr(follower);
+
+            // The acknowledgement may have moved these offsets past those in `bounds`.
             read.offsets.high_watermark = state.replica.high_watermark();
             read.offsets.last_stable_offset = state.replica.last_stable_offset();
-        } else if spec.isolation != FetchIsolation::LogEnd
+        } else if !is_replica
             && (spec.served_by != ServedBy::AnyReplica || state.replica.leader().is_ok())
         {
-            let (up_to, leader_epoch) = (bounds.up_to, bounds.leader_epoch);
+            let up_to = bounds.up_to;
+            let leader_epoch = bounds.leader_epoch;
             state.observer.emit(&Event::Served { from: spec.offset, up_to, leader_epoch });
         }
-        if spec.offset < bounds.up_to && (spec.bytes_max > 0 || spec.min_one_batch) {
+
+        let wants_records = spec.bytes_max > 0 || spec.min_one_batch;
+        if spec.offset < bounds.up_to && wants_records {
             read.records =
                 Some(self.locate_records(&mut state, spec, spec.offset..bounds.up_to)?);
         }

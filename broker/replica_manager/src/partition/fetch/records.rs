@@ -190,6 +190,9 @@ impl Partition {
             Some(read_ahead) => read_ahead.finish().await,
             None => false,
         };
+
+        // If these batches had to come from the device, the next ones probably do too.
+        // `next_terms` is then set for a consumer, to read them ahead.
         let (fetched, next_terms) = match slice.fetch_cached().transpose() {
             Some(fetched) => (fetched, was_cold.then(|| slice.zero_copy_terms()).flatten()),
             None => {
@@ -199,21 +202,27 @@ impl Partition {
                     let terms = (is_cold && !is_for_follower).then(|| slice.zero_copy_terms());
                     (fetched, terms.flatten(), slice.compare_indexes())
                 };
+
                 // Producers wait for followers, so those never queue behind consumers.
-                let fetching = match is_for_follower {
-                    true => blocking::spawn(fetch),
-                    false => self.log_dir.consumer_reads.start(fetch).await,
+                let fetching = if is_for_follower {
+                    blocking::spawn(fetch)
+                } else {
+                    self.log_dir.consumer_reads.start(fetch).await
                 };
                 let (fetched, terms, compared) =
                     fetching.await.expect("reading a slice does not panic");
+
+                // A damaged index calls for a rebuild, but does not invalidate these batches.
                 if let Err(error) = compared {
                     self.state().handle_storage_error(&error);
                 }
                 (fetched, terms)
             }
         };
-        let batches =
-            StoredBatches::from(fetched.map_err(|error| self.handle_read_error(&error, from))?);
+        let fetched = fetched.map_err(|error| self.handle_read_error(&error, from))?;
+        let batches = StoredBatches::from(fetched);
+
+        // Reading ahead pays only for reads that are large enough to be sent from the file.
         if let Some(ZeroCopyTerms { bytes_max, conditions }) = next_terms
             && batches.size_in_bytes() >= conditions.bytes_min
             && let Some(next_offset) = batches.next_offset()
