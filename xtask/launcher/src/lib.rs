@@ -6,6 +6,7 @@
 
 pub mod cache;
 pub mod conda;
+pub mod env;
 mod libclang;
 pub mod progress;
 pub mod project;

@@ -10,11 +10,17 @@ use std::process::Command;
 
 const WHEEL: &str = "libclang==18.1.1\n";
 
+/// The variables of bindgen. A user may set them too.
+pub(crate) const PATH_VARIABLE: &str = "LIBCLANG_PATH";
+pub(crate) const ARGUMENTS_VARIABLE: &str = "BINDGEN_EXTRA_CLANG_ARGS";
+
 /// The environment variables that point bindgen to libclang and to the compiler's built-in headers.
 pub(crate) fn environment(project: &Project) -> Result<Environment> {
-    if std::env::var_os("LIBCLANG_PATH").is_some() {
+    // After `cargo clean`, a shell with `cargo xtask env` still names the removed wheel.
+    if std::env::var_os(PATH_VARIABLE).is_some_and(|path| Path::new(&path).exists()) {
         return Ok(Vec::new());
     }
+
     let directory = match find_on_system() {
         Some(directory) => directory,
         None => install_wheel(project).context(
@@ -24,15 +30,16 @@ pub(crate) fn environment(project: &Project) -> Result<Environment> {
              set LIBCLANG_PATH to its folder",
         )?,
     };
+
     let mut environment = Vec::new();
     // If clang's built-in headers such as stddef.h are missing, use those of the C compiler.
-    if std::env::var_os("BINDGEN_EXTRA_CLANG_ARGS").is_none()
+    if std::env::var_os(ARGUMENTS_VARIABLE).is_none()
         && !has_headers(&directory)
         && let Some(include) = gcc_include_directory()
     {
-        environment.push(("BINDGEN_EXTRA_CLANG_ARGS", format!("-I{include}").into()));
+        environment.push((ARGUMENTS_VARIABLE, format!("-I{include}").into()));
     }
-    environment.push(("LIBCLANG_PATH", directory.into()));
+    environment.push((PATH_VARIABLE, directory.into()));
     Ok(environment)
 }
 

@@ -1,11 +1,11 @@
-//! The program behind `cargo xtask`. It serves `run` and `cargo` itself. For any other command line,
-//! including help and mistakes, it builds and starts `xtask`.
+//! The program behind `cargo xtask`. It serves `run`, `env` and `cargo` itself. For any other command
+//! line, including help and mistakes, it builds and starts `xtask`.
 
 #![allow(clippy::print_stderr)]
 
 use anyhow::{Context, Result};
 use launcher::project::Project;
-use launcher::{run, toolchain};
+use launcher::{env, run, toolchain};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
@@ -15,6 +15,8 @@ fn main() -> ExitCode {
     let result = match words.as_deref() {
         Ok([name]) if name == "run" => run::run(&[]),
         Ok([name, dashes, rest @ ..]) if name == "run" && dashes == "--" => run::run(rest),
+        Ok([name]) if name == "env" => env::run(env::Format::Shell),
+        Ok([name, flag]) if name == "env" && flag == "--json" => env::run(env::Format::Json),
         Ok([name, subcommand, rest @ ..]) if name == "cargo" && !subcommand.starts_with('-') => {
             toolchain::run_cargo(subcommand, rest)
         }

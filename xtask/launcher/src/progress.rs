@@ -3,9 +3,9 @@
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-const INTERVAL: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_secs(30);
 
-/// Runs `work`, and calls `show` from another thread once a minute until it has ended.
+/// Runs `work`, and calls `show` from another thread twice a minute until it has ended.
 pub fn while_running<T>(show: impl Fn() + Send, work: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (_running, ended) = channel::<()>();

@@ -16,8 +16,8 @@ use std::process::{Command, Stdio};
 const BINDINGS: &str = "librocksdb-sys";
 
 /// The variables of that build script. A user may set them too.
-const DIRECTORY_VARIABLE: &str = "ROCKSDB_LIB_DIR";
-const STATIC_VARIABLE: &str = "ROCKSDB_STATIC";
+pub(crate) const DIRECTORY_VARIABLE: &str = "ROCKSDB_LIB_DIR";
+pub(crate) const STATIC_VARIABLE: &str = "ROCKSDB_STATIC";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Linkage {
@@ -32,14 +32,20 @@ pub(crate) fn environment(
     linkage: Linkage,
     libclang: &Environment,
 ) -> Result<Environment> {
-    if std::env::var_os(DIRECTORY_VARIABLE).is_some() {
+    // A directory in the cache comes from `cargo xtask env`, and is not the user's own library. It
+    // may need to be filled again, or have the wrong linkage.
+    let cache = cache::directory(project).join("rocksdb");
+    let inherited = std::env::var_os(DIRECTORY_VARIABLE).map(PathBuf::from);
+    if inherited.is_some_and(|directory| !directory.starts_with(&cache)) {
         return Ok(Vec::new());
     }
-    let (bindings, cache) = (Bindings::of(project)?, cache::directory(project).join("rocksdb"));
-    let (archive, shared) =
-        (source::archive(&cache, &bindings), prebuilt::library(&cache, &bindings));
+
+    let bindings = Bindings::of(project)?;
+    let archive = source::archive(&cache, &bindings);
+    let shared = prebuilt::library(&cache, &bindings);
     let directory_of = |library: &Path| (DIRECTORY_VARIABLE, library.with_file_name("").into());
     let may_share = linkage == Linkage::Any && std::env::var_os(STATIC_VARIABLE).is_none();
+
     // The first choice stays: a change would rebuild every crate that links RocksDB.
     if may_share && (shared.is_file() || !archive.is_file()) {
         match prebuilt::install(&shared, &bindings) {
@@ -47,6 +53,7 @@ pub(crate) fn environment(
             Err(error) => eprintln!("no prebuilt RocksDB: {error:#}"),
         }
     }
+
     source::install(&archive, &bindings, libclang)?;
     Ok(vec![directory_of(&archive), (STATIC_VARIABLE, "1".into())])
 }

@@ -1,28 +1,27 @@
-//! `cargo xtask run`: builds the release binary and starts a single node.
+//! `cargo xtask run`: builds `ottla` in the profile that compiles soonest, and starts a single node.
 
 use crate::project::Project;
 use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, bail};
 use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+
+const PROFILE: &str = "first-run";
 
 const ADMIN_KEY: &str = "ottla.admin.listener";
 const ADMIN_ADDRESS: &str = "127.0.0.1:9644";
 
 pub fn run(node_arguments: &[String]) -> Result<ExitCode> {
     let project = Project::locate()?;
-    let toolchain = Toolchain::prepare(&project)?;
-    let mut build = toolchain.cargo(BuildMode::Real, "build");
-    build.args(["--release", "--package", "broker", "--bin", "ottla"]);
-    if !build.status().context("running cargo build")?.success() {
-        bail!("the build failed");
-    }
-    let binary = project.target.join("release/ottla");
+    let binary = build(&project)?;
+
     // The node prints example commands with its `argv[0]`, so make that relative to the user's
     // directory.
     let here = std::env::current_dir().context("reading the current directory")?;
     let program_name = binary.strip_prefix(&here).unwrap_or(&binary);
+
     // Without a configuration file the node listens on 127.0.0.1:9092 and stores its data in
     // `data`. `exec` lets it receive signals and set the exit code.
     let failure = Command::new(&binary)
@@ -33,6 +32,33 @@ pub fn run(node_arguments: &[String]) -> Result<ExitCode> {
         .args(node_arguments)
         .exec();
     Err(failure).context("starting ottla")
+}
+
+/// Builds the binary, and returns `target/release/ottla`, which the manual puts on the `PATH`.
+fn build(project: &Project) -> Result<PathBuf> {
+    let mut cargo = Toolchain::prepare(project)?.cargo(BuildMode::Real, "build");
+    cargo.args(["--profile", PROFILE, "--package", "broker", "--bin", "ottla"]);
+    if !cargo.status().context("running cargo build")?.success() {
+        bail!("the build failed");
+    }
+
+    let built = project.target.join(PROFILE).join("ottla");
+    let published = project.target.join("release/ottla");
+    replace_with_link(&published, &built)
+        .with_context(|| format!("writing {}", published.display()))?;
+    Ok(published)
+}
+
+/// Replaces `file` with a link to `original`. The former file is not written to: it may be running,
+/// or be a hard link to cargo's own output.
+fn replace_with_link(file: &Path, original: &Path) -> std::io::Result<()> {
+    file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    if file.symlink_metadata().is_ok() {
+        std::fs::remove_file(file)?;
+    }
+
+    // Some file systems, such as a virtual machine's shared folder, have no hard links.
+    std::fs::hard_link(original, file).or_else(|_| std::fs::copy(original, file).map(drop))
 }
 
 /// Turns the admin port on, for the console, unless the user configures it or the port is taken.
@@ -74,10 +100,22 @@ fn configures_admin_port(arguments: &[String], file: &str, variables: &[String])
 
 #[cfg(test)]
 mod tests {
-    use super::{config_file, configures_admin_port};
+    use super::{config_file, configures_admin_port, replace_with_link};
 
     fn words(line: &str) -> Vec<String> {
         line.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn replacing_the_binary_leaves_cargos_outputs_intact() {
+        let target = tempfile::tempdir().unwrap();
+        let published = target.path().join("release/ottla");
+        for name in ["first", "second", "second"] {
+            std::fs::write(target.path().join(name), name).unwrap();
+            replace_with_link(&published, &target.path().join(name)).unwrap();
+            assert_eq!(std::fs::read_to_string(&published).unwrap(), name);
+        }
+        assert_eq!(std::fs::read_to_string(target.path().join("first")).unwrap(), "first");
     }
 
     #[test]

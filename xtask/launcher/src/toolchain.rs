@@ -32,7 +32,7 @@ impl BuildMode {
     /// Cargo's arguments that select every package with code for this mode.
     pub fn packages(self) -> &'static [&'static str] {
         match self {
-            Self::Real => &["--workspace", "--exclude", "sim"],
+            Self::Real => &["--workspace", "--exclude=sim", "--exclude=billing", "--exclude=model"],
             Self::Simulation => &["--package", "sim", "--package", "billing", "--package", "model"],
         }
     }
@@ -66,6 +66,12 @@ impl Toolchain {
     /// A toolchain for a command that builds no Rust code.
     pub fn unprepared(project: &Project) -> Self {
         Self { project: project.clone(), environment: Vec::new() }
+    }
+
+    /// The value of a variable in this toolchain's builds.
+    pub(crate) fn variable(&self, name: &str) -> Option<OsString> {
+        let own = self.environment.iter().find(|(variable, _)| *variable == name);
+        own.map(|(_, value)| value.clone()).or_else(|| std::env::var_os(name))
     }
 
     /// `cargo SUBCOMMAND` in the given mode. Each mode has its own target directory, because a
