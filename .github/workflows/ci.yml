@@ -8,7 +8,8 @@ on:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
+    # Each change of Cargo.lock starts from an empty cache. On two slow cores that takes over an hour.
+    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 150 }}
     env:
       # Incremental state would more than fill the cache.
       CARGO_INCREMENTAL: "0"
@@ -17,6 +18,8 @@ jobs:
         with:
           # The rolling upgrade builds the released commit.
           fetch-depth: 0
+      # Only this release's warnings fail clippy: see LINT_RUST_VERSION in xtask/src/step.rs.
+      - run: rustup toolchain install 1.95 --profile default && rustup default 1.95
       - uses: actions/cache@v4
         with:
           path: |
@@ -37,7 +40,25 @@ jobs:
           path: ~/.cache/ottla-ci/target/sim-failures
           if-no-files-found: ignore
 
-  # The job above repeats the same seeds. This one draws new ones every night.
+  # No test runs on macOS, but its users' editors check every crate.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo check --locked --all-targets --package launcher --package xtask --package bench
+
+  # An advisory appears without a commit, so it fails the night and not somebody's pull request.
+  advisories:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install --locked cargo-deny@0.19.0
+      - run: cargo deny --workspace --locked check advisories
+
+  # The job `test` repeats the same seeds. This one draws new ones every night.
   fresh-seeds:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest

@@ -20,13 +20,22 @@ jobs:
             exit 1
           fi
 
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install --locked cargo-deny@0.19.0
+      - run: cargo deny --workspace --locked check advisories
+
   packages:
-    needs: version
+    needs: [version, advisories]
     runs-on: ubuntu-latest
     # The binary needs the glibc that it was linked with, or a newer one. This image has 2.35, and a
     # GCC with the C++20 that RocksDB needs.
     container: ubuntu:22.04
-    timeout-minutes: 150
+    # The profile-guided build is two optimised builds of up to 130 CPU minutes, and ends on one core.
+    timeout-minutes: 330
     env:
       DEBIAN_FRONTEND: noninteractive
       OTTLA_COMMIT: ${{ github.sha }}
@@ -37,11 +46,12 @@ jobs:
       - name: Install the build's prerequisites
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends build-essential libclang-dev git ca-certificates curl procps
+          apt-get install -y --no-install-recommends build-essential libclang-dev git ca-certificates curl procps \
+            python3 python3-venv openjdk-17-jdk-headless maven
           curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --component llvm-tools
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
       - uses: actions/checkout@v4
-      - run: cargo xtask dist
+      - run: cargo xtask dist --complete
       - run: 'cargo xtask test "install: packages"'
         env:
           OTTLA_PACKAGED: target/pgo/ottla
@@ -57,7 +67,8 @@ jobs:
     # Nothing is pushed unless the packages work.
     needs: packages
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    # It repeats the profile-guided build, against the image's glibc.
+    timeout-minutes: 330
     permissions:
       contents: read
       packages: write

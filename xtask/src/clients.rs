@@ -318,11 +318,14 @@ fn rdkafka_build(project: &Project) -> std::result::Result<(Command, PathBuf), S
     Ok((build, target.join("debug").join(RDKAFKA_PROGRAM)))
 }
 
-/// Whether kcat is available. Except with `--quick`, installs it if that needs no password.
+/// Whether kcat is available. `--ci` and `--full` install it if that needs no password: a
+/// user's first test must not change the system.
 fn has_kcat(context: &mut StepContext<'_>) -> bool {
-    if installed("kcat") || context.level == Level::Quick || !installed("apt-get") {
+    let may_install = matches!(context.level, Level::Ci | Level::Full) && installed("apt-get");
+    if installed("kcat") || !may_install {
         return installed("kcat");
     }
+
     // Only CI may use sudo: a developer has not agreed to that.
     let attempts = if std::env::var_os("CI").is_some() { 2 } else { 1 };
     let mut apt = |arguments: &str| {

@@ -8,7 +8,7 @@ pub(crate) mod fixtures;
 mod notices;
 pub(crate) mod pgo;
 
-use crate::project::{Missing, Project, installed};
+use crate::project::{Missing, Project, installed, require};
 use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
@@ -17,6 +17,9 @@ use std::time::UNIX_EPOCH;
 
 /// The build-time variable that overrides the commit in `ottla --version`.
 const COMMIT_VARIABLE: &str = "OTTLA_COMMIT";
+
+/// The program whose absence leaves the Debian package out.
+const DEBIAN_TOOL: &str = "dpkg-shlibdeps";
 
 /// The binary to package.
 #[derive(Debug)]
@@ -47,21 +50,33 @@ impl Packages {
     }
 }
 
-pub(crate) fn run(ottla: Option<PathBuf>, no_pgo: bool) -> Result<ExitCode> {
+pub(crate) fn run(ottla: Option<PathBuf>, no_pgo: bool, complete: bool) -> Result<ExitCode> {
     let project = Project::locate()?;
+    // A missing tool is reported before the hours of the build.
+    if complete {
+        require_packaging_tools(&project).context("--complete needs the tools of every package")?;
+    }
+
     let binary = match ottla {
         Some(file) => file.canonicalize().with_context(|| format!("--ottla {}", file.display()))?,
         None if no_pgo => build_plain(&project, &Toolchain::prepare_static(&project)?)?,
         None => pgo::build(&project, &Toolchain::prepare_static(&project)?)?,
     };
+
     let packages = build(&project, binary, &project.target.join("dist"))?;
     if packages.debian.is_none() {
-        eprintln!("no Debian package: it needs dpkg-shlibdeps (apt-get install dpkg-dev)");
+        eprintln!("no Debian package: it needs {DEBIAN_TOOL} (apt-get install dpkg-dev)");
     }
     for path in packages.files().chain([&packages.checksums]) {
         println!("{}", path.display());
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Fails if [`build`] would leave a package out.
+fn require_packaging_tools(project: &Project) -> Result<()> {
+    require(&[DEBIAN_TOOL])?;
+    fixtures::require_languages(project)
 }
 
 /// `cargo xtask notices`, for the container image.
@@ -143,7 +158,7 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
     tar.current_dir(&staging).args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner"]);
     output(tar.arg(format!("--mtime=@{}", release.time)).arg("-czf").arg(&tarball).arg(&name))?;
 
-    let debian = installed("dpkg-shlibdeps")
+    let debian = installed(DEBIAN_TOOL)
         .then(|| debian::build(project, &release, &notices, &staging, directory))
         .transpose()?;
 

@@ -14,9 +14,9 @@ pub(crate) fn run() -> Result<ExitCode> {
         command
     };
     let mut real = fix(BuildMode::Real);
-    real.args(["--workspace", "--exclude", "sim"]);
+    real.args(BuildMode::Real.packages());
     let mut simulation = fix(BuildMode::Simulation);
-    simulation.args(["--package", "sim"]);
+    simulation.args(BuildMode::Simulation.packages());
     let mut format = Command::new(env!("CARGO"));
     format.current_dir(&project.root).args(["fmt", "--all"]);
     for mut command in [real, simulation, format] {

@@ -24,6 +24,7 @@ mod import;
 mod jepsen;
 mod kafka;
 mod layers;
+mod licences;
 mod lint;
 mod manual;
 mod maven;
@@ -51,27 +52,33 @@ mod watchdog;
 
 use anyhow::Result;
 use clap::Parser;
-use launcher::{project, python, run, toolchain};
+use launcher::{env, project, python, run, toolchain};
 use std::{path::PathBuf, process::ExitCode};
 
 /// Ottla's developer commands.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask", args_override_self = true)]
 enum Command {
-    /// Build in release mode, and start a node on 127.0.0.1:9092 with its data in ./data and its
+    /// Build Ottla for trying it out, and start a node on 127.0.0.1:9092 with its data in ./data and its
     /// console on port 9644.
     Run {
         /// Arguments of `ottla start`, for example: -- --set key=value
         #[arg(last = true)]
         args: Vec<String>,
     },
-    /// Run the CI steps: a sample of every kind of test.
+    /// Check that Ottla works: the tests, real clients on a real cluster, and simulated faults.
     Test(test::Options),
     /// Run cargo with the cached RocksDB, for example: cargo xtask cargo test -p store
     Cargo {
         subcommand: String,
         #[arg(allow_hyphen_values = true)]
         args: Vec<String>,
+    },
+    /// Print the variables that give plain cargo the cached RocksDB: eval "$(cargo xtask env)"
+    Env {
+        /// Print a JSON object, for rust-analyzer's setting cargo.extraEnv.
+        #[arg(long)]
+        json: bool,
     },
     /// Benchmark a single node and the machine's own limits, or a group of benchmarks.
     Bench(bench::Options),
@@ -95,6 +102,9 @@ enum Command {
         /// Package the plain production build, without profile-guided optimisation.
         #[arg(long, conflicts_with = "ottla")]
         no_pgo: bool,
+        /// Fail, instead of leaving a package out, if its tools are missing.
+        #[arg(long)]
+        complete: bool,
     },
     /// Build target/pgo/ottla as it is packaged: with fat LTO, and a profile from a training run.
     Pgo,
@@ -120,13 +130,15 @@ fn dispatch(command: Command) -> Result<ExitCode> {
         Command::Run { args } => run::run(&args),
         Command::Test(options) => test::run(&options),
         Command::Cargo { subcommand, args } => toolchain::run_cargo(&subcommand, &args),
+        Command::Env { json: false } => env::run(env::Format::Shell),
+        Command::Env { json: true } => env::run(env::Format::Json),
         Command::Bench(options) => bench::run(&options),
         Command::FailureDetection(options) => failure_detection::run(&options),
         Command::Sim(options) => sim::run(options),
         Command::Jepsen(_) => jepsen::execute(&arguments(), None).map(ExitCode::from),
         Command::JepsenRun(options) => jepsen::run::run(&options),
         Command::Soak(options) => soak::run(options),
-        Command::Dist { ottla, no_pgo } => dist::run(ottla, no_pgo),
+        Command::Dist { ottla, no_pgo, complete } => dist::run(ottla, no_pgo, complete),
         Command::Fuzz(options) => fuzz::run(&options),
         Command::Pgo => dist::pgo::run(),
         Command::Notices => dist::print_notices(),

@@ -171,8 +171,8 @@ fn print_report(campaign: &Campaign, report: &Report) {
 /// A step of `cargo xtask test`: runs the swarm.
 pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
-        Level::Quick => 1..=5,
-        Level::Standard => 1..=30,
+        Level::Quick | Level::Standard => 1..=5,
+        Level::Ci => 1..=30,
         Level::Full => 1..=1000,
     };
     check(stage, seeds, None)
@@ -181,8 +181,8 @@ pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
 /// A step of `cargo xtask test`: runs the client library against a node that crashes repeatedly.
 pub(crate) fn check_client_library(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
-        Level::Quick => 1..=5,
-        Level::Standard => 1..=30,
+        Level::Quick | Level::Standard => 1..=5,
+        Level::Ci => 1..=30,
         Level::Full => 1..=200,
     };
     check(stage, seeds, Some(CLIENT_LIBRARY))
@@ -191,8 +191,8 @@ pub(crate) fn check_client_library(stage: &mut StepContext<'_>) -> Result<Outcom
 /// A step of `cargo xtask test`: each seed runs the scenario of transactions that it selects.
 pub(crate) fn check_transactions(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
-        Level::Quick => 1..=2,
-        Level::Standard => 1..=20,
+        Level::Quick | Level::Standard => 1..=2,
+        Level::Ci => 1..=20,
         Level::Full => 1..=300,
     };
     check(stage, seeds, Some(TRANSACTIONS))
@@ -204,7 +204,7 @@ pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome>
     let bugs = planted_bugs::list(stage.project)?;
     let names = match stage.level {
         Level::Full => bugs.iter().map(|bug| bug.name.as_str()).collect(),
-        Level::Quick | Level::Standard => planted_bugs::QUICK_BUGS.to_vec(),
+        Level::Quick | Level::Standard | Level::Ci => planted_bugs::QUICK_BUGS.to_vec(),
     };
     let mut undetected = Vec::new();
     for &name in &names {

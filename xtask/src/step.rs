@@ -19,21 +19,27 @@ const FORMER_NAMES: [(&str, &str); 4] = [
     ("jepsen: slice", "kill -9 in a cluster"),
 ];
 
-/// How much `cargo xtask test` runs. Each level includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The Rust release whose warnings fail the clippy steps. A later one brings new lints, which must
+/// not fail an unchanged checkout. The hosted workflow installs this release.
+const LINT_RUST_VERSION: &str = "1.95";
+
+/// Selects the steps of `cargo xtask test`, and their numbers of seeds and faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Level {
     /// `--quick`: for the inner loop.
     Quick,
-    /// No flag: a sample of every kind of test, for CI.
+    /// No flag: for a user who wants to know that Ottla works.
     Standard,
+    /// `--ci`: the steps that CI runs after those of `Standard`.
+    Ci,
     /// `--full`: everything.
     Full,
 }
 
 pub(crate) struct Step {
     pub(crate) name: &'static str,
-    /// The lowest level that runs the step.
-    pub(crate) level: Level,
+    /// The levels that run the step. `Full` runs every step, and is not listed.
+    pub(crate) levels: &'static [Level],
     pub(crate) run: fn(&mut StepContext<'_>) -> Result<Outcome>,
 }
 
@@ -93,12 +99,39 @@ impl StepContext<'_> {
     pub(crate) fn clippy(&self, mode: BuildMode, arguments: &[&str]) -> Command {
         let mut command = self.cargo(mode, "clippy");
         command.arg("--all-targets").args(arguments);
-        command.args(mode.packages()).args(["--", "-D", "warnings"]);
+        command.args(mode.packages()).arg("--");
+
+        command.args(if self.has_lint_rust() {
+            ["-D", "warnings"]
+        } else {
+            ["--cap-lints", "warn"]
+        });
         if mode == BuildMode::Simulation {
             // In the simulator tokio's `Instant` is the standard one, which madsim intercepts.
             command.args(["-A", "clippy::disallowed_methods"]);
         }
         command
+    }
+
+    /// Runs clippy. With another Rust than [`LINT_RUST_VERSION`], a warning only skips the step.
+    pub(crate) fn check_lints(&mut self, mode: BuildMode) -> Result<Outcome> {
+        self.build(&mut self.clippy(mode, &[]))?;
+
+        let has_warnings = self.log.text()?.lines().any(|line| line.starts_with("warning: "));
+        if has_warnings && !self.has_lint_rust() {
+            return Ok(Outcome::Skipped(format!(
+                "only the warnings of Rust {LINT_RUST_VERSION} count; this Rust's are in {}",
+                self.log.path().display()
+            )));
+        }
+        Ok(Outcome::Passed(String::new()))
+    }
+
+    /// Whether the toolchain is [`LINT_RUST_VERSION`]. Cargo has the version of its Rust.
+    fn has_lint_rust(&self) -> bool {
+        let version = self.cargo(BuildMode::Real, "version").output();
+        let expected = format!("cargo {LINT_RUST_VERSION}.");
+        version.is_ok_and(|printed| printed.stdout.starts_with(expected.as_bytes()))
     }
 
     /// Runs a build or a download, which must succeed. It has no time limit while it works.

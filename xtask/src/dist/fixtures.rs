@@ -18,6 +18,12 @@ fn sources(project: &Project, language: &str) -> PathBuf {
     project.root.join("broker/testkit/fixtures").join(language)
 }
 
+/// Fails with `Missing` if the wheel or the jar cannot be built.
+pub(super) fn require_languages(project: &Project) -> Result<()> {
+    python::environment(project, "wheel", WHEEL)?;
+    maven(project, &project.root).map(drop)
+}
+
 pub(crate) fn rust_crate(project: &Project, directory: &Path) -> Result<PathBuf> {
     let Scratch(target) = &Scratch::create()?;
     let mut package = Command::new(env!("CARGO"));
