@@ -60,10 +60,13 @@ groups:
           description: "They refuse writes with acks=all. `ottla topic explain TOPIC` names the missing replicas."
           runbook: docs/operate/troubleshoot.md
 
+      # After an outage, the election precedes the first scrape, so there is no increase to see.
       - alert: OttlaUncleanLeaderElection
         expr: >-
           sum by (cluster)
-          (increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="ottla"}[15m])) > 0
+          (increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="ottla"}[15m]) > 0
+          or (kafka_controller_controllerstats_uncleanleaderelections_total{job="ottla"} > 0
+          and time() - process_start_time_seconds{job="ottla"} < 900))
         labels:
           severity: critical
         annotations:

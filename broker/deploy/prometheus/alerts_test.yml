@@ -115,6 +115,22 @@ tests:
           - { labels: '{alertname="OttlaLogDirectoryFull"}', value: 1 }
           - { labels: '{alertname="OttlaUnreadableRecords"}', value: 1 }
 
+  - name: a lossy election before the first scrape after an outage fires for 15 minutes
+    interval: 15s
+    input_series:
+      - series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="ottla", cluster="c", instance="n1"}'
+        values: 0 stale _x118 4x100
+      - series: 'process_start_time_seconds{job="ottla", cluster="c", instance="n1"}'
+        values: 0 stale _x118 1795x100
+    promql_expr_test:
+      - eval_time: 31m
+        expr: count(ALERTS{alertstate="firing", alertname="OttlaUncleanLeaderElection"})
+        exp_samples:
+          - { labels: '{}', value: 1 }
+      - eval_time: 46m
+        expr: count(ALERTS{alertstate="firing", alertname="OttlaUncleanLeaderElection"})
+        exp_samples: []
+
   - name: each warning fires on its fault
     interval: 15s
     input_series:
