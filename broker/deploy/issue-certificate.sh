@@ -71,6 +71,7 @@ if [ ! -e "$directory/ca.crt" ] && [ ! -e "$directory/ca.key" ]; then
     request -x509 -extensions authority -days "$AUTHORITY_DAYS" -subj "/CN=Ottla authority" \
         -keyout "$directory/ca.key" -out "$directory/ca.crt"
     chmod 644 "$directory/ca.crt"
+    echo "$directory/ca.crt: a new certificate authority, which nodes and clients must trust" >&2
 fi
 if [ ! -r "$directory/ca.crt" ] || [ ! -r "$directory/ca.key" ]; then
     fail "cannot read both ca.crt and ca.key in $directory"
