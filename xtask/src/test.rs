@@ -77,7 +77,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let steps = options.steps()?;
 
     let project = Project::locate()?;
-    let logs = project.target.join("xtask-logs");
+    // CI runs some steps at both of its levels, and needs the logs of both.
+    let logs = project.target.join(if options.ci { "xtask-logs/ci" } else { "xtask-logs" });
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
     let toolchain = if steps.iter().any(|step| step.needs_static_rocksdb()) {
         Toolchain::prepare_static(&project)?

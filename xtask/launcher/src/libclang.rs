@@ -16,8 +16,10 @@ pub(crate) const ARGUMENTS_VARIABLE: &str = "BINDGEN_EXTRA_CLANG_ARGS";
 
 /// The environment variables that point bindgen to libclang and to the compiler's built-in headers.
 pub(crate) fn environment(project: &Project) -> Result<Environment> {
-    // After `cargo clean`, a shell with `cargo xtask env` still names the removed wheel.
-    if std::env::var_os(PATH_VARIABLE).is_some_and(|path| Path::new(&path).exists()) {
+    // A path in the target directory comes from `cargo xtask env`, and `cargo clean` may have
+    // removed its wheel.
+    let inherited = std::env::var_os(PATH_VARIABLE).map(PathBuf::from);
+    if inherited.is_some_and(|path| path.exists() || !path.starts_with(&project.target)) {
         return Ok(Vec::new());
     }
 
