@@ -3,6 +3,7 @@
  *   FAULTS_CONTROL   a file with one `struct control`, through which the nemesis starts and ends faults
  *   FAULTS_DISK      the canonical path of the directory whose files the disk faults affect
  *   FAULTS_DURABLE   optional: the directory for the durable image of FAULTS_DISK; see durable_image.c
+ *   FAULTS_MTIMES    optional: if set, recent modification times follow the shifted clock too
  *
  * Only calls through the C library are affected. Rust's standard library, RocksDB and the JVM make all of
  * their writes, syncs and clock reads that way. */
@@ -39,6 +40,9 @@ enum { STALL_POLL_MICROSECONDS = 10000 };
 /* An absolute deadline after September 2001 is on the wall clock: no monotonic clock has run for 31 years. */
 static const time_t WALL_CLOCK_SECONDS_MIN = 1000000000;
 
+/* A modification time at most this far from the real clock comes from the kernel, and not from a program. */
+static const time_t KERNEL_MTIME_SECONDS_MAX = 3600;
+
 /* The position of a write that has none of its own. */
 static const off64_t AT_CURSOR = -1;
 
@@ -46,7 +50,7 @@ static const off64_t AT_CURSOR = -1;
 static struct control no_faults;
 static struct control *control = &no_faults;
 static const char *disk;
-static bool keeps_image;
+static bool keeps_image, shifts_mtimes;
 
 /* Declares `next`, the C library's function of this name. */
 #define NEXT(name)                 \
@@ -64,6 +68,7 @@ __attribute__((constructor)) static void attach(void) {
     control = shared;
     if (durable) image_open(durable, disk);
     keeps_image = durable != NULL;
+    shifts_mtimes = getenv("FAULTS_MTIMES") != NULL;
 }
 
 /* The wall clock. Monotonic clocks never jump. */
@@ -108,6 +113,18 @@ int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mutex, co
     if (!next) next = (__typeof__(next))dlsym(RTLD_NEXT, "pthread_cond_timedwait");
     struct timespec real = real_deadline(*deadline);
     return next(condition, mutex, &real);
+}
+
+/* The kernel stamps a file with the real clock, so a new file would seem as old as the offset. */
+int statx(int directory, const char *restrict path, int flags, unsigned mask, struct statx *restrict file) {
+    NEXT(statx);
+    int result = next(directory, path, flags, mask, file);
+    if (result != 0 || !shifts_mtimes) return result;
+
+    time_t offset = control->clock_offset_s;
+    time_t age = time(NULL) - offset - file->stx_mtime.tv_sec;
+    if (labs(age) <= KERNEL_MTIME_SECONDS_MAX) file->stx_mtime.tv_sec += offset;
+    return 0;
 }
 
 /* The disk. */

@@ -71,7 +71,7 @@ pub(super) fn tests_ten_years_ahead(context: &mut StepContext<'_>) -> Result<Out
     clock.set(Setting::ClockOffsetSeconds, TEN_YEARS_SECONDS)?;
 
     // As a runner, `env` loads the library into the test programs, and not into cargo.
-    let mut runner = vec!["env".into()];
+    let mut runner = vec!["env".into(), "FAULTS_MTIMES=1".into()];
     runner.extend(clock.environment.iter().map(|setting| setting.to_string_lossy()));
     let runner = format!("target.'cfg(unix)'.runner={}", serde_json::to_string(&runner)?);
 
