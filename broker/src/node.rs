@@ -343,7 +343,6 @@ impl Node {
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
             broker.controller.clone(),
-            Arc::clone(&broker.env.clock),
             incarnation_id,
             known_voters,
         );

@@ -33,7 +33,7 @@ use client::{
 use futures_util::future::BoxFuture;
 use metadata::{ClusterImage, DecideContext, Decision, Settings, generation::LogReports};
 use protocol::{
-    BrokerEpoch, BrokerId, ErrorCode,
+    BrokerEpoch, BrokerId, ErrorCode, Timestamp,
     api::{
         allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
         alter_partition::{AlterPartitionRequest, AlterPartitionResponse},
@@ -52,6 +52,7 @@ use tokio::{
 use crate::{
     BrokerAccess, Error, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
     auto_balancer::Balancing,
+    cluster_clock::{ClusterClock, MajorityClock},
     decision_counts::DecisionCounter,
     disaster_recovery::generation::guard::GenerationGuard,
     events::EventLog,
@@ -157,7 +158,7 @@ pub struct ControllerEnv {
     pub net: Arc<dyn Net>,
     /// Connects to brokers.
     pub brokers: BrokerAccess,
-    /// The wall clock, for informational timestamps and the expiry of delegation tokens.
+    /// The wall clock, for informational timestamps and this node's vote on the majority's time.
     pub clock: Arc<dyn Clock>,
     /// Generates topic ids.
     pub entropy: Arc<dyn Entropy>,
@@ -180,6 +181,7 @@ pub struct Controller {
     decision_counter: Arc<DecisionCounter>,
     proposer: Proposer,
     polls: MetadataPolls,
+    clock: MajorityClock,
     voter_changes: Arc<VoterChanges>,
     broker_reports: Arc<Mutex<BrokerReports>>,
     generation_guard: Arc<GenerationGuard>,
@@ -245,6 +247,12 @@ impl Controller {
     #[must_use]
     pub fn image(&self) -> Arc<ClusterImage> {
         self.published.current().image.clone()
+    }
+
+    /// The node's clock for expiry, which its broker role shares.
+    #[must_use]
+    pub fn clock(&self) -> Arc<ClusterClock> {
+        self.clock.own.clone()
     }
 
     /// The latencies of Raft commits and of the store's syncs.
@@ -409,6 +417,7 @@ impl Controller {
         }
         if self.image().brokers().get(request.broker_id).is_some() {
             self.sessions.lock().liveness.record_contact(request.broker_id, Instant::now());
+            self.clock.votes.lock().record(request.broker_id, request.steady_time, Instant::now());
         }
         // A broker of another quorum must learn that before its heartbeats get it unfenced here.
         let is_voter = |key: &VoterKey| voters.contains(key);
@@ -428,6 +437,14 @@ impl Controller {
                  was restored from a snapshot, stop it and run `ottla recover`"
             );
         }
+
+        response.compares_clocks = true;
+        if request.steady_time >= Timestamp(0)
+            && let Some(time) = self.clock.majority_time()
+        {
+            response.majority_time = time;
+        }
+
         response.voters = voters;
         if self.quorum.have_members_changed() {
             response.current_voters = self.quorum.voter_members();
@@ -495,10 +512,21 @@ impl Controller {
     /// Handles RaftAppend, Raft's AppendEntries.
     pub fn raft_append(&self, request: RaftAppendRequest) -> BoxFuture<'_, RaftAppendResponse> {
         Box::pin(async move {
-            match self.check_generation(&request.cluster_id, request.generation) {
-                Ok(()) => self.quorum.append(request).await,
-                Err(error_code) => RaftAppendResponse { error_code, ..Default::default() },
+            if let Err(error_code) = self.check_generation(&request.cluster_id, request.generation)
+            {
+                return RaftAppendResponse { error_code, ..Default::default() };
             }
+
+            let majority_time = request.majority_time;
+            let received_at = Instant::now();
+            let mut response = self.quorum.append(request).await;
+
+            let is_from_leader = response.error_code.is_none() && response.higher.is_none();
+            if is_from_leader {
+                self.clock.own.follow(majority_time, received_at);
+                response.steady_time = self.clock.own.steady_time();
+            }
+            response
         })
     }
 

@@ -3,6 +3,7 @@
 mod auto_balancer;
 pub mod blocking;
 mod broker_access;
+pub mod cluster_clock;
 mod controller;
 mod decision_counts;
 mod deprecated;

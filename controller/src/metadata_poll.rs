@@ -49,6 +49,8 @@ protocol::api! {
         /// The latest metadata that the broker has applied in this quorum generation, also before its
         /// last restart.
         position: Option<HistoryPosition> { 0.., tag 1 },
+        /// The broker's vote on the majority's time; -1 if not provided.
+        steady_time: Timestamp { 0.., tag 10560 },
     }
 
     /// The metadata that the broker lacks. Empty if the wait timed out.
@@ -81,6 +83,11 @@ protocol::api! {
         generation: QuorumGeneration { 0.., tag 10150 },
         /// Whether the responder lacks metadata up to the request's `position`. It then sends none.
         lacks_position: bool { 0.., tag 10410 },
+        /// Whether the responder knows `steady_time` and `majority_time`.
+        compares_clocks: bool { 0.., tag 10560 },
+        /// The time that a majority of the nodes has reached. -1 from a standby, while too few nodes
+        /// have voted, and if the request has no `steady_time`.
+        majority_time: Timestamp { 0.., tag 10561 },
     }
 
     struct MetadataPollEntry {

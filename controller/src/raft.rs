@@ -75,7 +75,9 @@ pub(crate) use self::{
     stored::Position,
     type_config::{Outcome, Proposal, Stamp},
 };
-use crate::{Error, Observer, blocking, events::EventLog, published::Published};
+use crate::{
+    Error, Observer, blocking, cluster_clock::ClockVotes, events::EventLog, published::Published,
+};
 
 /// The configuration of the quorum.
 #[derive(Clone, Debug)]
@@ -104,6 +106,7 @@ pub(crate) struct QuorumParts {
     pub published: Arc<Published>,
     pub events: Arc<EventLog>,
     pub observer: Arc<dyn Observer>,
+    pub clock_votes: Arc<Mutex<ClockVotes>>,
 }
 
 /// How long a snapshot may take to be built and stored.
@@ -202,7 +205,7 @@ impl Quorum {
     /// # Errors
     /// The store cannot be read, or the settings are inconsistent.
     pub(crate) async fn start(config: QuorumConfig, parts: QuorumParts) -> Result<Self, Error> {
-        let QuorumParts { store, net, published, events, observer } = parts;
+        let QuorumParts { store, net, published, events, observer, clock_votes } = parts;
         let raft_config = raft_config(&config)?;
         let (fault_handler, latencies) =
             (Arc::<FaultHandler>::default(), Arc::<Mutex<Latencies>>::default());
@@ -241,6 +244,7 @@ impl Quorum {
             listed: Arc::new(config.listed.clone()),
             moved: Arc::default(),
             published: published.clone(),
+            clock_votes,
             election_timeout: config.election_timeout,
             metrics: Arc::default(),
         };

@@ -4,18 +4,19 @@
 
 use std::{sync::Arc, time::Duration};
 
-use client::env::Clock;
 use metadata::EXPIRED_TOKENS_PER_ROUND_MAX;
 use tokio::time::sleep;
 
-use crate::{published::Published, quorum_loop::Proposer, raft::Quorum};
+use crate::{
+    cluster_clock::MajorityClock, published::Published, quorum_loop::Proposer, raft::Quorum,
+};
 
 /// The task that deletes expired tokens while this node is the active controller.
 pub(crate) struct TokenExpiry {
     pub quorum: Arc<Quorum>,
     pub published: Arc<Published>,
     pub proposer: Proposer,
-    pub clock: Arc<dyn Clock>,
+    pub clock: MajorityClock,
     pub interval: Duration,
 }
 
@@ -34,7 +35,7 @@ impl TokenExpiry {
         if !has_tokens || self.quorum.leading_term().is_none() {
             return 0;
         }
-        let now = self.clock.now();
+        let now = self.clock.expiry_time();
         let deleted =
             self.proposer.submit(move |image, _| image.remove_expired_delegation_tokens(now));
         // On an error, leadership was lost, and the new active controller takes over.

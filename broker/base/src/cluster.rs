@@ -3,7 +3,6 @@
 mod active_controller;
 mod applied_position;
 mod broker_channel;
-mod clock_check;
 mod controller_channel;
 mod controller_net;
 mod controller_search;

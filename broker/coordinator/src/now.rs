@@ -9,6 +9,9 @@ use protocol::Timestamp;
 pub struct Now {
     /// Monotonic time since an arbitrary origin, for session and rebalance timeouts.
     pub elapsed: Duration,
-    /// Wall-clock time, for record timestamps and offset expiration.
+    /// Wall-clock time, for the timestamps in records.
     pub timestamp: Timestamp,
+    /// The wall-clock time by which offsets, transactional ids and loaded transactions expire. It is
+    /// earlier than `timestamp` if the node's clock is ahead of the other nodes'.
+    pub expiry_time: Timestamp,
 }

@@ -136,7 +136,8 @@ impl Scenario {
     }
 
     pub(crate) fn with_config(config: GroupConfig) -> Self {
-        let now = Now { elapsed: Duration::from_secs(100), timestamp: Timestamp(1_000_000) };
+        let timestamp = Timestamp(1_000_000);
+        let now = Now { elapsed: Duration::from_secs(100), timestamp, expiry_time: timestamp };
         let mut groups = Groups::new(config);
         groups.on_loaded(now);
         Self {
@@ -228,8 +229,11 @@ impl Scenario {
 
     fn set_clock(&mut self, elapsed: Duration) {
         let passed = elapsed - self.now.elapsed;
-        let timestamp = self.now.timestamp.0 + i64::try_from(passed.as_millis()).unwrap();
-        self.now = Now { elapsed, timestamp: Timestamp(timestamp) };
+        let passed_ms = i64::try_from(passed.as_millis()).unwrap();
+
+        self.now.elapsed = elapsed;
+        self.now.timestamp.0 += passed_ms;
+        self.now.expiry_time.0 += passed_ms;
     }
 
     /// Loads the groups as a new coordinator would, from the latest record of each key.

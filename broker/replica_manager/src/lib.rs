@@ -152,7 +152,8 @@ impl ReplicaManager {
         shutdown: &Shutdown,
     ) -> Vec<JoinHandle<()>> {
         let Self { config, cluster, partitions, supervisor, .. } = self;
-        let mut tasks = vec![log_cleaner::start(dynamic, env, partitions, metrics, shutdown)];
+        let mut tasks =
+            vec![log_cleaner::start(dynamic, env, &cluster.clock, partitions, metrics, shutdown)];
         tasks.extend([
             self.alter_partition.start(supervisor, config, cluster, &self.log_dirs.signals),
             tokio::spawn(Arc::clone(&self.fetchers).join_at_shutdown()),

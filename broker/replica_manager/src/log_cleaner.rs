@@ -14,7 +14,8 @@ use base::{
         log::{error, info, warn},
     },
 };
-use client::env::{Clock, Entropy};
+use client::env::Entropy;
+use controller::cluster_clock::ClusterClock;
 use protocol::sync::Mutex;
 use storage::LogToClean;
 use tokio::{
@@ -36,6 +37,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(1);
 pub(crate) fn start(
     dynamic: &Arc<DynamicConfig>,
     env: &Env,
+    clock: &Arc<ClusterClock>,
     partitions: &Arc<Partitions>,
     metrics: &Arc<Metrics>,
     shutdown: &Shutdown,
@@ -43,7 +45,7 @@ pub(crate) fn start(
     let first = LogCleaner {
         index: 0,
         dynamic: Arc::clone(dynamic),
-        clock: Arc::clone(&env.clock),
+        clock: Arc::clone(clock),
         entropy: Arc::clone(&env.entropy),
         partitions: Arc::clone(partitions),
         metrics: Arc::clone(metrics),
@@ -77,7 +79,7 @@ pub(crate) fn start(
 struct LogCleaner {
     index: usize,
     dynamic: Arc<DynamicConfig>,
-    clock: Arc<dyn Clock>,
+    clock: Arc<ClusterClock>,
     entropy: Arc<dyn Entropy>,
     partitions: Arc<Partitions>,
     metrics: Arc<Metrics>,
@@ -115,7 +117,7 @@ impl LogCleaner {
             {
                 continue;
             }
-            let Some(log) = partition.log_to_clean(self.clock.now()).await else {
+            let Some(log) = partition.log_to_clean(self.clock.expiry_time()).await else {
                 continue;
             };
             let ratio = log.dirty_ratio();
@@ -140,7 +142,7 @@ impl LogCleaner {
             if self.shutdown.is_requested() {
                 return;
             }
-            cleaning = partition.clean_step(cleaner, self.clock.now()).await;
+            cleaning = partition.clean_step(cleaner, self.clock.stamp_time()).await;
         }
         match cleaning {
             CleaningStep::Failed => {

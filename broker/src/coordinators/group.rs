@@ -58,6 +58,7 @@ impl GroupCoordinator {
         share_coordinator: Arc<ShareCoordinator>,
     ) -> Self {
         let active_controller = Arc::clone(&cluster.active_controller);
+        let clock = Arc::clone(&cluster.clock);
         let share_state = Arc::new(ShareStateSender { cluster, coordinator: share_coordinator });
         let (topics, rebalances) = (Arc::default(), Arc::default());
         let configs = KnownGroupConfigs { node: Arc::clone(config), image: Arc::default() };
@@ -70,7 +71,7 @@ impl GroupCoordinator {
             rebalances: Arc::clone(&rebalances),
         };
         let context = ShardContext {
-            clock: Arc::clone(&env.clock),
+            clock,
             active_controller,
             broker_session_timeout: config.broker_session_timeout,
             serves_without_quorum: true,

@@ -46,7 +46,7 @@ impl ShareCoordinator {
     /// `env` has the network for connections to other brokers.
     pub(crate) fn new(config: &BrokerConfig, env: &Env, cluster: Arc<ClusterView>) -> Self {
         let context = ShardContext {
-            clock: Arc::clone(&env.clock),
+            clock: Arc::clone(&cluster.clock),
             active_controller: Arc::clone(&cluster.active_controller),
             broker_session_timeout: config.broker_session_timeout,
             serves_without_quorum: true,

@@ -92,7 +92,7 @@ impl TransactionCoordinator {
             outcomes: Arc::clone(&outcomes),
         };
         let context = ShardContext {
-            clock: Arc::clone(&env.clock),
+            clock: Arc::clone(&cluster.clock),
             active_controller: Arc::clone(&cluster.active_controller),
             broker_session_timeout: config.broker_session_timeout,
             serves_without_quorum: false,

@@ -12,7 +12,9 @@ use base::{
     runtime::{Env, ShutdownPhases, Supervisor},
     security::{Audit, Authenticator, NodeTls, TokenSigner, quota::QuotaManager},
 };
-use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
+use controller::{
+    Controller, ControllerConfig, ControllerEnv, VoterEndpoint, cluster_clock::ClusterClock,
+};
 use metadata::Settings;
 use replica_manager::{ReplicaManager, log_dirs::LogManager};
 use tiering::ObjectStore;
@@ -51,7 +53,12 @@ pub(super) fn assemble(
     let inter_broker_env = Env { net: Arc::clone(&peers.brokers), ..env.clone() };
     let shutdown = ShutdownPhases::default();
 
-    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&peers.controllers), cluster_id));
+    let clock = match &controller {
+        Some(controller) => controller.clock(),
+        None => Arc::new(ClusterClock::new(Arc::clone(&env.clock))),
+    };
+    let cluster =
+        Arc::new(ClusterView::new(&config, Arc::clone(&peers.controllers), clock, cluster_id));
     let supervisor = supervisor(&config, &shutdown);
     let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));

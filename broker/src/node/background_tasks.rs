@@ -124,7 +124,8 @@ pub(super) fn start(
             on_dir(config.high_watermark_checkpoint_interval, checkpoint_high_watermarks),
             on_dir(FREE_SPACE_CHECK_INTERVAL, |_, dir| dir.check_disk_space()),
             on_dir(SET_ASIDE_CHECK_INTERVAL, |broker, dir| {
-                dir.check_set_aside(broker.replicas.set_aside_retention(), broker.env.clock.now())
+                let expiry_time = broker.cluster.clock.expiry_time();
+                dir.check_set_aside(broker.replicas.set_aside_retention(), expiry_time)
             }),
         ]);
         let (position, path) = (Arc::clone(&broker.cluster.position), dir.path().to_owned());
@@ -175,7 +176,8 @@ fn blocking(
 async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
     for partition in broker.replicas.partitions.all() {
         if Arc::ptr_eq(partition.log_dir(), &dir) {
-            partition.delete_old_segments(broker.env.clock.now()).await;
+            let expiry_time = broker.cluster.clock.expiry_time();
+            partition.delete_old_segments(expiry_time, broker.env.clock.now()).await;
         }
     }
 }
@@ -202,7 +204,9 @@ fn sync_overdue(broker: &Broker) {
 fn expire_producers(broker: &Broker) {
     let expiration_ms = broker.dynamic_config.values().producer_id_expiration.as_millis();
     let expiration_ms = i64::try_from(expiration_ms).unwrap_or(i64::MAX);
+    let expiry_time = broker.cluster.clock.expiry_time();
+
     for partition in broker.replicas.partitions.all() {
-        partition.expire_producers(broker.env.clock.now(), expiration_ms);
+        partition.expire_producers(expiry_time, expiration_ms);
     }
 }

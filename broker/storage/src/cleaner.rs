@@ -82,6 +82,9 @@ impl Cleaner {
     /// Does a bounded amount of work. Blocks on disk I/O. Also returns [`CleanerStep::Done`] if the
     /// log was truncated or the segments were deleted meanwhile.
     ///
+    /// New delete horizons count from `now`. Existing ones are compared with the time that
+    /// [`Log::log_to_clean`](crate::Log::log_to_clean) was given, which may be far earlier.
+    ///
     /// # Errors
     /// [`Error::Corrupt`] if a batch is damaged, so the log cannot be cleaned; [`Error::Io`],
     /// [`Error::LogDirOffline`]. After an error the log is unchanged and the cleaner must be

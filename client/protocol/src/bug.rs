@@ -308,6 +308,8 @@ bugs! {
     RegistryIgnoresUncommitted,
     /// A broker says that a schema does not exist, without the latest changes of the registry.
     RegistryServesStaleState,
+    /// Data expires by the local clock, although it is ahead of the majority's.
+    ExpiryTrustsLocalClock,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -98,7 +98,8 @@ fn config() -> GroupConfig {
 impl GroupCoordinator {
     fn now(&self) -> Now {
         let elapsed = self.started_at.elapsed();
-        Now { elapsed, timestamp: Timestamp(elapsed.as_millis().try_into().unwrap()) }
+        let timestamp = Timestamp(elapsed.as_millis().try_into().unwrap());
+        Now { elapsed, timestamp, expiry_time: timestamp }
     }
 
     fn submit(&mut self, send: impl FnOnce(&mut Self, RequestId, Now) -> Effects) -> RequestId {

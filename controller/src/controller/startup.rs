@@ -12,6 +12,7 @@ use super::{Controller, ControllerConfig, ControllerEnv, credentials};
 use crate::{
     Error, Format, Formatted,
     auto_balancer::AutoBalancer,
+    cluster_clock::{ClockVotes, ClusterClock, MajorityClock},
     disaster_recovery::generation::guard::{self, GenerationGuard, GenerationWatch},
     downgrades::Downgrades,
     events::EventLog,
@@ -51,12 +52,14 @@ impl Controller {
             }
             let is_automatic = crate::format::is_automatic(&*store)?;
             let (published, events) = (Arc::<Published>::default(), Arc::<EventLog>::default());
+            let clock_votes = Arc::<Mutex<ClockVotes>>::default();
             let parts = QuorumParts {
                 store: store.clone(),
                 net: env.net.clone(),
                 published: published.clone(),
                 events: events.clone(),
                 observer: env.observer.clone(),
+                clock_votes: clock_votes.clone(),
             };
             let quorum = Arc::new(Quorum::start(quorum_config(&config, &format), parts).await?);
             // A quorum that was formatted without voters discovers them. A newcomer skips this, because
@@ -70,6 +73,13 @@ impl Controller {
                 mpsc::channel(connection_probe::DISCONNECTS_QUEUED_MAX);
             let controller = Self {
                 polls: MetadataPolls::new(published.clone(), env.clock.clone()),
+                clock: MajorityClock {
+                    node: key.node_id,
+                    quorum: quorum.clone(),
+                    published: published.clone(),
+                    own: Arc::new(ClusterClock::new(env.clock.clone())),
+                    votes: clock_votes,
+                },
                 voter_changes: Arc::new(VoterChanges {
                     quorum: quorum.clone(),
                     published: published.clone(),
@@ -121,7 +131,7 @@ impl Controller {
             controller.spawn(quorum_loop.run(requests));
             controller.spawn_failure_detection(&config, &env, disconnected);
             controller.spawn_quorum_tasks(&config, &env, &store);
-            controller.spawn_maintenance(&config, &env);
+            controller.spawn_maintenance(&config);
             controller.spawn_membership_tasks(config, env, store, discovers_voters);
             if controller.is_active() {
                 // An empty decision writes a new cluster's bootstrap records. If it fails, the first
@@ -214,7 +224,7 @@ impl Controller {
     }
 
     /// The active controller's periodic changes of the metadata.
-    fn spawn_maintenance(&self, config: &ControllerConfig, env: &ControllerEnv) {
+    fn spawn_maintenance(&self, config: &ControllerConfig) {
         let Self { quorum, published, sessions, proposer, .. } = self;
         let auto_balancer = AutoBalancer {
             node: config.node_id,
@@ -234,7 +244,7 @@ impl Controller {
             quorum: quorum.clone(),
             published: published.clone(),
             proposer: proposer.clone(),
-            clock: env.clock.clone(),
+            clock: self.clock.clone(),
             interval: config.token_expiry_check_interval,
         };
         self.spawn(token_expiry.run());

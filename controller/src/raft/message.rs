@@ -7,7 +7,7 @@
 pub mod append {
     use bytes::Bytes;
     use metadata::record::QuorumGeneration;
-    use protocol::ErrorCode;
+    use protocol::{ErrorCode, Timestamp};
 
     use crate::raft::{
         stored::{Ballot, Position},
@@ -36,6 +36,8 @@ pub mod append {
             successor: Option<VoterKey> { 0.., tag 1 },
             /// The sender's quorum generation, which must be the target's.
             generation: QuorumGeneration { 0.., tag 10150 },
+            /// The time that a majority of the nodes has reached; -1 if unknown.
+            majority_time: Timestamp { 0.., tag 10560 },
         }
 
         response RaftAppendResponse {
@@ -46,6 +48,8 @@ pub mod append {
             accepted: Option<Position> { 0.. },
             /// The higher vote that caused the entries to be rejected.
             higher: Option<Ballot> { 0.. },
+            /// The responder's vote on the majority's time; -1 if not provided.
+            steady_time: Timestamp { 0.., tag 10560 },
         }
     }
 }

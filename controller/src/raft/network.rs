@@ -18,7 +18,8 @@ use openraft::{
     },
 };
 use openraft_rt::{Instant as _, WatchReceiver};
-use protocol::{BrokerId, ErrorCode, Request, limit, sync::Mutex, variation::Limit};
+use protocol::{BrokerId, ErrorCode, Request, Timestamp, limit, sync::Mutex, variation::Limit};
+use tokio::time::Instant;
 
 use super::{
     RuntimeInstant,
@@ -34,7 +35,7 @@ use super::{
     type_config::{LogId, Snapshot, TypeConfig, Vote, VoterEndpoint, VoterKey},
     watch::Receiver,
 };
-use crate::published::Published;
+use crate::{cluster_clock::ClockVotes, published::Published};
 
 /// The size of a snapshot chunk.
 const SNAPSHOT_CHUNK_BYTES: Limit = limit!(1 << 20, 256..=4096);
@@ -61,6 +62,8 @@ pub(crate) struct Network {
     /// The new addresses that members have reported while no leader could record them.
     pub(super) moved: Arc<Mutex<BTreeMap<VoterKey, Moved>>>,
     pub(super) published: Arc<Published>,
+    /// Receives the other controllers' times, and has the majority's for them.
+    pub(super) clock_votes: Arc<Mutex<ClockVotes>>,
     pub(super) election_timeout: Duration,
     /// This node's Raft metrics, set once openraft has started.
     pub(super) metrics: Arc<OnceLock<Receiver<RaftMetrics<TypeConfig>>>>,
@@ -76,6 +79,11 @@ impl Network {
         let moved = self.moved.lock();
         let moved = moved.get(&key).filter(|moved| moved.from == *in_log).map(|moved| &moved.to);
         listed.or(moved).unwrap_or(in_log).clone()
+    }
+
+    /// -1 if unknown.
+    fn majority_time(&self) -> Timestamp {
+        self.clock_votes.lock().last_result(Instant::now()).unwrap_or(Timestamp(-1))
     }
 
     /// Whether a quorum has acknowledged this node, as the leader with this vote, after `then`.
@@ -238,6 +246,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             entries: entries.clone(),
             is_followed: link.refused_at.get().is_some_and(is_followed_since),
             successor: None,
+            majority_time: self.network.majority_time(),
         };
         let bytes: usize = entries.iter().map(Bytes::len).sum();
         let intervals = u32::try_from(1 + bytes / BYTES_PER_HEDGE_INTERVAL).unwrap_or(u32::MAX);
@@ -245,11 +254,16 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let hedge_after = hedge_after.min(SNAPSHOT_HEDGE_AFTER);
         let (link, response) =
             self.call(&request.vote, hedge_after, &message, |it| it.error_code).await?;
-        let RaftAppendResponse { error_code, verdict, accepted, higher, .. } = response;
+
+        let RaftAppendResponse { error_code, verdict, accepted, higher, steady_time, .. } =
+            response;
         if error_code == ErrorCode::BrokerNotAvailable {
             link.refused_at.get_or_init(RuntimeInstant::now);
         }
         check(error_code)?;
+
+        self.network.clock_votes.lock().record(self.target.node_id, steady_time, Instant::now());
+
         match (verdict, higher) {
             (Verdict::SUCCESS, _) => Ok(AppendEntriesResponse::Success),
             (Verdict::PARTIAL, _) => {

@@ -14,7 +14,6 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use client::env::Clock;
 use controller::{
     Controller, VoterEndpoint,
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
@@ -23,9 +22,7 @@ use metadata::{ClusterImage, MetadataRecord, RecordBatch};
 use protocol::{DecodeError, ErrorCode, Stored, Uuid, bug, sometimes};
 use tokio::time::{Instant, sleep};
 
-use super::{
-    ClusterView, ControllerChannel, KnownVoters, clock_check::ClockCheck, own_quorum::directories,
-};
+use super::{ClusterView, ControllerChannel, KnownVoters, own_quorum::directories};
 use crate::{
     error::Error,
     runtime::{Shutdown, log::debug},
@@ -57,7 +54,6 @@ pub struct MetadataFollower {
     cluster: Arc<ClusterView>,
     /// The controller in this process, if the node has that role.
     controller: Option<Arc<Controller>>,
-    clock: Arc<dyn Clock>,
     channel: ControllerChannel,
     incarnation_id: Uuid,
     known_voters: KnownVoters,
@@ -65,14 +61,12 @@ pub struct MetadataFollower {
     index: i64,
     /// The number of consecutive polls that timed out.
     consecutive_timeouts: u32,
-    clock_check: ClockCheck,
 }
 
 impl MetadataFollower {
     pub fn new(
         cluster: Arc<ClusterView>,
         controller: Option<Arc<Controller>>,
-        clock: Arc<dyn Clock>,
         incarnation_id: Uuid,
         known_voters: KnownVoters,
     ) -> Self {
@@ -80,14 +74,12 @@ impl MetadataFollower {
         Self {
             cluster,
             controller,
-            clock,
             channel,
             incarnation_id,
             known_voters,
             image: ClusterImage::default(),
             index: -1,
             consecutive_timeouts: 0,
-            clock_check: ClockCheck::default(),
         }
     }
 
@@ -107,7 +99,7 @@ impl MetadataFollower {
             if generation.supersedes(self.image.generation()) {
                 (self.image, self.index) = (ClusterImage::default(), -1);
             }
-            let (sent_at, wall_clock) = (Instant::now(), self.clock.now());
+            let sent_at = Instant::now();
             let polled = tokio::select! {
                 biased;
                 () = shutdown.requested() => return Ok(()),
@@ -127,7 +119,7 @@ impl MetadataFollower {
                     continue;
                 }
             };
-            self.clock_check.compare(wall_clock, response.wall_clock, self.clock.now());
+            self.cluster.clock.follow_poll(&response);
             if response.generation != generation {
                 // The generation has changed since the request was built, or since the controller
                 // connected without a log.
@@ -182,7 +174,7 @@ impl MetadataFollower {
 
     async fn poll(&self) -> Result<MetadataPollResponse, String> {
         let generation = self.cluster.generation.accepted();
-        let request = MetadataPollRequest {
+        let mut request = MetadataPollRequest {
             cluster_id: self.cluster.cluster_id.clone(),
             broker_id: self.cluster.node_id,
             applied_index: self.index,
@@ -193,8 +185,12 @@ impl MetadataFollower {
             ..MetadataPollRequest::default()
         };
         let controller = self.channel.connection().await.map_err(|error| error.to_string())?;
+
+        // Read after the wait for a connection, which would make the time too early.
+        request.steady_time = self.cluster.clock.steady_time();
         let polling = self.channel.poll(&controller, &request, self.poll_timeout());
         let response = polling.await.map_err(|error| error.to_string())?;
+
         // The controller may have had no log when the connection was opened, or be an older build.
         let gate = &self.cluster.generation;
         let checked = match response.error_code {

@@ -7,7 +7,7 @@ use std::sync::{
 };
 
 use client::{Connection, ConnectionOptions, net::Net};
-use controller::failure_detection::probe_broker::expecting;
+use controller::{cluster_clock::ClusterClock, failure_detection::probe_broker::expecting};
 use futures_util::future::BoxFuture;
 use protocol::{
     BrokerEpoch, BrokerId,
@@ -32,6 +32,8 @@ pub struct ClusterView {
     pub active_controller: Arc<ActiveController>,
     pub generation: Arc<GenerationGate>,
     pub position: Arc<AppliedPosition>,
+    /// Everything that expires by wall-clock time takes the time from here.
+    pub clock: Arc<ClusterClock>,
     /// The remote logs that this broker has purged. Heartbeats report them.
     pub purged_remote_logs: Mutex<Vec<PurgedRemoteLog>>,
     /// Opens a dedicated channel, for requests that may wait long.
@@ -41,7 +43,12 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
-    pub fn new(config: &BrokerConfig, net: Arc<dyn Net>, cluster_id: String) -> Self {
+    pub fn new(
+        config: &BrokerConfig,
+        net: Arc<dyn Net>,
+        clock: Arc<ClusterClock>,
+        cluster_id: String,
+    ) -> Self {
         let active_controller = Arc::<ActiveController>::default();
         let generation = Arc::new(GenerationGate::new(cluster_id.clone()));
         let (active, gate) = (Arc::clone(&active_controller), Arc::clone(&generation));
@@ -54,6 +61,7 @@ impl ClusterView {
             active_controller,
             generation,
             position: Arc::default(),
+            clock,
             purged_remote_logs: Mutex::default(),
             channel: channels.open(config.request_timeout),
             channels,

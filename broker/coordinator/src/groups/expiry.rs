@@ -122,8 +122,9 @@ impl Groups {
         };
         for (partition, committed) in page.offsets {
             let topic = &partition.topic;
-            let is_expired = expiry.is_expired(topic, &committed, retention, effects.now.timestamp)
-                && !pending.contains(group_id, &partition);
+            let is_expired =
+                expiry.is_expired(topic, &committed, retention, effects.now.expiry_time)
+                    && !pending.contains(group_id, &partition);
             let is_obsolete = round.is_of_deleted_topic(topic, &committed, topics)
                 && is_pending_obsolete(&partition);
             if is_expired || is_obsolete {

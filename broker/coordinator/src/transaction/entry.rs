@@ -281,7 +281,7 @@ impl Entry {
         {
             // The start may come from another broker's clock. From here on the monotonic clock
             // counts, so a clock that is behind adds at most one more timeout.
-            let age_ms = now.timestamp.0.saturating_sub(begun.started_at.0).max(0);
+            let age_ms = now.expiry_time.0.saturating_sub(begun.started_at.0).max(0);
             self.times_out_at = timeout::deadline(begun, age_ms, settings, now);
         }
     }

@@ -126,7 +126,9 @@ impl Partition {
 
     /// Deletes the segments that retention or the log start offset has made obsolete. None above the
     /// last stable offset goes: its transaction could still commit, without its first records.
-    pub async fn delete_old_segments(self: &Arc<Self>, now: Timestamp) {
+    ///
+    /// Segments expire by `expiry_time`. `now` is the creation time of a new active segment.
+    pub async fn delete_old_segments(self: &Arc<Self>, expiry_time: Timestamp, now: Timestamp) {
         let mut deleted = 0;
         // Records appended meanwhile may be expired too. Leaving them for the next check bounds
         // this one.
@@ -140,7 +142,9 @@ impl Partition {
             state.replica.last_stable_offset()
         };
         // Delete a few segments at a time, so that syncs can run in between.
-        let step = async move |partition: Arc<Self>| partition.delete_segment_batch(now, end).await;
+        let step = async move |partition: Arc<Self>| {
+            partition.delete_segment_batch(expiry_time, now, end).await
+        };
         while let Ok(segments @ 1..) = self.locked(Operation::Maintain, step).await {
             deleted += segments;
         }
@@ -153,6 +157,7 @@ impl Partition {
     /// Deletes a few of the old segments before `end`. Returns how many it deleted.
     async fn delete_segment_batch(
         self: &Arc<Self>,
+        expiry_time: Timestamp,
         now: Timestamp,
         end: Offset,
     ) -> Result<usize, Refusal> {
@@ -161,7 +166,9 @@ impl Partition {
 
         // The active segment has to be rolled before it can be deleted.
         let is_all_deletable = self
-            .with_segment_ages(lookup, |state| state.log.is_all_deletable(now, limit(state)))
+            .with_segment_ages(lookup, |state| {
+                state.log.is_all_deletable(expiry_time, limit(state))
+            })
             .await?;
         if is_all_deletable {
             // If the roll finds the disk full, deleting the other segments frees space for it.
@@ -178,7 +185,7 @@ impl Partition {
                     return Err(Refusal::Obsolete);
                 }
 
-                let expired = state.log.expired_segments(now, limit(state));
+                let expired = state.log.expired_segments(expiry_time, limit(state));
                 let ExpiredSegments { count, log_start_offset } = state.check(expired)?;
                 state.drop_records(&DropReason::Retention(log_start_offset))?;
                 state.log.begin_deletion_of(count).ok_or(Refusal::Obsolete)

@@ -283,6 +283,7 @@ impl Leader {
     async fn retain(&mut self) -> Result<bool, Failure> {
         let Context { partition, term, .. } = &*self.context;
         let now = self.context.storage().clock.now();
+        let expiry_time = self.context.manager.cluster.clock.expiry_time();
         let LocalState { segments, last_stable_offset, requested_start, config } =
             partition.local_state(term).await?;
         let retention = match config.cleanup_policy.delete && self.expiry_at <= Instant::now() {
@@ -290,8 +291,13 @@ impl Leader {
             false => Retention::default(),
         };
         let first_page = self.first_page.as_deref();
-        let start =
-            retention.log_start(&self.manifest, first_page, &segments, last_stable_offset, now);
+        let start = retention.log_start(
+            &self.manifest,
+            first_page,
+            &segments,
+            last_stable_offset,
+            expiry_time,
+        );
         if start > self.manifest.start_offset.max(self.manifest.end_offset) {
             self.expiry_at = Instant::now() + self.context.storage().config.task_interval;
         }
@@ -305,8 +311,8 @@ impl Leader {
             bytes: config.remote.local_retention_bytes,
         };
         if self.is_confirmed {
-            partition
-                .advance_local_start(term, local_start(&self.published, &segments, local, now))?;
+            let local_start = local_start(&self.published, &segments, local, expiry_time);
+            partition.advance_local_start(term, local_start)?;
         }
         let check_interval = self.context.manager.config.log_retention_check_interval;
         let check_interval_ms = i64::try_from(check_interval.as_millis()).unwrap_or(i64::MAX);

@@ -40,7 +40,7 @@ impl Upload {
         let index = SegmentIndex::new(context.next_id()?, &aborted);
         // The age is unknown after a repair, until the next round has read it.
         let retention_timestamp = match segment.retention_timestamp {
-            Timestamp(i64::MAX) => context.storage().clock.now(),
+            Timestamp(i64::MAX) => context.manager.cluster.clock.stamp_time(),
             known => known,
         };
         Ok(Self { offsets, retention_timestamp, index, snapshot, size: segment.size, turn: None })

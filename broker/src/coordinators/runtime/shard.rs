@@ -16,7 +16,7 @@ use base::{
     cluster::ActiveController,
     runtime::{Shutdown, Timer, blocking},
 };
-use client::env::Clock;
+use controller::cluster_clock::ClusterClock;
 use coordinator::{Now, RequestId};
 use protocol::{
     ErrorCode, Offset, bug, limit, records::BatchError, sometimes, sync::Mutex, variation::Limit,
@@ -58,7 +58,7 @@ const START_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The settings and dependencies that all shards of a coordinator share.
 #[derive(Clone, Debug)]
 pub(in crate::coordinators) struct ShardContext {
-    pub(in crate::coordinators) clock: Arc<dyn Clock>,
+    pub(in crate::coordinators) clock: Arc<ClusterClock>,
     pub(in crate::coordinators) active_controller: Arc<ActiveController>,
     /// After this long without contact with the controller, another broker may be the leader.
     pub(in crate::coordinators) broker_session_timeout: Duration,
@@ -606,7 +606,11 @@ impl<M: StateMachine> Shard<M> {
     }
 
     fn now(&self) -> Now {
-        Now { elapsed: self.started_at.elapsed(), timestamp: self.context.clock.now() }
+        Now {
+            elapsed: self.started_at.elapsed(),
+            timestamp: self.context.clock.stamp_time(),
+            expiry_time: self.context.clock.expiry_time(),
+        }
     }
 
     /// Locks the state. If a holder of the lock has panicked, the coordinator is loaded again.

@@ -122,7 +122,7 @@ impl<'a> Round<'a> {
         if self.topics.is_empty() || self.shards.is_empty() {
             return Ok(());
         }
-        let read_at = context.env.clock.now();
+        let read_at = context.cluster.clock.stamp_time();
         let listing = self.list_groups(seen).await?;
         let mut groups = Vec::new();
         let read = source_groups::read(&mirror.source, &listing, &self.topics, self.is_final);

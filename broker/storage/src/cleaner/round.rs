@@ -22,6 +22,9 @@ use crate::{ProducerState, leader_epoch_cache::LeaderEpochCache, replay::is_mark
 /// The state of one cleaning round.
 #[derive(Debug)]
 pub(super) struct Round {
+    /// The time by which delete horizons have passed.
+    expiry_time: Timestamp,
+    /// The time from which new delete horizons count.
     now: Timestamp,
     keeps_tombstones: bool,
     delete_retention_ms: i64,
@@ -46,6 +49,7 @@ impl Round {
         producers: Box<dyn ProducerState>,
     ) -> Self {
         Self {
+            expiry_time: log.now,
             now: log.now,
             keeps_tombstones: log.keeps_tombstones,
             delete_retention_ms: log.config.delete_retention_ms,
@@ -238,7 +242,7 @@ impl Round {
 
     /// Whether the batch's tombstones, or its marker, are past their delete horizon and may be dropped.
     fn drops_tombstones(&self, header: &BatchHeader) -> bool {
-        self.local_delete_horizon(header).is_some_and(|horizon| horizon <= self.now)
+        self.local_delete_horizon(header).is_some_and(|horizon| horizon <= self.expiry_time)
             && !self.keeps_tombstones
     }
 

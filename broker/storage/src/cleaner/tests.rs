@@ -301,6 +301,18 @@ fn delete_horizon_counts_from_the_rewrite() {
 }
 
 #[test]
+fn later_time_for_new_horizons_removes_no_tombstone() {
+    let mut fixture = Fixture::new(compacted());
+    fixture.write(&[("a", None), ("b", Some("1"))]);
+    assert!(fixture.clean());
+
+    fixture.write(&[("c", Some("1"))]);
+    let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
+    finish_at(&mut fixture.log, &mut cleaner, Timestamp(9000)).unwrap();
+    assert_eq!(fixture.dump(), "0 a=null, 1 b=1, 2 c=1");
+}
+
+#[test]
 fn keep_tombstones_overrides_the_delete_horizon() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", None), ("b", Some("1"))]);

@@ -42,6 +42,22 @@ fn offsets_expire_a_week_after_the_group_became_empty() {
 }
 
 #[test]
+fn offsets_do_not_expire_by_a_clock_that_is_ahead() {
+    let mut group = Scenario::new();
+    let mut member = Client::new("a");
+    group.form_group(&mut [&mut member]);
+    group.commit(&member, "orders", 1);
+    group.leave(&member);
+
+    group.now.timestamp.0 += i64::try_from((30 * DAY).as_millis()).unwrap();
+    group.advance_time(DAY);
+    assert_eq!(group.committed("orders"), Some(Offset(1)));
+
+    group.advance_time(7 * DAY);
+    assert_eq!(group.committed("orders"), None);
+}
+
+#[test]
 fn commit_to_an_empty_group_expires_a_week_after_the_commit() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);

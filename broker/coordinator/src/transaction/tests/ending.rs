@@ -172,10 +172,11 @@ fn producer_recovers_from_a_timeout_only_at_level_2() {
 #[test]
 fn new_coordinator_keeps_the_timeout_whatever_its_clock_says() {
     let check_interval = Duration::from_secs(10);
-    for (skew_ms, left) in [(0, TIMEOUT / 2), (-3_600_000, TIMEOUT)] {
+    for (skew_ms, left) in [(0, TIMEOUT / 2), (-3_600_000, TIMEOUT), (3_600_000, TIMEOUT / 2)] {
         let mut coordinator = Coordinator::ongoing(V2);
         coordinator.pass(TIMEOUT / 2);
         coordinator.now.timestamp.0 += skew_ms;
+        coordinator.now.expiry_time.0 += skew_ms.min(0);
         coordinator.fail_over(0);
         coordinator.pass(left);
         assert_eq!(coordinator.last_batch(), [Ongoing]);

@@ -39,6 +39,16 @@ fn idle_id_expires_and_its_producer_loses_the_mapping() {
 }
 
 #[test]
+fn id_does_not_expire_by_a_clock_that_is_ahead() {
+    let mut coordinator = Coordinator::empty(V2);
+    coordinator.now.timestamp.0 += i64::try_from(EXPIRATION.as_millis()).unwrap();
+
+    coordinator.pass(CHECK_INTERVAL);
+    coordinator.commit();
+    assert_eq!(coordinator.store.records.borrow().len(), 1);
+}
+
+#[test]
 fn id_with_an_open_transaction_or_a_write_in_flight_does_not_expire() {
     let mut writing = Coordinator::empty(V2);
     writing.send(init(None));

@@ -162,8 +162,9 @@ impl Coordinator {
     }
 
     pub(super) fn with_config(level: TransactionProtocol, config: TransactionConfig) -> Self {
-        let (store, now) =
-            (Store::default(), Now { timestamp: Timestamp(1_000), ..Now::default() });
+        let store = Store::default();
+        let timestamp = Timestamp(1_000);
+        let now = Now { timestamp, expiry_time: timestamp, ..Now::default() };
         let mut machine = Transactions::load(config, store.clone(), now).unwrap();
         machine.configure(level, usize::MAX);
         Self {
@@ -314,8 +315,11 @@ impl Coordinator {
 
     /// Moves the clocks, and fires the timers that are then due.
     pub(super) fn pass(&mut self, time: Duration) {
+        let time_ms = i64::try_from(time.as_millis()).unwrap();
         self.now.elapsed += time;
-        self.now.timestamp.0 += i64::try_from(time.as_millis()).unwrap();
+        self.now.timestamp.0 += time_ms;
+        self.now.expiry_time.0 += time_ms;
+
         self.fire_timers();
     }
 

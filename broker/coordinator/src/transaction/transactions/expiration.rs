@@ -60,7 +60,7 @@ impl<S: StoredTransactions> Transactions<S> {
                 (next.after, next.next_page_at) = (last, now.elapsed + PAGE_INTERVAL);
                 break;
             }
-            let idle_ms = u128::try_from(now.timestamp.0.saturating_sub(metadata.updated_at.0));
+            let idle_ms = u128::try_from(now.expiry_time.0.saturating_sub(metadata.updated_at.0));
             // An id that is not in memory has neither an open transaction nor a newer record.
             if idle_ms.is_ok_and(|idle_ms| idle_ms >= config.id_expiration.as_millis())
                 && !self.entries.contains_key(&id)
