@@ -187,7 +187,7 @@ pub struct Controller {
     generation_guard: Arc<GenerationGuard>,
     /// The logs that brokers have reported for elections and for a disaster recovery.
     log_reports: Mutex<LogReports>,
-    election_waits: Mutex<log_reports::ElectionWaits>,
+    election_timers: Mutex<Option<log_reports::TermTimers>>,
     position_warnings: Mutex<Warnings>,
     /// Reports broken heartbeat connections to the prober.
     disconnects: mpsc::Sender<BrokerIncarnation>,

@@ -203,7 +203,8 @@ fn check_no_majority(target: &Target, sources: &[Source]) -> Result<(), RecoverE
     }
 }
 
-/// The brokers that may have joined after the chosen image.
+/// The brokers that may have joined after the chosen image, and the unregistered ones that it still
+/// relies on.
 fn expected_brokers(
     chosen: &ClusterImage,
     sources: &[Source],
@@ -213,6 +214,7 @@ fn expected_brokers(
     expected.extend(newest.into_iter().flat_map(|image| image.brokers().iter().map(|it| it.id)));
     let brokers = sources.iter().filter(|source| matches!(source.origin, Origin::Broker(_)));
     expected.extend(brokers.map(|source| source.backup.node_id));
+    expected.extend(chosen.unregistered_brokers_relied_on());
     expected.retain(|id| chosen.brokers().get(*id).is_none());
     expected
 }

@@ -14,10 +14,10 @@
 
 use std::collections::BTreeSet;
 
-use protocol::{BrokerId, DirectoryId, PartitionIndex, TopicId, bug};
+use protocol::{BrokerId, DirectoryId, LeaderEpoch, PartitionIndex, TopicId, bug};
 
 use crate::{
-    Brokers, ClusterImage, MetadataRecord, Partition, Topic,
+    Brokers, ClusterImage, MetadataRecord, MetadataVersion, Partition, Topic,
     config::TopicConfig,
     decide::Settings,
     reassignment::Reassignment,
@@ -171,9 +171,11 @@ impl ClusterImage {
             |id| may_lead(id) && !self.is_passed_over(trigger, (topic_id, index), before, id);
         let elect = |partition: &Partition| {
             let isr = without(&partition.isr, trigger.removed_from_isr());
-            Election::new(self, partition, config, &is_electable)
+            let mut record = Election::new(self, partition, config, &is_electable)
                 .elect_leader(isr, trigger.excluded_from_elr())
-                .into_record(topic_id, index, partition)
+                .into_record(topic_id, index, partition)?;
+            self.mark_if_lossy(&mut record, partition, config);
+            Some(record)
         };
 
         let mut after = before.clone();
@@ -198,6 +200,30 @@ impl ClusterImage {
             Reassignment { topic_id, index, partition: &after, config, may_lead: &may_lead };
         records.extend(reassignment.complete());
         records
+    }
+
+    /// Sets `lossy_epoch` if the record elects a leader that may lack committed records of the
+    /// partition `before` the election. Its followers then set aside the records that they truncate.
+    ///
+    /// A disaster recovery empties the ISR and the ELR, so each of its elections counts. That is
+    /// intended: the recovered metadata may lack an earlier lossy election.
+    pub(crate) fn mark_if_lossy(
+        &self,
+        record: &mut PartitionChangeRecord,
+        before: &Partition,
+        config: &TopicConfig,
+    ) {
+        // A broker without a trash copies the records, and stays out of the ISR until it has the
+        // space. A topic with unclean elections prefers availability.
+        let level_min = if config.unclean_leader_election_enable {
+            MetadataVersion::TRASH
+        } else {
+            MetadataVersion::REPLICA_REPAIR
+        };
+
+        if before.is_lossy_election(record) && self.metadata_version() >= level_min {
+            record.lossy_epoch = Some(LeaderEpoch(before.leader_epoch.0 + 1));
+        }
     }
 
     /// Resolves a topic's configuration on the controller, without per-broker overrides.

@@ -11,9 +11,14 @@
 //! | any | enabled | the available replicas | the best report wins |
 //! | not empty | disabled | a member | nothing |
 //!
+//! No time limit runs while a former ELR member is unregistered: only an unclean election gives up
+//! its records. Nor does one run for a broker that is recovering its logs; see [`ElectionTimers`].
+//!
 //! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only
 //! because it crashed then proves that the best reported log is complete, and no other replica is
 //! awaited.
+
+mod timers;
 
 use std::{
     cmp::Reverse,
@@ -24,6 +29,7 @@ use protocol::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, api::describe_replicas::EpochStart, bug,
 };
 
+pub use self::timers::{ElectionTimers, Overdue};
 use crate::{
     ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, MetadataVersion, Partition,
     Settings,
@@ -34,7 +40,7 @@ use crate::{
         log_choice::best_rank,
         reports::{ELECTIONS_PER_DECISION_MAX, Survey},
     },
-    record::{DamageKind, LogComparison, PartitionChangeRecord},
+    record::{DamageKind, FenceReason, LogComparison, PartitionChangeRecord},
 };
 
 /// An election that waits for missing reports, and proceeds without them after its time limit.
@@ -49,6 +55,10 @@ pub struct ElectionWait {
     /// Whether it is an unclean election, which waits only for available replicas.
     pub is_unclean: bool,
 }
+
+/// The elections whose time limit is running, each with the brokers that it would wait for if they
+/// were running: those that have not reported, or are still starting.
+pub type ElectionWaits = BTreeMap<ElectionWait, Vec<BrokerId>>;
 
 /// One replica's report.
 #[derive(Clone, Copy, Debug)]
@@ -287,19 +297,30 @@ impl<'a> Reports<'a> {
 
     /// The winner, if every replica has reported and one with the most complete log is available.
     fn best_of_all(&self, image: &ClusterImage, partition: &Partition) -> Option<Winner> {
-        // An unregistered broker will never report, so it is not awaited. An undecided log is,
-        // because it may still grow beyond its reported end.
-        let mut missing = partition.replicas.iter().filter(|id| self.of_replica(**id).is_none());
-        let awaits_report = missing.clone().any(|id| image.brokers().get(*id).is_some());
-        if awaits_report || self.reported.values().any(|report| report.is_undecided) {
+        let is_awaited = |id: &BrokerId| self.of_replica(*id).is_none();
+        // An undecided log may still grow beyond its reported end.
+        let has_undecided = self.reported.values().any(|report| report.is_undecided);
+        if has_undecided || partition.replicas.iter().any(is_awaited) {
             return None;
         }
 
         let leader = self.best(image, partition)?;
-        let is_complete = missing.next().is_none() && self.has_all_committed(partition, leader);
+        let is_complete = self.logs.len() == partition.replicas.len()
+            && self.has_all_committed(partition, leader);
         let comparison =
             if is_complete { LogComparison::Complete } else { LogComparison::Incomplete };
         Some(Winner { leader, comparison })
+    }
+
+    /// The replicas that have not reported, or cannot lead yet because their broker is starting.
+    fn pending_replicas(&self, image: &ClusterImage, partition: &Partition) -> Vec<BrokerId> {
+        let is_starting = |id: &BrokerId| {
+            let broker = image.brokers().get(*id);
+            broker
+                .is_some_and(|broker| broker.fenced && broker.fence_reason == FenceReason::Starting)
+        };
+        let is_pending = |id: &BrokerId| !self.reported.contains_key(id) || is_starting(id);
+        partition.replicas.iter().copied().filter(is_pending).collect()
     }
 }
 
@@ -336,9 +357,9 @@ impl ClusterImage {
         reports: &LogReports,
         overdue: &BTreeSet<ElectionWait>,
         settings: &Settings,
-    ) -> Decision<BTreeSet<ElectionWait>> {
+    ) -> Decision<ElectionWaits> {
         let survey = Survey::new(self, reports);
-        let mut decision = Decision::unchanged(BTreeSet::new());
+        let mut decision = Decision::unchanged(ElectionWaits::new());
 
         for (key @ (topic_id, index), partition) in self.leaderless(&survey) {
             let Some(topic) = self.topics().by_id(topic_id) else { continue };
@@ -359,6 +380,8 @@ impl ClusterImage {
             let last_known = partition.last_known_elr.first().copied();
             let available_last_known =
                 last_known.filter(|id| has_no_complete_replica && self.may_lead(partition, *id));
+            let relies_on_unregistered =
+                partition.formerly_complete().any(|id| self.brokers().get(id).is_none());
             let wait = ElectionWait {
                 topic_id,
                 partition: index,
@@ -376,8 +399,10 @@ impl ClusterImage {
                 Some(winner) => Some(winner),
                 // No time limit runs until an ELR member or the last known leader is back.
                 None if !is_unclean && available_last_known.is_none() => None,
+                // If it were still registered, such a broker might be in the ELR.
+                None if !is_unclean && relies_on_unregistered => None,
                 None => {
-                    decision.response.insert(wait);
+                    decision.response.insert(wait, reports.pending_replicas(self, partition));
 
                     let may_proceed = overdue.contains(&wait)
                         || (is_unclean && reports.covers_available(self, partition));
@@ -482,15 +507,10 @@ impl ClusterImage {
             };
         }
 
-        // The topic has not opted into data loss, so followers set aside the records that this
-        // election makes them truncate.
-        let sets_records_aside =
-            self.compares_logs() && !is_complete && !config.unclean_leader_election_enable;
-        Some(PartitionChangeRecord {
-            comparison,
-            lossy_epoch: sets_records_aside.then_some(LeaderEpoch(partition.leader_epoch.0 + 1)),
-            ..outcome.into_record(topic_id, index, partition)?
-        })
+        let mut record = outcome.into_record(topic_id, index, partition)?;
+        record.comparison = comparison;
+        self.mark_if_lossy(&mut record, partition, config);
+        Some(record)
     }
 }
 

@@ -411,7 +411,6 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
 fn removes_last_elr_member(before: &Partition, event: &Event) -> bool {
     let [member] = before.elr[..] else { return false };
     match event {
-        Event::Unregister(broker) => *broker == member.0,
         Event::Restart { broker, clean, directories } => {
             let has_log = |it: &u8| before.directory(member) == Some(directory(*broker, *it));
             *broker == member.0 && !(*clean && directories.iter().any(has_log))
@@ -455,10 +454,14 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             let moves = i32::from(before.directories != after.directories);
             let others = i32::from(after_without_moves(before, after) != *before);
             let second = i32::from(elections > 0 && removes_last_elr_member(before, event));
+            // An unregistration may name the last known leader in a record of its own.
+            let has_new_last_known = before.last_known_elr != after.last_known_elr;
+            let naming = i32::from(matches!(event, Event::Unregister(_)) && has_new_last_known);
             // The ELR changes for a replica that restarts empty are part of the record that assigns
             // its directory.
             assert!(
-                (moves.max(others)..=rejections.max(moves + others + second)).contains(&changes),
+                (moves.max(others)..=rejections.max(moves + others + second + naming))
+                    .contains(&changes),
                 "unexpected number of partition epoch bumps: {event:?} {before:?} {after:?}"
             );
             assert_eq!(elections, i32::from(before.leader != after.leader), "{before:?} {after:?}");
@@ -530,7 +533,7 @@ impl ImageModel {
 fn last_known_leader_is_elected_when_the_last_elr_member_is_removed() {
     let crash = |broker| Event::Restart { broker, clean: false, directories: vec![1] };
     let new_disk = Event::Restart { broker: 2, clean: true, directories: vec![2] };
-    for removal in [crash(2), new_disk, Event::Unregister(2)] {
+    for removal in [crash(2), new_disk] {
         let mut cluster = TestCluster::with_brokers(BROKERS);
         cluster.stop_comparing_logs();
         cluster.create_with(TOPICS[0], &[&[1, 2]], &[("min.insync.replicas", "2")]);

@@ -115,11 +115,14 @@ impl Reassignment<'_> {
         Ok(self.record(&after).expect("a reassignment is in progress"))
     }
 
-    /// Whether a replica has all committed records or, if none has, is the last known leader.
+    /// Whether a replica has all committed records or, if none is known to, may have them.
     fn relies_on(&self, id: BrokerId) -> bool {
-        let Partition { isr, elr, last_known_elr, .. } = self.partition;
-        self.partition.is_electable(id)
-            || (isr.is_empty() && elr.is_empty() && last_known_elr.first() == Some(&id))
+        let partition = self.partition;
+        if partition.has_no_complete_replica() {
+            partition.formerly_complete().any(|replica| replica == id)
+        } else {
+            partition.is_electable(id)
+        }
     }
 
     /// The replicas from before the reassignment, in their order then.

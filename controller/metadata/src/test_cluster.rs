@@ -63,9 +63,12 @@ impl TestCluster {
 
     /// Lowers `metadata.version` to the last level whose elections compare no logs.
     pub(crate) fn stop_comparing_logs(&mut self) {
-        let (name, level) =
-            (crate::MetadataVersion::FEATURE.to_owned(), crate::MetadataVersion::SECURITY.level());
-        self.commit(vec![crate::record::FeatureLevelRecord { name, level }.into()]);
+        self.set_level(crate::MetadataVersion::SECURITY);
+    }
+
+    pub(crate) fn set_level(&mut self, level: crate::MetadataVersion) {
+        let name = crate::MetadataVersion::FEATURE.to_owned();
+        self.commit(vec![crate::record::FeatureLevelRecord { name, level: level.level() }.into()]);
     }
 
     pub(crate) fn enable_tiering(&mut self) {
@@ -151,6 +154,13 @@ impl TestCluster {
         self.decide(|image, context| {
             image.fence_broker(BrokerId(id), epoch, FenceReason::Silent, context.settings)
         });
+    }
+
+    pub(crate) fn unregister(&mut self, id: i32) {
+        let response =
+            self.decide(|image, context| image.unregister_broker(BrokerId(id), context.settings));
+        assert_eq!(response, Ok(()));
+        self.check();
     }
 
     /// Sends the heartbeat of a caught-up broker, after `change` has modified the request.

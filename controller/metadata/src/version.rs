@@ -57,6 +57,9 @@ impl MetadataVersion {
     /// The first level at which every broker can lead `_schemas` for the schema registry, and validates records.
     pub const SCHEMA_REGISTRY: Self = Self(6);
 
+    /// The first level at which every broker has a trash, and needs no free space to set records aside.
+    pub const TRASH: Self = Self(7);
+
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]
     pub fn from_level(level: i16) -> Option<Self> {

@@ -3,12 +3,14 @@
 //! Reports and time limits are kept in memory only. Brokers repeat their reports, and each one is also
 //! the occasion to check the limits.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
-use metadata::{ClusterImage, generation::LogReports, log_comparison::ElectionWait};
+use client::warnings::Warnings;
+use metadata::{
+    ClusterImage,
+    generation::LogReports,
+    log_comparison::{ElectionTimers, ElectionWait, ElectionWaits},
+};
 use protocol::{
     ErrorCode,
     api::elect_leaders::{ELECTION_UNCLEAN, ElectLeadersRequest, ElectLeadersResponse},
@@ -22,32 +24,22 @@ use crate::disaster_recovery::generation::ReportLogsRequest;
 const TIMEOUT_KEY: &str = "ottla.unclean.recovery.timeout.ms";
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
-/// How long an unclean election waits for the report of an available replica.
-const UNCLEAN_WAIT_MAX: Duration = Duration::from_secs(2);
-
-/// How often a requested unclean election checks for those reports.
+/// How often a requested unclean election checks for the reports of the available replicas.
 const UNCLEAN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The start of each election's time limit, and the Raft term in which they were taken.
-#[derive(Debug, Default)]
-pub(super) struct ElectionWaits {
+/// The time limits of the elections in one Raft term.
+#[derive(Debug)]
+pub(super) struct TermTimers {
     term: u64,
-    since: BTreeMap<ElectionWait, Instant>,
+    /// The time of the term's first report.
+    started_at: Instant,
+    timers: ElectionTimers,
+    warnings: Warnings,
 }
 
-impl ElectionWaits {
-    fn overdue(&mut self, term: u64, timeout: Duration, now: Instant) -> BTreeSet<ElectionWait> {
-        if std::mem::replace(&mut self.term, term) != term {
-            self.since.clear();
-        }
-        let limit = |wait: &ElectionWait| if wait.is_unclean { UNCLEAN_WAIT_MAX } else { timeout };
-        let overdue = self.since.iter().filter(|(wait, since)| now - **since >= limit(wait));
-        overdue.map(|(wait, _)| *wait).collect()
-    }
-
-    fn update(&mut self, waits: &BTreeSet<ElectionWait>, now: Instant) {
-        let since = |wait: &ElectionWait| (*wait, self.since.get(wait).copied().unwrap_or(now));
-        self.since = waits.iter().map(since).collect();
+impl TermTimers {
+    fn new(term: u64, started_at: Instant) -> Self {
+        Self { term, started_at, timers: ElectionTimers::default(), warnings: Warnings::default() }
     }
 }
 
@@ -83,10 +75,13 @@ impl Controller {
     }
 
     async fn elect_from_reports(&self, term: u64, reports: LogReports) -> Result<(), ErrorCode> {
-        let (image, now) = (self.image(), Instant::now());
-        let overdue = self.election_waits.lock().overdue(term, self.report_timeout(&image), now);
-        let decision = image.elect_from_reports(&reports, &overdue, &self.settings);
-        self.election_waits.lock().update(&decision.response, now);
+        let image = self.image();
+        let mut decision = image.elect_from_reports(&reports, &BTreeSet::new(), &self.settings);
+        let overdue = self.overdue_elections(term, &image, &decision.response);
+        if !overdue.is_empty() {
+            decision = image.elect_from_reports(&reports, &overdue, &self.settings);
+        }
+
         if !decision.records.is_empty() {
             self.decide(move |image, context| {
                 image.elect_from_reports(&reports, &overdue, context.settings)
@@ -94,6 +89,44 @@ impl Controller {
             .await?;
         }
         Ok(())
+    }
+
+    /// Updates the time limits, and returns the elections that may proceed without missing reports.
+    fn overdue_elections(
+        &self,
+        term: u64,
+        image: &ClusterImage,
+        waits: &ElectionWaits,
+    ) -> BTreeSet<ElectionWait> {
+        let now = Instant::now();
+        let (running, session_timeout) = {
+            let sessions = self.sessions.lock();
+            (sessions.running_brokers(image, now), sessions.timeout())
+        };
+
+        let mut guard = self.election_timers.lock();
+        guard.take_if(|timers| timers.term != term);
+        let current = guard.get_or_insert_with(|| TermTimers::new(term, now));
+        let elapsed = now.saturating_duration_since(current.started_at);
+        let mut overdue =
+            current.timers.update(waits, &running, self.report_timeout(image), elapsed);
+
+        // The heartbeats of a recovering broker may not have reached a new controller yet.
+        if elapsed < session_timeout {
+            overdue.elections.retain(|wait| wait.is_unclean);
+        }
+
+        if !overdue.held_up_by.is_empty() && current.warnings.are_due() {
+            for (broker, partitions) in overdue.held_up_by {
+                tracing::warn!(
+                    %broker,
+                    partitions,
+                    "partitions stay offline until a running broker has recovered its logs; if it \
+                     hangs, stop it or hold an unclean election"
+                );
+            }
+        }
+        overdue.elections
     }
 
     fn report_timeout(&self, image: &ClusterImage) -> Duration {
@@ -116,7 +149,7 @@ impl Controller {
         let started_at = Instant::now();
         while request.election_type == ELECTION_UNCLEAN
             && self.is_active()
-            && started_at.elapsed() < UNCLEAN_WAIT_MAX
+            && started_at.elapsed() < ElectionTimers::UNCLEAN_WAIT_MAX
             && self.image().lacks_reports_of_available_replicas(&self.log_reports())
         {
             sleep(UNCLEAN_POLL_INTERVAL).await;

@@ -110,7 +110,7 @@ impl Controller {
                 is_automatic,
                 decision_counter: Arc::default(),
                 log_reports: Mutex::default(),
-                election_waits: Mutex::default(),
+                election_timers: Mutex::default(),
                 position_warnings: Mutex::default(),
                 balancing: Arc::default(),
                 tasks: Mutex::default(),

@@ -10,10 +10,11 @@ use protocol::{
 
 use super::{DecideContext, Decision, Refusal, Settings};
 use crate::{
-    BrokerRegistration, ClusterImage,
+    BrokerRegistration, ClusterImage, MetadataRecord, Partition,
     election::ElectionTrigger,
     record::{
-        BrokerEndpoint, BrokerFeature, FenceReason, RegisterBrokerRecord, UnregisterBrokerRecord,
+        BrokerEndpoint, BrokerFeature, FenceReason, PartitionChangeRecord, RegisterBrokerRecord,
+        UnregisterBrokerRecord,
     },
 };
 
@@ -123,8 +124,12 @@ impl ClusterImage {
         Ok(())
     }
 
-    /// Permanently removes a broker, and treats its logs as lost. Its id stays in replica lists
-    /// until the partitions are reassigned.
+    /// Removes a broker's registration. Its id stays in replica lists until the partitions are
+    /// reassigned.
+    ///
+    /// The broker leaves every ISR and ELR, because nothing will show in which state it returns. But
+    /// its records are not given up: a partition without another complete replica stays offline
+    /// until the broker has registered again, or an unclean election is held.
     pub fn unregister_broker(
         &self,
         id: BrokerId,
@@ -137,9 +142,41 @@ impl ClusterImage {
             );
             return Decision::unchanged(Err(refusal));
         };
-        let mut records = self.partition_changes(&ElectionTrigger::UncleanShutdown(id), settings);
+
+        let mut records = self.last_known_leader_changes(id);
+        let mut image = self.clone();
+        for record in &records {
+            image.replay(record);
+        }
+
+        records.extend(image.partition_changes(&ElectionTrigger::UncleanShutdown(id), settings));
+        records.extend(self.recovery_expecting(id).map(MetadataRecord::from));
         records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch }.into());
         Decision { records, response: Ok(()) }
+    }
+
+    /// The records that make broker `id` the last known leader of the offline partitions whose only
+    /// ELR member it is. At every `metadata.version`, elections wait for the last known leader.
+    fn last_known_leader_changes(&self, id: BrokerId) -> Vec<MetadataRecord> {
+        let needs_change = |partition: &Partition| {
+            partition.isr.is_empty()
+                && partition.elr == [id]
+                && partition.last_known_elr.first() != Some(&id)
+        };
+
+        let mut records = Vec::new();
+        for topic in self.topics().iter() {
+            for (index, _) in topic.partitions().filter(|(_, partition)| needs_change(partition)) {
+                let change = PartitionChangeRecord {
+                    topic_id: topic.id,
+                    partition: index,
+                    last_known_elr: Some(vec![id]),
+                    ..PartitionChangeRecord::default()
+                };
+                records.push(change.into());
+            }
+        }
+        records
     }
 }
 

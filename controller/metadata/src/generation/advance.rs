@@ -108,15 +108,25 @@ impl ClusterImage {
         Ok(image)
     }
 
+    /// The unregistered brokers that may have the only copy of a partition's committed records.
+    #[must_use]
+    pub fn unregistered_brokers_relied_on(&self) -> Vec<BrokerId> {
+        let partitions = self.topics().iter().flat_map(|topic| topic.partitions());
+        let relied_on = partitions.flat_map(|(_, partition)| partition.formerly_complete());
+        sorted(relied_on.filter(|id| self.brokers().get(*id).is_none()))
+    }
+
     fn first_recovery_record(&self, new: &NewGeneration) -> RecoveryRecord {
         // An earlier recovery may have been interrupted before its expected brokers registered.
-        let expected = new.expected_brokers.iter().chain(&self.recovery().expected_brokers);
+        let mut expected = [&new.expected_brokers[..], &self.recovery().expected_brokers].concat();
+        expected.extend(self.unregistered_brokers_relied_on());
+
         RecoveryRecord {
             generation: new.generation,
             recovered_at: new.now,
             is_open: true,
             is_collecting: true,
-            expected_brokers: sorted(expected.copied()),
+            expected_brokers: sorted(expected),
             lost_brokers: sorted(new.lost_brokers.iter().copied()),
             reserved_names: self.recovery().reserved_names.clone(),
             discarded_topics: Vec::new(),

@@ -149,6 +149,21 @@ impl ClusterImage {
         sorted(all.filter(|id| !reporters.contains(id) && !recovery.lost_brokers.contains(id)))
     }
 
+    /// The record by which a recovery that still needs reports awaits that of broker `id` after its
+    /// unregistration. Only the operator's decision to give up on a broker ends the wait for it.
+    pub(crate) fn recovery_expecting(&self, id: BrokerId) -> Option<RecoveryRecord> {
+        let recovery = self.recovery();
+        let mut partitions = self.topics().iter().flat_map(|topic| topic.partitions());
+        let needs_reports = recovery.is_collecting
+            || partitions.any(|(_, partition)| self.awaits_log_reports(partition));
+        if !needs_reports || recovery.lost_brokers.contains(&id) {
+            return None;
+        }
+
+        let expected_brokers = sorted(recovery.expected_brokers.iter().copied().chain([id]));
+        Some(RecoveryRecord { expected_brokers, ..recovery.clone() })
+    }
+
     /// Acts on the reports once they are complete: adopts the kept logs that certainly belong to
     /// the cluster, reserves the names of the others, and elects leaders.
     pub fn apply_log_reports(&self, reports: &LogReports, settings: &Settings) -> Decision<()> {
@@ -200,8 +215,9 @@ impl ClusterImage {
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
         let elections = survey.logs.iter().filter_map(|((topic_id, index), holders)| {
-            let partition = self.topics().partition(*topic_id, *index);
-            let partition = partition.filter(|partition| self.awaits_log_reports(partition))?;
+            let topic = self.topics().by_id(*topic_id)?;
+            let partition =
+                topic.partition(*index).filter(|partition| self.awaits_log_reports(partition))?;
             let best = self.best_holders(holders).ok()?;
             let change = PartitionChangeRecord {
                 topic_id: *topic_id,
@@ -216,6 +232,10 @@ impl ClusterImage {
                     || holders.iter().filter_map(|(_, log)| log.position).all(is_empty));
             let reporters = if needs_bucket { &[] } else { &survey.reporters[..] };
             let mut changes = election(change, partition, holders, &best, reporters);
+
+            let config = self.topic_config(topic, settings);
+            let elected = changes.iter_mut().find(|change| change.leader.is_some())?;
+            self.mark_if_lossy(elected, partition, &config);
 
             // The new assignment and leader together may allow a reassignment to complete.
             let leader = changes.last()?.leader;

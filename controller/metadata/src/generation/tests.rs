@@ -24,8 +24,12 @@ struct Recovered {
 
 impl Recovered {
     fn new() -> Self {
+        Self::with_unclean_elections("true")
+    }
+
+    fn with_unclean_elections(enable: &str) -> Self {
         let mut cluster = TestCluster::with_brokers(4);
-        let configs = [("unclean.leader.election.enable", "true")];
+        let configs = [("unclean.leader.election.enable", enable)];
         let topic = cluster.create_with("t", &[&[1, 2, 3]], &configs);
         cluster.image = cluster.image.start_generation(&generation(1)).unwrap();
         (1..=4).for_each(|id| cluster.join(id));
@@ -184,6 +188,44 @@ fn lost_brokers_are_not_awaited() {
     assert_eq!(recovered.leader("t", 0), None);
     recovered.act(&give_up(&[4])).unwrap();
     assert_eq!(recovered.leader("t", 0), Some(1));
+}
+
+#[test]
+fn election_is_recorded_as_lossy_with_and_without_lost_brokers() {
+    for (reporters, lost) in [(4, &[][..]), (2, &[3, 4])] {
+        let mut recovered = Recovered::with_unclean_elections("false");
+        recovered.report_all(&[Some((1, 5)); 4][..reporters]);
+        recovered.act(&RecoveryAction::GiveUpOn(brokers(lost))).unwrap();
+
+        let partition = recovered.cluster.partition("t", 0);
+        assert_eq!(partition.leader, Some(BrokerId(1)));
+        assert_eq!(partition.lossy_epoch, partition.leader_epoch);
+    }
+}
+
+#[test]
+fn broker_that_is_unregistered_during_a_recovery_is_awaited_until_it_is_given_up() {
+    let mut recovered = Recovered::new();
+    recovered.cluster.fence(1);
+    recovered.report_all(&[Some((1, 9)), Some((1, 5)), Some((1, 5)), None]);
+    recovered.cluster.unregister(1);
+    assert_eq!(recovered.report(4, &[]), []);
+    assert_eq!(recovered.cluster.image.awaited_brokers(&recovered.reports), brokers(&[1]));
+
+    recovered.act(&RecoveryAction::GiveUpOn(brokers(&[1]))).unwrap();
+    assert_eq!(recovered.leader("t", 0), Some(2));
+}
+
+#[test]
+fn recovery_awaits_an_unregistered_broker_only_if_a_partition_relies_on_it() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_on("t", &[&[1, 2, 3]]);
+    cluster.unregister(3);
+    cluster.fence(2);
+    cluster.unregister(1);
+
+    let image = cluster.image.start_generation(&generation(1)).unwrap();
+    assert_eq!(image.awaited_brokers(&LogReports::default()), brokers(&[1, 2]));
 }
 
 #[test]

@@ -44,8 +44,9 @@ pub struct Partition {
     pub former_elr: Vec<BrokerId>,
     /// The records that replicas know they lack, ordered by broker.
     pub damage: Vec<ReplicaDamage>,
-    /// The epoch of the last leader that was elected although it may lack records, with unclean
-    /// election disabled; -1 if none. A replica that truncates older records sets them aside.
+    /// The epoch of the last leader that was elected although it may lack records; -1 if none. A
+    /// replica that truncates older records sets them aside. Below `metadata.version` 7, topics with
+    /// unclean election enabled do not record it.
     pub lossy_epoch: LeaderEpoch,
     /// The leader epoch of the last lossy election, disaster recovery or upgrade to `metadata.version` 6;
     /// -1 below that level. No committed record of this or a later epoch may be truncated.
@@ -160,6 +161,20 @@ impl Partition {
         self.leader.is_none() && self.isr.is_empty() && self.elr.is_empty()
     }
 
+    /// The replicas that had all committed records until they left the ISR or the ELR, and may still
+    /// have them. One may be listed twice.
+    pub fn formerly_complete(&self) -> impl Iterator<Item = BrokerId> {
+        let last_known_leader = self.last_known_elr.first().filter(|_| self.leader.is_none());
+        self.former_elr.iter().chain(last_known_leader).copied()
+    }
+
+    /// Whether the record elects a leader that may lack committed records.
+    pub(crate) fn is_lossy_election(&self, record: &PartitionChangeRecord) -> bool {
+        let leader = record.leader.and_then(some_broker);
+        leader.is_some_and(|id| !self.is_electable(id))
+            && record.comparison != LogComparison::Complete
+    }
+
     /// Whether a reassignment is in progress.
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
@@ -192,9 +207,7 @@ impl Partition {
 
     /// Applies a change record. This is the only place where the epochs are incremented.
     pub(crate) fn change(&mut self, record: &PartitionChangeRecord) {
-        let is_lossy = record.leader.and_then(some_broker).is_some_and(|id| {
-            !self.is_electable(id) && record.comparison != LogComparison::Complete
-        });
+        let is_lossy = self.is_lossy_election(record);
         if let Some(isr) = &record.isr {
             self.isr.clone_from(isr);
         }

@@ -8,6 +8,8 @@ use crate::{
     test_cluster::{TestCluster, brokers, directory, restored},
 };
 
+mod unregistered;
+
 /// Topic `t` on brokers 1 to 3 with `min.insync.replicas=2`, led by broker 1.
 struct Case {
     cluster: TestCluster,
@@ -20,9 +22,14 @@ struct Case {
 
 impl Case {
     fn new(unclean: &str) -> Self {
-        let mut cluster = TestCluster::with_brokers(3);
         let configs = [("min.insync.replicas", "2"), ("unclean.leader.election.enable", unclean)];
-        let topic_id = cluster.create_with("t", &[&[1, 2, 3]], &configs);
+        Self::on(&[1, 2, 3], &configs)
+    }
+
+    /// The same brokers, with other replicas and another configuration.
+    fn on(replicas: &[i32], configs: &[(&str, &str)]) -> Self {
+        let mut cluster = TestCluster::with_brokers(3);
+        let topic_id = cluster.create_with("t", &[replicas], configs);
         Self {
             cluster,
             topic_id,
@@ -43,9 +50,7 @@ impl Case {
 
     fn at_level_5() -> Self {
         let mut case = Self::new("false");
-        let record =
-            crate::record::FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level: 5 };
-        case.cluster.commit(vec![record.into()]);
+        case.cluster.set_level(MetadataVersion::REPLICA_REPAIR);
         case
     }
 
@@ -85,7 +90,8 @@ impl Case {
         let TestCluster { image, settings, .. } = &self.cluster;
         let mut decision = image.elect_from_reports(&self.reports, &BTreeSet::new(), settings);
         if is_overdue {
-            decision = image.elect_from_reports(&self.reports, &decision.response, settings);
+            let overdue = decision.response.keys().copied().collect();
+            decision = image.elect_from_reports(&self.reports, &overdue, settings);
         }
         let mut image = image.clone();
         let (leader, kind) = decision.records.iter().find_map(|record| {
@@ -149,6 +155,45 @@ fn time_limit_applies_only_once_the_last_known_leader_is_back() {
     assert_eq!(case.elect(false), None);
     assert_eq!(case.elect(true), Some((2, ElectionKind::BestAvailable)));
     assert_eq!(case.partition().lossy_epoch, case.partition().leader_epoch);
+}
+
+#[test]
+fn broker_is_pending_until_it_has_reported_and_is_unfenced() {
+    let pending = |case: &Case| {
+        let TestCluster { image, settings, .. } = &case.cluster;
+        let waits = image.elect_from_reports(&case.reports, &BTreeSet::new(), settings).response;
+        waits.into_values().flatten().collect::<Vec<_>>()
+    };
+    let mut case = Case::after_power_loss("false", &[1]);
+    case.report(1, &[(0, 0)], 10, 5);
+    case.report(2, &[(0, 0)], 20, 5);
+    assert_eq!(pending(&case), brokers(&[2, 3]));
+
+    case.cluster.unfence(2);
+    assert_eq!(pending(&case), brokers(&[3]));
+}
+
+#[test]
+fn unclean_topic_records_a_lossy_election_only_if_all_brokers_have_a_trash() {
+    for level in [MetadataVersion::PROTECTED_RECORDS, MetadataVersion::TRASH] {
+        // A single candidate is elected at once, and one of two after their reports.
+        for replicas in [&[1, 2][..], &[1, 2, 3]] {
+            let mut case = Case::on(replicas, &[("unclean.leader.election.enable", "true")]);
+            case.cluster.set_level(level);
+            case.cluster.propose_isr("t", &[1]);
+            case.cluster.fence(1);
+            (2..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
+            case.elect(false);
+
+            let Partition { leader, lossy_epoch, leader_epoch, .. } = case.partition();
+            assert_eq!(*leader, Some(BrokerId(2)));
+            assert_eq!(
+                lossy_epoch == leader_epoch,
+                level == MetadataVersion::TRASH,
+                "{replicas:?}"
+            );
+        }
+    }
 }
 
 #[test]

@@ -277,7 +277,9 @@ impl Model {
 
     fn is_relied_on(&self, id: &BrokerId) -> bool {
         match &self.state.isr | &self.state.elr {
-            complete if complete.is_empty() => self.state.last_known.first() == Some(id),
+            complete if complete.is_empty() => {
+                self.state.last_known.first() == Some(id) || self.before.former_elr.contains(id)
+            }
             complete => complete.contains(id),
         }
     }
