@@ -2,6 +2,7 @@
 
 mod acks_one;
 mod acls;
+mod awaited_brokers;
 mod balancing;
 mod checks;
 mod compaction;
@@ -136,6 +137,12 @@ scenarios! {
         damaged_epochs::lowered_epoch_of_a_last_batch_is_not_replicated,
         damaged_epochs::only_copy_of_a_batch_gets_its_epoch_back,
         damage::hung_file_system_costs_its_isr_places_within_10_s,
+    }
+    AWAITED_BROKERS on (damage::three_brokers_with_long_lag) {
+        awaited_brokers::move_waits_for_its_unregistered_source,
+        awaited_brokers::unclean_election_gives_up_an_unregistered_broker,
+        awaited_brokers::election_waits_for_brokers_that_recover_their_logs,
+        awaited_brokers::time_limit_starts_when_a_hung_broker_is_stopped,
     }
     STRANGERS on (strangers::three_controllers) {
         strangers::stranger_at_a_controllers_address_stops_no_node,
@@ -284,6 +291,7 @@ scenarios! {
         recovery::old_controllers_return_and_stop,
         recovery::old_backup_is_restored_and_loses_no_log,
         recovery::recovery_follows_a_lost_reassignment,
+        recovery::lost_broker_returns_and_sets_its_records_aside,
     }
     JOURNAL on (journal::three_brokers) {
         journal::journal_revives_no_truncated_record,

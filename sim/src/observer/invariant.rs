@@ -134,7 +134,7 @@ pub(crate) struct PartitionTransition {
     pub(crate) before: Option<Decided>,
     pub(crate) after: Option<Decided>,
     /// Whether a previous member of the ISR or the ELR is still presumed to have its log. It may be
-    /// offline.
+    /// offline, or unregistered.
     has_intact_candidate: bool,
     /// The logs that the controller has compared for an election.
     pub(crate) comparison: LogComparison,
@@ -158,7 +158,10 @@ impl PartitionTransition {
                 && registered.is_some_and(|known| known.has_online(directory.unwrap_or_default()))
         };
         let candidates = before.iter().flat_map(|before| before.isr.iter().chain(&before.elr));
-        let has_intact_candidate = candidates.into_iter().any(is_intact);
+        // An unregistration takes a broker out of the ELR, but gives up none of its records.
+        let mut former = before.iter().flat_map(|before| &before.former_elr);
+        let has_intact_candidate = candidates.into_iter().any(is_intact)
+            || former.any(|broker| image.brokers().get(*broker).is_none());
         let comparison = LogComparison::None;
         Self { record, partition_id, before, after, has_intact_candidate, comparison }
     }

@@ -638,11 +638,18 @@ impl Model {
                     image,
                     may_have_reregistered,
                 );
+                // The elections of a recovery and of a topic that allows unclean ones are lossy too.
+                let allows_unclean =
+                    self.topics.get(&topic.id).is_some_and(|known| known.is_unclean_allowed);
+                let is_unclean = allows_unclean
+                    || step.before.as_ref().is_some_and(|before| image.awaits_log_reports(before));
                 let comparison = match decided.leader_recovery_state {
                     LeaderRecoveryState::Recovered if image.compares_logs() => {
                         LogComparison::Complete
                     }
-                    _ if decided.lossy_epoch == decided.leader_epoch => LogComparison::Incomplete,
+                    _ if decided.lossy_epoch == decided.leader_epoch && !is_unclean => {
+                        LogComparison::Incomplete
+                    }
                     _ => LogComparison::None,
                 };
                 steps.push(step.with_comparison(comparison));

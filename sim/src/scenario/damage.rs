@@ -66,7 +66,9 @@ pub(super) async fn start_in_any_order(world: &World) -> Result<()> {
 }
 
 /// Kills the followers, which keep their page caches, and cuts the leader's power. Returns the leader.
-async fn lose_power_on_the_last_leader(fixture: &mut PartitionFixture) -> Result<Machine> {
+pub(super) async fn lose_power_on_the_last_leader(
+    fixture: &mut PartitionFixture,
+) -> Result<Machine> {
     fixture.write(60).await?;
     // A roll syncs the log, so only the records after it are unsynced.
     sleep(Duration::from_secs(1)).await;
@@ -202,7 +204,7 @@ pub(super) async fn only_replica_leads_without_its_damaged_end(world: World) -> 
     fixture.expect_acked_records().await
 }
 
-fn has_set_records_aside(machine: &Machine) -> bool {
+pub(super) fn has_set_records_aside(machine: &Machine) -> bool {
     machine.logs().iter().any(|log| log.to_string_lossy().ends_with("-truncated"))
 }
 

@@ -242,7 +242,7 @@ fn replicas_and_others(
 }
 
 /// Sets a partition's target or cancels its reassignment, through a broker that has a controller.
-async fn reassign(
+pub(super) async fn reassign(
     world: &World,
     at: &TopicPartition,
     target: Option<&[BrokerId]>,
@@ -263,7 +263,11 @@ async fn cancel(world: &World, at: &TopicPartition) -> Result<()> {
 }
 
 /// Waits until a partition has exactly these replicas, all in the ISR.
-async fn wait_until_on(world: &World, at: &TopicPartition, replicas: &[BrokerId]) -> Result<()> {
+pub(super) async fn wait_until_on(
+    world: &World,
+    at: &TopicPartition,
+    replicas: &[BrokerId],
+) -> Result<()> {
     let is_done = |it: Partition| {
         it.replicas == replicas && it.isr.len() == replicas.len() && !it.is_reassigning()
     };

@@ -17,9 +17,11 @@ use protocol::ErrorCode;
 use tokio::time::{sleep, timeout};
 
 use super::{
+    damage::has_set_records_aside,
     failure_detection::set_level,
     group_fixture::require,
     partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to, topic},
+    unclean::start_without_guarantee,
 };
 use crate::{
     convergence,
@@ -184,6 +186,39 @@ pub(super) async fn recovery_follows_a_lost_reassignment(world: World) -> Result
     ensure!(leader == target.id(), "{leader} leads, but {} has the log", target.id());
     fixture.write(5).await?;
     fixture.expect_acked_records().await
+}
+
+/// The only in-sync replica crashes together with the quorum, and the operator gives up on it. It
+/// returns with a high watermark that predates its last records, and must still set those aside.
+pub(super) async fn lost_broker_returns_and_sets_its_records_aside(world: World) -> Result<()> {
+    let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
+    let at = fixture.partition.clone();
+    let lost = world.leader(&at).await?;
+    let followers = world.followers(&at).await?;
+    followers.iter().for_each(Machine::kill);
+    world.wait_for_isr_size(&at, 1).await?;
+
+    let (survivor, _) = up_to_date_survivor_and_others(&world).await?;
+    fixture.write(20).await?;
+    lost.kill();
+    world.controllers().for_each(Machine::kill);
+
+    let mut options = RecoverOptions::default();
+    options.use_own_store = true;
+    options.lost_brokers = vec![lost.id()];
+    world.observer.unclean_election_requested(&at.topic);
+    recover(&survivor, options).await?;
+    survivor.start();
+    followers.iter().for_each(Machine::start);
+    wait_for_reports(&world).await?;
+    fixture.write(5).await?;
+
+    lost.start();
+    world.wait_for_isr_size(&at, 3).await?;
+    let lost_offsets = fixture.take_lost_offsets().await?;
+    ensure!(lost_offsets.len() == 20, "the offsets {lost_offsets:?} are lost");
+    let details = "the returning broker has truncated the only copy of acknowledged records";
+    require(has_set_records_aside(&lost), ACKED_RECORDS_PRESENT, details)
 }
 
 /// Loses the quorum and recovers it, with faults during the rewrite and while the brokers report their logs.

@@ -1,6 +1,7 @@
 //! `unclean-only-if-allowed`: the controller elects only members of the ISR or the ELR, or, if both
 //! are empty, the last known leader or the winner of a comparison of logs (KIP-966), unless the topic
-//! currently allows unclean elections or an operator requested one.
+//! currently allows unclean elections or an operator requested one. An unregistered former member of the
+//! ELR counts as a member.
 //!
 //! Planted bug `UncleanElectionWhileDisabled`.
 
