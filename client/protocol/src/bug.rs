@@ -310,6 +310,12 @@ bugs! {
     RegistryServesStaleState,
     /// Data expires by the local clock, although it is ahead of the majority's.
     ExpiryTrustsLocalClock,
+    /// An election that compares logs does not wait for a broker that was unregistered.
+    ElectionSkipsUnregisteredBroker,
+    /// The time limit of an election also runs while the awaited broker recovers its logs.
+    RecoveringBrokerCountsAsAway,
+    /// The elections of a disaster recovery are not recorded as lossy.
+    RecoveryElectionNotLossy,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

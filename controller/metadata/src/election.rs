@@ -221,7 +221,8 @@ impl ClusterImage {
             MetadataVersion::REPLICA_REPAIR
         };
 
-        if before.is_lossy_election(record) && self.metadata_version() >= level_min {
+        let is_skipped = bug!(RecoveryElectionNotLossy) && self.awaits_log_reports(before);
+        if before.is_lossy_election(record) && self.metadata_version() >= level_min && !is_skipped {
             record.lossy_epoch = Some(LeaderEpoch(before.leader_epoch.0 + 1));
         }
     }

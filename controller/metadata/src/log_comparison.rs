@@ -297,7 +297,10 @@ impl<'a> Reports<'a> {
 
     /// The winner, if every replica has reported and one with the most complete log is available.
     fn best_of_all(&self, image: &ClusterImage, partition: &Partition) -> Option<Winner> {
-        let is_awaited = |id: &BrokerId| self.of_replica(*id).is_none();
+        let is_awaited = |id: &BrokerId| {
+            self.of_replica(*id).is_none()
+                && !(bug!(ElectionSkipsUnregisteredBroker) && image.brokers().get(*id).is_none())
+        };
         // An undecided log may still grow beyond its reported end.
         let has_undecided = self.reported.values().any(|report| report.is_undecided);
         if has_undecided || partition.replicas.iter().any(is_awaited) {

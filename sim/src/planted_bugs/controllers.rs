@@ -192,6 +192,15 @@ pub(super) const BUGS: &[Definition] = &[
         scenario: "stale_survivor_elects_the_most_complete_log",
         properties: &[ACKED_DURABLE, LEADER_COMPLETENESS],
     },
+    // After a crash, the high watermark of a returning broker no longer shows that its last records were
+    // committed, so it truncates them without setting them aside.
+    Definition {
+        bug: Bug::RecoveryElectionNotLossy,
+        title: "A recovery does not record its elections as lossy",
+        tier: Tier::A,
+        scenario: "lost_broker_returns_and_sets_its_records_aside",
+        properties: &[ACKED_RECORDS_PRESENT],
+    },
     // The blocks that the lost entries allocated are allocated again. A partition then takes the batches
     // of a new producer for duplicates of an earlier one's.
     Definition {

@@ -254,6 +254,22 @@ pub(super) const BUGS: &[Definition] = &[
         scenario: "most_complete_log_leads_after_power_loss",
         properties: &[BEST_COPY_LEADS],
     },
+    // A half-copied replica then leads, the move completes, and the only complete log is removed.
+    Definition {
+        bug: Bug::ElectionSkipsUnregisteredBroker,
+        title: "An election does not wait for an unregistered broker",
+        tier: Tier::A,
+        scenario: "move_waits_for_its_unregistered_source",
+        properties: &[UNCLEAN_ONLY_IF_ALLOWED],
+    },
+    // After a power loss, the broker with the most records may be the slowest to recover its logs.
+    Definition {
+        bug: Bug::RecoveringBrokerCountsAsAway,
+        title: "An election's time limit runs while a broker recovers its logs",
+        tier: Tier::A,
+        scenario: "election_waits_for_brokers_that_recover_their_logs",
+        properties: &[UNCLEAN_ONLY_IF_ALLOWED],
+    },
     // A clean shutdown keeps the replica in the ELR, although its files were lost afterwards.
     Definition {
         bug: Bug::ShortLogStaysEligible,

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{BrokerEpoch, BrokerId};
+use protocol::{BrokerEpoch, BrokerId, bug};
 
 use super::{ElectionWait, ElectionWaits};
 
@@ -97,6 +97,9 @@ impl ElectionTimers {
     ) {
         let awaited: BTreeSet<_> = waits.values().flatten().collect();
         self.seen.retain(|id, _| awaited.contains(id));
+        if bug!(RecoveringBrokerCountsAsAway) {
+            return;
+        }
 
         for (id, &epoch) in running.iter().filter(|(id, _)| awaited.contains(id)) {
             let sighting = self.seen.entry(*id).or_insert(Sighting { at: now, epoch, starts: 1 });
