@@ -5,6 +5,7 @@ mod acls;
 mod awaited_brokers;
 mod balancing;
 mod checks;
+mod clocks;
 mod compaction;
 mod conformance;
 mod coordinators;
@@ -108,6 +109,8 @@ scenarios! {
         power_loss::cluster_power_loss_loses_only_unsynced_tail,
         upgrade::metadata_version_upgrade_and_downgrade,
         full_disk::leader_with_a_full_disk_is_replaced,
+        clocks::clock_that_is_ahead_expires_no_record_early,
+        clocks::records_expire_after_a_week_without_power,
     }
     FAILURE_DETECTION_ON_COMBINED_NODES on (failure_detection::combined_nodes) {
         failure_detection::unresponsive_broker_is_replaced_within_3_s,

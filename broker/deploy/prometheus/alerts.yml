@@ -135,6 +135,18 @@ groups:
           description: "It serves outdated leaders and topics. Read its log, and check its disks."
           runbook: docs/operate/troubleshoot.md#slow-disks-dns-and-links
 
+      - alert: OttlaClockSkew
+        expr: abs(ottla_clock_skew_seconds{job="ottla"}) > 10
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of node {{ $labels.instance }} is {{ $value }} seconds off"
+          description: >-
+            Check its time service. If most nodes have this alert, their clocks have stepped forward together.
+            Correct them within an hour and restart none before, or data expires by the new time.
+          runbook: docs/operate/troubleshoot.md#clocks
+
       - alert: OttlaNotScraped
         expr: absent(up{job="ottla"})
         for: 5m

@@ -131,6 +131,24 @@ tests:
         expr: count(ALERTS{alertstate="firing", alertname="OttlaUncleanLeaderElection"})
         exp_samples: []
 
+  - name: a clock that stays ahead or behind warns, and a small or brief skew does not
+    interval: 15s
+    input_series:
+      - series: 'ottla_clock_skew_seconds{job="ottla", cluster="c", instance="ahead"}'
+        values: 2592000x20
+      - series: 'ottla_clock_skew_seconds{job="ottla", cluster="c", instance="behind"}'
+        values: -60x20
+      - series: 'ottla_clock_skew_seconds{job="ottla", cluster="c", instance="small"}'
+        values: 10x20
+      - series: 'ottla_clock_skew_seconds{job="ottla", cluster="c", instance="brief"}'
+        values: 0x17 60x2
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing", cluster="c"})
+        exp_samples:
+          - { labels: '{alertname="OttlaClockSkew", instance="ahead"}', value: 1 }
+          - { labels: '{alertname="OttlaClockSkew", instance="behind"}', value: 1 }
+
   - name: each warning fires on its fault
     interval: 15s
     input_series:

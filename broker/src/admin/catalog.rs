@@ -56,6 +56,9 @@ metrics! {
         PROCESS_OPEN_FILES_LIMIT: Gauge = "process_max_fds";
         /// The start of the process, in seconds since the Unix epoch.
         PROCESS_START_TIME: Gauge = "process_start_time_seconds";
+        /// How far this node's clock is ahead of the majority's, in whole seconds; negative if it is behind. A step
+        /// forward of most clocks counts as a skew for an hour.
+        CLOCK_SKEW: Gauge = "ottla_clock_skew_seconds";
     }
 
     "Every node: requests" {

@@ -66,6 +66,7 @@ pub(super) async fn scrape(
     let build = [build_info::VERSION, &id.to_string(), build_info::commit()];
     page.family(&catalog::BUILD_INFO).sample(&build, 1_u64);
     process.write(&mut page);
+    page.family(&catalog::CLOCK_SKEW).value(broker.cluster.clock.skew_ms() / 1000);
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
         logs::write(broker, &mut page);

@@ -40,7 +40,8 @@ pub(super) async fn handle(
             return refusal(ErrorCode::ClusterAuthorizationFailed);
         }
         let tiering_problems = tiering_problems(&broker, &context).await;
-        return DescribeReplicasResponse { tiering_problems, ..Default::default() };
+        let clock_skew_ms = broker.cluster.clock.lasting_skew_ms();
+        return DescribeReplicasResponse { tiering_problems, clock_skew_ms, ..Default::default() };
     }
     let image = broker.cluster.metadata.owned_image();
     let Some(topic) = image.topics().by_id(request.topic_id) else {

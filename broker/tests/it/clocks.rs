@@ -1,5 +1,5 @@
 //! Wall clocks that are skewed by ten minutes, or jump. Only timestamps are affected: liveness,
-//! leadership and ISR membership use the monotonic clock.
+//! leadership and ISR membership use the monotonic clock, and retention the majority's time.
 
 use std::{
     sync::{
@@ -10,15 +10,18 @@ use std::{
 };
 
 use client::env::{Clock, SystemClock};
-use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::{describe_replicas::DescribeReplicasRequest, list_offsets::EARLIEST},
+};
 
 use crate::{
     client::{Topic, produce_request},
     cluster::{
         self, active_controller, create_on, leader_and_isr, produce, produce_until_acknowledged,
-        read, wait_for_brokers, wait_for_isr, wait_for_new_leader,
+        read, wait_for, wait_for_brokers, wait_for_isr, wait_for_new_leader,
     },
-    node::TestNode,
+    node::{Host, TestNode},
     records::{batch_at, headers, now},
 };
 
@@ -86,11 +89,10 @@ async fn clock_skew_and_jumps_fence_no_broker_and_lose_no_record() {
     let (nodes, clocks) = start_with_skewed_clocks(&settings).await;
     let topic = create_led_by_each(&nodes, "t", &[]).await;
     let active = active_controller(&nodes[0]).await;
-    for (id, node) in (1..).zip(&nodes).filter(|(id, _)| *id != active) {
-        // Node 1 is ahead of both other nodes, and node 2 is behind both.
-        let expected = if id == 1 || active == 2 { "ahead of" } else { "behind" };
-        node.log().wait_for_line(&["WARN", "clock is", expected]).await;
-    }
+
+    nodes[0].log().wait_for_line(&["WARN", "clock is ahead of"]).await;
+    nodes[1].log().wait_for_line(&["WARN", "clock is behind"]).await;
+
     // Every clock jumps forward and back, including the active controller's.
     for offset_ms in [TEN_MINUTES_MS, -TEN_MINUTES_MS, 0] {
         for clock in &clocks {
@@ -109,6 +111,36 @@ async fn clock_skew_and_jumps_fence_no_broker_and_lose_no_record() {
         leader.log().assert_no_fencing();
     }
     assert_eq!(active_controller(&nodes[2]).await, active);
+}
+
+#[tokio::test]
+async fn single_node_expires_records_by_a_later_time_only_after_a_restart() {
+    let clock = SkewedClock::default();
+    let injected = clock.clone();
+    let mut host = Host::new(&["log.retention.check.interval.ms=50"]);
+    host.override_env(move |env| env.clock = Arc::new(injected.clone()));
+    let node = host.start().await;
+
+    let topic = create_on(&node, "t", &[&[1]], &[("retention.ms", "300000")]).await;
+    produce_until_acknowledged(&node, &topic, 0, "first").await;
+
+    // The warning comes seconds after the step, and so after many retention checks.
+    clock.set(TEN_MINUTES_MS);
+    node.log().wait_for_line(&["WARN", "has just stepped forward"]).await;
+    let mut client = node.connect().await;
+    assert_eq!(client.list_offset(11, &topic, EARLIEST).await.offset, Offset(0));
+
+    let request = DescribeReplicasRequest { lists_tiering_problems: true, ..Default::default() };
+    let skew_ms = client.call(0, &request).await.clock_skew_ms;
+    assert!(skew_ms > TEN_MINUTES_MS / 2, "{skew_ms}");
+    drop(client);
+
+    let node = node.restart().await;
+    wait_for("the record has expired", async || {
+        let start = node.connect().await.list_offset(11, &topic, EARLIEST).await.offset;
+        (start > Offset(0)).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]

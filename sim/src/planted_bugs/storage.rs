@@ -92,6 +92,15 @@ pub(super) const BUGS: &[Definition] = &[
         scenario: CLUSTER_SWARM,
         properties: &[SAFE_RETENTION],
     },
+    // A leader whose clock is a month ahead deletes records that are seconds old. Its followers adopt
+    // the new log start offset, so one wrong clock costs all copies.
+    Definition {
+        bug: Bug::ExpiryTrustsLocalClock,
+        title: "Data expires by a clock that is ahead of the majority's",
+        tier: Tier::Canary,
+        scenario: "clock_that_is_ahead_expires_no_record_early",
+        properties: &[SAFE_RETENTION],
+    },
     // The cleaner keeps only the last record of each key, even if that record is uncommitted. A new
     // leader may lack it, so it is truncated. The committed record that it superseded is already gone,
     // and the key has lost its value.

@@ -353,3 +353,20 @@ async fn voter_behind_the_purged_log_gets_a_snapshot() {
         controller.shut_down().await;
     }
 }
+
+#[tokio::test]
+async fn controllers_without_brokers_agree_on_a_time_for_expiry() {
+    let cluster = ThreeVoters::start(|_| {}).await;
+
+    // The active controller needs a standby's vote, and the standbys need its result.
+    eventually(|| {
+        let running = cluster.running();
+        let known = running.iter().filter(|voter| voter.clock.expiry_time() > Timestamp(0));
+        (known.count() == 3).then_some(())
+    })
+    .await;
+
+    for number in 0..3 {
+        cluster.stop_voter(number).await;
+    }
+}

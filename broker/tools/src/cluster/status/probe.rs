@@ -1,4 +1,4 @@
-//! Checks each broker directly: whether it responds, and the state of its log directories and its tiering.
+//! Checks each broker directly: whether it responds, and the state of its log directories, its tiering and its clock.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use protocol::{
     api::{
         describe_cluster::DescribeClusterBroker,
         describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
-        describe_replicas::DescribeReplicasRequest,
+        describe_replicas::{DescribeReplicasRequest, DescribeReplicasResponse},
     },
 };
 use serde::Serialize;
@@ -27,6 +27,7 @@ pub(super) enum Probe {
     Described {
         log_dirs: Vec<LogDir>,
         tiering_problems: Vec<String>,
+        clock_skew_ms: i64,
     },
 }
 
@@ -61,9 +62,10 @@ impl Probe {
         let left = || deadline.saturating_duration_since(Instant::now());
         match timeout(left(), log_dirs(&cluster)).await {
             Ok(Ok(log_dirs)) => {
-                let problems = timeout(left(), tiering_problems(&cluster)).await;
-                let tiering_problems = problems.ok().and_then(Result::ok).unwrap_or_default();
-                Self::Described { log_dirs, tiering_problems }
+                let problems = timeout(left(), describe_problems(&cluster)).await;
+                let DescribeReplicasResponse { tiering_problems, clock_skew_ms, .. } =
+                    problems.ok().and_then(Result::ok).unwrap_or_default();
+                Self::Described { log_dirs, tiering_problems, clock_skew_ms }
             }
             Ok(Err(error)) if error.is_authorization_failure() => Self::LogDirsHidden,
             Ok(Err(error)) => Self::LogDirsUnknown(error.to_string()),
@@ -79,9 +81,10 @@ impl Probe {
                 vec![format!("did not describe its log directories: {cause}")]
             }
             Self::LogDirsHidden => Vec::new(),
-            Self::Described { log_dirs, tiering_problems } => {
+            Self::Described { log_dirs, tiering_problems, clock_skew_ms } => {
                 let tiering = tiering_problems.iter().map(|problem| printable(problem));
-                log_dirs.iter().filter_map(LogDir::problem).chain(tiering).collect()
+                let clock = clock_problem(*clock_skew_ms);
+                log_dirs.iter().filter_map(LogDir::problem).chain(tiering).chain(clock).collect()
             }
         }
     }
@@ -100,9 +103,20 @@ async fn log_dirs(cluster: &Cluster) -> Result<Vec<LogDir>, client::Error> {
 }
 
 /// Apache Kafka lacks the API, and an older Ottla lists nothing.
-async fn tiering_problems(cluster: &Cluster) -> Result<Vec<String>, client::Error> {
+async fn describe_problems(cluster: &Cluster) -> Result<DescribeReplicasResponse, client::Error> {
     let request = DescribeReplicasRequest { lists_tiering_problems: true, ..Default::default() };
-    Ok(cluster.any().await?.call(&request).await?.tiering_problems)
+    cluster.any().await?.call(&request).await
+}
+
+fn clock_problem(skew_ms: i64) -> Option<String> {
+    let seconds = skew_ms.unsigned_abs() / 1000;
+    match skew_ms {
+        0 => None,
+        1.. => Some(format!(
+            "has a clock that is {seconds} s ahead of the majority's, or has just stepped forward: check NTP"
+        )),
+        _ => Some(format!("has a clock that is {seconds} s behind the majority's: check NTP")),
+    }
 }
 
 impl LogDir {
@@ -150,9 +164,23 @@ mod tests {
             dir("/c", ErrorCode::None, 0),
             dir("/d", ErrorCode::KafkaStorageError, -1),
         ];
-        let probe = Probe::Described { log_dirs, tiering_problems: Vec::new() };
+        let probe = Probe::Described { log_dirs, tiering_problems: Vec::new(), clock_skew_ms: 0 };
         let expected =
             ["has a full log directory: /c (0 bytes free)", "has a failed log directory: /d"];
         assert_eq!(probe.problems(), expected);
+    }
+
+    #[test]
+    fn skewed_clock_is_a_problem() {
+        let problems = |clock_skew_ms| {
+            Probe::Described { log_dirs: Vec::new(), tiering_problems: Vec::new(), clock_skew_ms }
+                .problems()
+        };
+
+        assert!(problems(60_000)[0].starts_with("has a clock that is 60 s ahead of"));
+        assert_eq!(
+            problems(-60_000),
+            ["has a clock that is 60 s behind the majority's: check NTP"]
+        );
     }
 }
