@@ -184,10 +184,18 @@ api_keys! {
     ManageRemoteLogs = 10_066,
     /// Ottla's extension, between brokers: loads share-partitions that have pending dead letters.
     ResumeDeadLetters = 10_067,
-/// Ottla's extension: a request of the schema registry's REST API.
-CallRegistry = 10_068,
-/// Ottla's extension, between brokers: reads the committed records of `_schemas`.
-ReadSchemas = 10_069,
+    /// Ottla's extension: a request of the schema registry's REST API.
+    CallRegistry = 10_068,
+    /// Ottla's extension, between brokers: reads the committed records of `_schemas`.
+    ReadSchemas = 10_069,
+    /// Ottla's extension: describes, undeletes or purges deleted topics, or restores trash entries.
+    ManageTrash = 10_100,
+    /// Ottla's extension, from a broker to the controller: the outcomes of transactions in deleted topics.
+    RecordTxnOutcomes = 10_101,
+    /// Ottla's extension, broker listeners only: the entries of the broker's trash.
+    DescribeTrash = 10_102,
+    /// Ottla's extension, broker listeners only: erases entries of the broker's trash.
+    PurgeTrash = 10_103,
 }
 
 impl ApiKey {

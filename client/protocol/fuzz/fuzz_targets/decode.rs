@@ -115,6 +115,10 @@ const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<manage_remote_logs::ManageRemoteLogsRequest>,
     both::<write_share_group_state::WriteShareGroupStateRequest>,
     both::<write_txn_markers::WriteTxnMarkersRequest>,
+    both::<manage_trash::ManageTrashRequest>,
+    both::<record_txn_outcomes::RecordTxnOutcomesRequest>,
+    both::<describe_trash::DescribeTrashRequest>,
+    both::<purge_trash::PurgeTrashRequest>,
 ];
 
 fuzz_target!(|bytes: &[u8]| {
