@@ -22,6 +22,7 @@ mod streams;
 mod tls_keys;
 mod topic;
 mod topic_keys;
+mod trash;
 mod value;
 
 #[cfg(test)]
@@ -51,4 +52,5 @@ pub use topic::{
     CleanupPolicy, CompressionType, TimestampType, TopicConfig, describe_topic, validate_topic,
 };
 pub use topic_keys::{TOPIC_KEYS, topic_key};
+pub use trash::{DELETED_TOPIC_RETENTION_MS, TRASH_KEYS};
 pub use value::{ConfigValue, InvalidConfig};

@@ -29,10 +29,15 @@ pub struct Delta {
     /// The brokers that changed.
     pub brokers: BTreeMap<BrokerId, Change<Arc<BrokerRegistration>>>,
     /// The deleted topics, in their old state. A topic that was recreated under the same name
-    /// appears here with its old id, and in `topics` with its new id.
+    /// appears here with its old id, and in `topics` with its new id. One that was deleted and then
+    /// undeleted under another name appears in both with the same id. If it was undeleted under the
+    /// same name, only its partitions have changed.
     pub removed_topics: BTreeMap<TopicId, Arc<Topic>>,
     /// The topics that are new or have partitions that changed.
     pub topics: BTreeMap<TopicId, TopicDelta>,
+    /// The topics that were deleted, purged, forgotten or undeleted: those whose entry in
+    /// [`ClusterImage::deleted_topics`] differs.
+    pub deleted_topics: BTreeSet<TopicId>,
     /// The resources whose configuration changed, each with its complete new set of overrides.
     pub configs: BTreeMap<ConfigResource, Overrides>,
     /// The topics whose active remote log was added, replaced or removed.
@@ -51,6 +56,7 @@ impl std::fmt::Debug for Delta {
             .field("brokers", &self.brokers)
             .field("removed_topics", &self.removed_topics)
             .field("topics", &self.topics)
+            .field("deleted_topics", &self.deleted_topics)
             .field("configs", &keys)
             .field("remote_logs", &self.remote_logs)
             .field("mirror_topics", &self.mirror_topics)
@@ -108,6 +114,9 @@ impl ClusterImage {
         let mut delta = Delta { features, ..Delta::default() };
         self.compare_brokers(newer, &mut delta);
         self.compare_topics(newer, &mut delta);
+        if !Arc::ptr_eq(self.deleted_topics(), newer.deleted_topics()) {
+            delta.deleted_topics = self.deleted_topics().changed_ids(newer.deleted_topics());
+        }
         self.compare_configs(newer, &mut delta);
         self.compare_remote_logs(newer, &mut delta);
         self.compare_mirror_topics(newer, &mut delta);
@@ -129,7 +138,7 @@ impl ClusterImage {
     fn compare_topics(&self, newer: &Self, delta: &mut Delta) {
         let (before, after) = (self.topics().shared(), newer.topics().shared());
         for topic in before.values() {
-            if newer.topics().by_id(topic.id).is_none() {
+            if after.get(&topic.name).is_none_or(|newer| newer.id != topic.id) {
                 delta.removed_topics.insert(topic.id, Arc::clone(topic));
             }
         }

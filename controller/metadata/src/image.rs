@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use protocol::{ProducerId, acl::Acl};
+use protocol::{ProducerId, TopicId, acl::Acl};
 
 use crate::{
     MetadataRecord, MetadataVersion, RecordBatch,
@@ -15,25 +15,29 @@ use crate::{
     quota::ClientQuotas,
     record::{
         AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord,
-        RemoveTopicRecord,
+        RemoteLogRecord, RemoteLogState, RemoveTopicRecord, TopicRecord, TrashTopicRecord,
     },
 };
 
 mod broker;
 mod config;
 mod credentials;
+mod deleted_topic;
 mod feature;
 mod mirror;
 mod partition;
 mod remote_log;
+mod restoration;
 mod topic;
 
 pub use broker::{BrokerRegistration, Brokers};
 pub use config::{ConfigResource, Configs, ResourceType};
+pub use deleted_topic::{DeletedTopic, DeletedTopics, TopicState};
 pub use feature::Features;
 pub use mirror::Mirrors;
 pub use partition::Partition;
 pub use remote_log::RemoteLogs;
+pub use restoration::Restorations;
 pub use topic::{Topic, Topics};
 
 use crate::history::History;
@@ -44,6 +48,8 @@ pub struct ClusterImage {
     features: Arc<Features>,
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
+    deleted_topics: Arc<DeletedTopics>,
+    restorations: Restorations,
     remote_logs: Arc<RemoteLogs>,
     mirrors: Arc<Mirrors>,
     credentials: credentials::Credentials,
@@ -74,6 +80,24 @@ impl ClusterImage {
     #[must_use]
     pub fn topics(&self) -> &Topics {
         &self.topics
+    }
+
+    /// The deleted topics. Images share the pointer until one changes.
+    #[must_use]
+    pub fn deleted_topics(&self) -> &Arc<DeletedTopics> {
+        &self.deleted_topics
+    }
+
+    /// The topics whose logs come from the trash, and the outcomes of their transactions.
+    #[must_use]
+    pub fn restorations(&self) -> &Restorations {
+        &self.restorations
+    }
+
+    /// Whether the topic exists or can be undeleted. If not, all state that names it can be dropped.
+    #[must_use]
+    pub fn exists_or_is_restorable(&self, id: TopicId) -> bool {
+        self.topics.by_id(id).is_some() || self.deleted_topics.is_restorable(id)
     }
 
     /// The remote logs of tiered storage. Images share the pointer until one changes.
@@ -137,17 +161,14 @@ impl ClusterImage {
             MetadataRecord::UnregisterBroker(record) => self.brokers_mut().unregister(record),
             MetadataRecord::BrokerRegistrationChange(record) => self.brokers_mut().change(record),
             MetadataRecord::LastBrokerEpoch(record) => self.brokers_mut().restore_epoch(record),
-            MetadataRecord::Topic(record) => self.topics_mut().add(record),
+            MetadataRecord::Topic(record) => self.add_topic(record),
             MetadataRecord::Partition(record) => {
                 let level = self.metadata_version();
                 self.topics_mut().add_partition(record, level);
             }
             MetadataRecord::PartitionChange(record) => self.topics_mut().change_partition(record),
             MetadataRecord::RemoveTopic(record) => self.remove_topic(record),
-            MetadataRecord::RemoteLog(record) => {
-                let topic_exists = self.topics.by_id(record.topic_id).is_some();
-                Arc::make_mut(&mut self.remote_logs).set(record, topic_exists);
-            }
+            MetadataRecord::RemoteLog(record) => self.set_remote_log(record),
             MetadataRecord::Config(record) => Arc::make_mut(&mut self.configs).set(record),
             MetadataRecord::ClientQuota(record) => {
                 Arc::make_mut(&mut self.client_quotas).replay(record)
@@ -171,6 +192,23 @@ impl ClusterImage {
             }
             MetadataRecord::MirrorAcl(record) => self.mirrors_mut().set_acl(record),
             MetadataRecord::MirrorPartition(record) => self.mirrors_mut().set_partition(record),
+            MetadataRecord::TrashTopic(record) => self.trash_topic(record),
+            MetadataRecord::DeletedTopic(record) => self.set_deleted_topic(record.into()),
+            MetadataRecord::PurgedTopic(record) => {
+                self.set_deleted_topic(record.into());
+                self.drop_state_of_lost_topic(record.topic_id);
+            }
+            MetadataRecord::ForgetTrash(record) => self.forget_trash(record.topic_id),
+            MetadataRecord::RestoredTopic(record) => {
+                let id = record.topic_id;
+                assert!(self.topics.by_id(id).is_some(), "restored topic {id} does not exist");
+                self.restorations.set_topic(record);
+            }
+            MetadataRecord::TxnOutcomes(record) => {
+                let id = record.topic_id;
+                assert!(self.exists_or_is_restorable(id), "outcomes of unknown topic {id}");
+                self.restorations.add_outcomes(record);
+            }
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -188,6 +226,8 @@ impl ClusterImage {
             records.push(topic.to_record().into());
             records.extend(topic.partition_records().map(MetadataRecord::from));
         }
+        records.extend(self.deleted_topics.to_records());
+        records.extend(self.restorations.to_records());
         records.extend(self.remote_logs.to_records());
         records.extend(self.configs.to_records().map(MetadataRecord::from));
         records.extend(self.client_quotas.to_records().map(MetadataRecord::from));
@@ -228,6 +268,9 @@ impl ClusterImage {
             Arc::make_mut(&mut self.configs).downgrade(level);
         }
         self.topics_mut().set_level(level);
+        if level < MetadataVersion::TRASH {
+            self.drop_trash();
+        }
         if level < MetadataVersion::MIRROR_FINDINGS {
             self.mirrors_mut().drop_findings();
         }
@@ -242,6 +285,74 @@ impl ClusterImage {
         }
     }
 
+    /// Purges all deleted topics without a trace, for a level that cannot record them.
+    fn drop_trash(&mut self) {
+        let deleted = std::mem::take(&mut self.deleted_topics);
+        for topic in deleted.restorable() {
+            self.drop_state_of_lost_topic(topic.id);
+        }
+
+        self.restorations = Restorations::default();
+        if self.remote_logs.all_trashed().next().is_some() {
+            Arc::make_mut(&mut self.remote_logs).purge_trashed();
+        }
+    }
+
+    fn add_topic(&mut self, record: &TopicRecord) {
+        if self.deleted_topics.by_id(record.topic_id).is_some() {
+            Arc::make_mut(&mut self.deleted_topics).remove(record.topic_id);
+        }
+        self.topics_mut().add(record);
+    }
+
+    fn trash_topic(&mut self, record: &TrashTopicRecord) {
+        let id = record.topic_id;
+        let topic = self.topics.by_id(id).unwrap_or_else(|| panic!("trashed unknown topic {id}"));
+
+        let state = TopicState {
+            topic: Arc::clone(&self.topics.shared()[&topic.name]),
+            configs: self.configs.of(&ConfigResource::topic(topic.name.as_str())).clone(),
+            mirror: self.mirrors.topic(id).cloned(),
+        };
+        let deleted = DeletedTopic::restorable(state, record.deleted_at);
+        Arc::make_mut(&mut self.deleted_topics).set(deleted);
+    }
+
+    fn set_deleted_topic(&mut self, topic: DeletedTopic) {
+        assert!(self.topics.by_id(topic.id).is_none(), "deleted topic {} exists", topic.id);
+        Arc::make_mut(&mut self.deleted_topics).set(topic);
+    }
+
+    fn forget_trash(&mut self, id: TopicId) {
+        assert!(!self.deleted_topics.is_restorable(id), "forgotten topic {id} is not purged");
+        if self.deleted_topics.by_id(id).is_some() {
+            Arc::make_mut(&mut self.deleted_topics).remove(id);
+        }
+        self.restorations.remove_topic(id);
+        self.restorations.remove_outcomes(id);
+    }
+
+    fn set_remote_log(&mut self, record: &RemoteLogRecord) {
+        let id = record.topic_id;
+        let is_consistent = match record.state {
+            RemoteLogState::Active => self.topics.by_id(id).is_some(),
+            RemoteLogState::Trashed => self.deleted_topics.is_restorable(id),
+            RemoteLogState::Deleting | RemoteLogState::Deleted => true,
+        };
+        assert!(is_consistent, "{:?} remote log of unknown topic {id}", record.state);
+
+        let has_topic = self.exists_or_is_restorable(id);
+        Arc::make_mut(&mut self.remote_logs).set(record, has_topic);
+    }
+
+    /// Drops the state that was kept for an undelete, which is no longer possible.
+    fn drop_state_of_lost_topic(&mut self, id: TopicId) {
+        self.restorations.remove_outcomes(id);
+        if self.remote_logs.last(id).is_some() {
+            Arc::make_mut(&mut self.remote_logs).drop_deleted(id, false);
+        }
+    }
+
     fn remove_topic(&mut self, record: &RemoveTopicRecord) {
         let id = record.topic_id;
         assert!(self.remote_logs.active(id).is_none(), "removed topic {id} has a remote log");
@@ -251,8 +362,9 @@ impl ClusterImage {
         if !self.configs.of(&resource).is_empty() {
             Arc::make_mut(&mut self.configs).remove_resource(&resource);
         }
-        if self.remote_logs.last(id).is_some() {
-            Arc::make_mut(&mut self.remote_logs).drop_deleted(id, false);
+        self.restorations.remove_topic(id);
+        if !self.deleted_topics.is_restorable(id) {
+            self.drop_state_of_lost_topic(id);
         }
         if self.mirrors.topic(id).is_some() {
             self.mirrors_mut().remove_topic(id);

@@ -52,8 +52,9 @@ pub use event::Event;
 pub use feature::Feature;
 pub use history::HistoryPosition;
 pub use image::{
-    BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Mirrors,
-    Partition, RemoteLogs, ResourceType, Topic, Topics,
+    BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, DeletedTopic,
+    DeletedTopics, Features, Mirrors, Partition, RemoteLogs, ResourceType, Restorations, Topic,
+    TopicState, Topics,
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};

@@ -25,6 +25,7 @@ mod partition;
 mod producer_ids;
 mod remote_log;
 mod topic;
+mod trash;
 
 pub use acl::{AclRecord, RemoveAclRecord};
 pub use broker::{
@@ -49,6 +50,10 @@ pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, P
 pub use producer_ids::ProducerIdsRecord;
 pub use remote_log::{RecordedManifest, RemoteLogRecord, RemoteLogState};
 pub use topic::{RemoveTopicRecord, TopicRecord};
+pub use trash::{
+    DeletedTopicRecord, ForgetTrashRecord, PurgedTopicRecord, RestoredPartition,
+    RestoredTopicRecord, TrashTopicRecord, TxnOutcome, TxnOutcomesRecord,
+};
 
 /// Declares [`MetadataRecord`]. Each line has one record type and its `metadata.version => record
 /// version` steps.
@@ -158,6 +163,18 @@ family! {
     MirrorAcl(MirrorAclRecord) { 5 => 0 }
     /// The findings about a partition that a mirror copies.
     MirrorPartition(MirrorPartitionRecord) { 6 => 0 }
+    /// Keeps a topic that is about to be removed, for an undelete.
+    TrashTopic(TrashTopicRecord) { 7 => 0 }
+    /// A topic that can be undeleted. Only in snapshots.
+    DeletedTopic(DeletedTopicRecord) { 7 => 0 }
+    /// Gives up a deleted topic.
+    PurgedTopic(PurgedTopicRecord) { 7 => 0 }
+    /// Drops a purged topic, or the restoration of an existing one.
+    ForgetTrash(ForgetTrashRecord) { 7 => 0 }
+    /// A topic's logs come from the trash.
+    RestoredTopic(RestoredTopicRecord) { 7 => 0 }
+    /// Transactions have ended while their topic was deleted.
+    TxnOutcomes(TxnOutcomesRecord) { 7 => 0 }
     /// Has no effect.
     NoOp(NoOpRecord) { 1 => 0 }
 }

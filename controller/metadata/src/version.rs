@@ -14,7 +14,7 @@ impl MetadataVersion {
     /// The lowest level, which also applies before any level is finalised.
     pub const MIN: Self = Self(1);
     /// The highest level that this build can write. A new cluster starts with it.
-    pub const LATEST: Self = Self(6);
+    pub const LATEST: Self = Self(7);
     /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
     /// The first level at which partitions can be reassigned.
@@ -58,6 +58,7 @@ impl MetadataVersion {
     pub const SCHEMA_REGISTRY: Self = Self(6);
 
     /// The first level at which every broker has a trash, and needs no free space to set records aside.
+    /// From this level a deleted topic can be undeleted.
     pub const TRASH: Self = Self(7);
 
     /// Converts a level number. Returns `None` if this build does not support it.

@@ -91,6 +91,16 @@ impl ConfigResource {
     pub fn every_broker() -> Self {
         Self { kind: ResourceType::Broker, name: String::new() }
     }
+
+    /// The records that set `values` on this resource.
+    pub(crate) fn records(&self, values: &Overrides) -> impl Iterator<Item = ConfigRecord> {
+        values.iter().map(|(name, value)| ConfigRecord {
+            resource_type: self.kind.code(),
+            resource_name: self.name.clone(),
+            name: name.clone(),
+            value: Some(value.clone()),
+        })
+    }
 }
 
 /// Dynamic values, by resource and key.
@@ -189,14 +199,7 @@ impl Configs {
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = ConfigRecord> {
-        self.by_resource.iter().flat_map(|(resource, values)| {
-            values.iter().map(|(name, value)| ConfigRecord {
-                resource_type: resource.kind.code(),
-                resource_name: resource.name.clone(),
-                name: name.clone(),
-                value: Some(value.clone()),
-            })
-        })
+        self.by_resource.iter().flat_map(|(resource, values)| resource.records(values))
     }
 
     pub(crate) fn shared(&self) -> &BTreeMap<ConfigResource, Overrides> {

@@ -9,7 +9,7 @@ use crate::{
     record::{RemoteLogRecord, RemoteLogState},
 };
 
-/// The remote logs, by topic and generation. Only a topic's last one can be active.
+/// The remote logs, by topic and generation. Only a topic's last one can be active or trashed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteLogs {
     logs: BTreeMap<(TopicId, i32), Arc<RemoteLogRecord>>,
@@ -25,6 +25,17 @@ impl RemoteLogs {
     /// The remote logs of all tiered topics.
     pub fn all_active(&self) -> impl Iterator<Item = &Arc<RemoteLogRecord>> {
         self.iter().filter(|log| log.state == RemoteLogState::Active)
+    }
+
+    /// The remote log of a deleted topic that can be undeleted.
+    #[must_use]
+    pub fn trashed(&self, topic_id: TopicId) -> Option<&Arc<RemoteLogRecord>> {
+        self.last(topic_id).filter(|log| log.state == RemoteLogState::Trashed)
+    }
+
+    /// The remote logs of all topics that can be undeleted.
+    pub fn all_trashed(&self) -> impl Iterator<Item = &Arc<RemoteLogRecord>> {
+        self.iter().filter(|log| log.state == RemoteLogState::Trashed)
     }
 
     /// The remote logs whose objects have yet to be purged.
@@ -63,6 +74,13 @@ impl RemoteLogs {
         }
     }
 
+    /// Starts the purge of the trashed remote logs, for a level that has no deleted topics.
+    pub(super) fn purge_trashed(&mut self) {
+        for log in self.logs.values_mut().filter(|log| log.state == RemoteLogState::Trashed) {
+            Arc::make_mut(log).state = RemoteLogState::Deleting;
+        }
+    }
+
     /// The topic's remote log with the highest generation.
     pub(crate) fn last(&self, topic_id: TopicId) -> Option<&Arc<RemoteLogRecord>> {
         self.logs.range((topic_id, 0)..=(topic_id, i32::MAX)).next_back().map(|(_, log)| log)
@@ -73,18 +91,16 @@ impl RemoteLogs {
         self.iter().map(|log| RemoteLogRecord::clone(log).into())
     }
 
-    pub(super) fn set(&mut self, record: &RemoteLogRecord, topic_exists: bool) {
+    pub(super) fn set(&mut self, record: &RemoteLogRecord, has_topic: bool) {
         let (id, generation) = (record.topic_id, record.generation);
-        let is_active = record.state == RemoteLogState::Active;
-        assert!(topic_exists || !is_active, "active remote log of unknown topic {id}");
         self.logs.insert((id, generation), Arc::new(record.clone()));
-        self.drop_deleted(id, topic_exists);
+        self.drop_deleted(id, has_topic);
     }
 
-    /// Forgets a topic's deleted remote logs. The last one stays as long as the topic, because the
-    /// next generation follows from it.
-    pub(super) fn drop_deleted(&mut self, topic_id: TopicId, topic_exists: bool) {
-        let kept = self.last(topic_id).map(|log| log.generation).filter(|_| topic_exists);
+    /// Forgets a topic's deleted remote logs. The last one stays as long as the topic exists or can
+    /// be undeleted, because the next generation follows from it.
+    pub(super) fn drop_deleted(&mut self, topic_id: TopicId, has_topic: bool) {
+        let kept = self.last(topic_id).map(|log| log.generation).filter(|_| has_topic);
         let of_topic = self.logs.range((topic_id, 0)..=(topic_id, i32::MAX)).map(|(_, log)| log);
         let deleted = of_topic.filter(|log| log.state == RemoteLogState::Deleted);
         let dropped: Vec<_> =

@@ -1,8 +1,11 @@
 //! The topics in the image.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use protocol::{PartitionIndex, TopicId, TopicName};
+use protocol::{BrokerId, PartitionIndex, TopicId, TopicName};
 
 use super::Partition;
 use crate::record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
@@ -26,6 +29,15 @@ pub struct Topic {
 }
 
 impl Topic {
+    pub(super) fn new(
+        name: TopicName,
+        id: TopicId,
+        partitions: impl Iterator<Item = Partition>,
+    ) -> Self {
+        let partitions = partitions.inspect(Partition::check).map(Arc::new).collect();
+        Self { name, id, partitions }
+    }
+
     /// Looks up a partition by index.
     #[must_use]
     pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
@@ -44,6 +56,12 @@ impl Topic {
     #[must_use]
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
+    }
+
+    /// The brokers that have a replica, ascending.
+    pub(crate) fn brokers(&self) -> Vec<BrokerId> {
+        let replicas = self.partitions.iter().flat_map(|partition| &partition.replicas);
+        Vec::from_iter(BTreeSet::from_iter(replicas.copied()))
     }
 
     pub(crate) fn to_record(&self) -> TopicRecord {

@@ -61,10 +61,13 @@ pub enum RemoteLogState {
     /// The topic's leaders write and read it.
     #[default]
     Active = 0,
-    /// Its topic was deleted or has disabled tiering. A broker purges its objects.
+    /// Its topic was purged or has disabled tiering. A broker purges its objects.
     Deleting = 1,
     /// Its objects are gone.
     Deleted = 2,
+    /// Its topic is deleted, and can be undeleted. Its objects stay until the topic is purged. From
+    /// `metadata.version` 7.
+    Trashed = 3,
 }
 
 impl Wire for RemoteLogState {
@@ -77,6 +80,7 @@ impl Wire for RemoteLogState {
             0 => Ok(Self::Active),
             1 => Ok(Self::Deleting),
             2 => Ok(Self::Deleted),
+            3 => Ok(Self::Trashed),
             _ => Err(DecodeError::Invalid("unknown state of a remote log")),
         }
     }

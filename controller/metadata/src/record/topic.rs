@@ -7,7 +7,8 @@ protocol::stored! {
     type 10, versions 0..=0;
     TopicRecord {
         name: TopicName { 0.. },
-        /// Never reused, even if a topic with the same name is created later.
+        /// Never reused, even if a topic with the same name is created later. The id of a deleted
+        /// topic brings that topic back.
         topic_id: TopicId { 0.. },
     }
 

@@ -1,0 +1,101 @@
+//! The records of deleted topics, and of the topics that come back from the trash.
+
+use protocol::{
+    BrokerId, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId,
+    TopicName, Uuid,
+};
+
+use super::{ConfigRecord, MirrorTopicRecord, PartitionRecord};
+
+protocol::stored! {
+    /// Keeps a topic's present state for an undelete. The record that removes the topic follows.
+    type 100, versions 0..=0;
+    TrashTopicRecord {
+        topic_id: TopicId { 0.. },
+        deleted_at: Timestamp { 0.. },
+    }
+
+    /// The whole state of a topic that can be undeleted. Only in snapshots.
+    type 101, versions 0..=0;
+    DeletedTopicRecord {
+        topic_id: TopicId { 0.. },
+        name: TopicName { 0.. },
+        deleted_at: Timestamp { 0.. },
+        partitions: Vec<PartitionRecord> { 0.. },
+        configs: Vec<ConfigRecord> { 0.. },
+        mirror: Option<MirrorTopicRecord> { 0.. },
+    }
+
+    /// Gives up a deleted topic, which lets brokers erase its logs. If a deletion skips the trash,
+    /// it follows the record that removes the topic.
+    type 102, versions 0..=0;
+    PurgedTopicRecord {
+        topic_id: TopicId { 0.. },
+        name: TopicName { 0.. },
+        deleted_at: Timestamp { 0.. },
+        purged_at: Timestamp { 0.. },
+        /// The brokers that had a replica, ascending.
+        brokers: Vec<BrokerId> { 0.. },
+    }
+
+    /// Drops a purged topic, or the restoration and the outcomes of an existing one.
+    type 103, versions 0..=0;
+    ForgetTrashRecord {
+        topic_id: TopicId { 0.. },
+    }
+
+    /// The fact that an existing topic's logs come from the trash.
+    #[derive(Eq)]
+    type 104, versions 0..=0;
+    RestoredTopicRecord {
+        topic_id: TopicId { 0.. },
+        restored_at: Timestamp { 0.. },
+        /// Indexed by partition number. Partitions that were added later are not listed.
+        partitions: Vec<RestoredPartition> { 0.. },
+    }
+
+    /// Adds outcomes of transactions that have ended while their topic was deleted.
+    type 105, versions 0..=0;
+    TxnOutcomesRecord {
+        topic_id: TopicId { 0.. },
+        outcomes: Vec<TxnOutcome> { 0.. },
+        /// Whether a limit has left out an outcome. The topic then gets no further ones, which
+        /// would be mistaken for it.
+        is_incomplete: bool { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// A partition whose log comes from the trash.
+    #[derive(Copy, Eq)]
+    RestoredPartition {
+        /// The partition's first leader epoch. All restored records have lower ones, and no record
+        /// that was written since.
+        first_leader_epoch: LeaderEpoch { 0.. },
+        /// The entry that the replica adopts. Zero after an undelete, where each replica takes its
+        /// own entry of the deleted topic.
+        entry_id: Uuid { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// The marker that a partition has missed while its topic was deleted.
+    #[derive(Copy, Eq)]
+    TxnOutcome {
+        partition: PartitionIndex { 0.. },
+        producer_id: ProducerId { 0.. },
+        /// The partition's leader epoch at the deletion. It tells apart the deletions of a topic.
+        leader_epoch: LeaderEpoch { 0.. },
+        producer_epoch: ProducerEpoch { 0.. },
+        is_committed: bool { 0.. },
+        coordinator_epoch: i32 { 0.. },
+    }
+}
+
+impl RestoredTopicRecord {
+    /// Looks up a partition by index.
+    #[must_use]
+    pub fn partition(&self, index: PartitionIndex) -> Option<RestoredPartition> {
+        self.partitions.get(usize::try_from(index.0).ok()?).copied()
+    }
+}
