@@ -67,6 +67,7 @@ mod list_offsets;
 mod list_partition_reassignments;
 mod list_transactions;
 mod manage_mirror;
+mod manage_trash;
 mod metadata;
 mod metadata_poll;
 mod offset_commit;

@@ -16,6 +16,7 @@ mod operations;
 mod reassignments;
 mod remote_logs;
 mod startup;
+mod trash;
 mod voters;
 
 use std::{

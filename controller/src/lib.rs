@@ -26,6 +26,7 @@ mod quorum_loop;
 mod raft;
 mod store_repair;
 mod token_expiry;
+mod trash_expiry;
 mod voter_changes;
 
 pub use broker_access::{BrokerAccess, RequestRoute};

@@ -20,6 +20,7 @@ use protocol::{BrokerId, ErrorCode, Uuid, bug, limit, sometimes, variation::Limi
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
+    cluster_clock::ClusterClock,
     decision_counts::DecisionCounter,
     election_log::log_elections,
     observer::Observer,
@@ -118,6 +119,8 @@ pub(crate) struct QuorumLoop {
     /// This node.
     pub node: BrokerId,
     pub clock: Arc<dyn Clock>,
+    /// The source of the times in records, from which data expires.
+    pub cluster_clock: Arc<ClusterClock>,
     pub entropy: Arc<dyn Entropy>,
     pub observer: Arc<dyn Observer>,
     pub cluster_id: Arc<str>,
@@ -256,6 +259,7 @@ impl QuorumLoop {
 
         let mut context = DecideContext {
             applied: applied.index(),
+            now: self.cluster_clock.stamp_time(),
             cluster_id: &self.cluster_id,
             settings: &self.settings,
             new_id: &mut || self.entropy.uuid(),

@@ -176,6 +176,8 @@ static APIS: &[Api] = &[
     api!(resume_dead_letters::handle, Brokers),
     api!(schemas::call, Brokers),
     api!(schemas::read, Brokers).long_polling(),
+    api!(manage_trash::handle, Both).forwardable(),
+    api!(manage_trash::record_txn_outcomes, Controllers),
 ];
 
 impl Api {

@@ -7,7 +7,7 @@
 //! The caller has already authorized the request and checked that this node is the active
 //! controller.
 
-use protocol::{BrokerEpoch, BrokerId, ErrorCode, Uuid};
+use protocol::{BrokerEpoch, BrokerId, ErrorCode, Timestamp, Uuid};
 
 use crate::{
     BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion,
@@ -40,6 +40,7 @@ mod remote_logs;
 mod schemas;
 mod scram_credentials;
 mod slow_log_dirs;
+mod trash;
 mod unresponsive;
 
 #[cfg(test)]
@@ -54,6 +55,7 @@ pub use mirrors::MirrorAclPlan;
 pub use remote_logs::Purge;
 pub use schemas::{REGISTRY_FEATURE, SCHEMAS_TOPIC};
 pub use scram_credentials::{DeriveScramKeys, ScramKeys, scram_credential_record};
+pub use trash::ExpiredTrash;
 pub use unresponsive::EarlyFencing;
 
 /// The result of deciding a request, like Kafka's `ControllerResult`.
@@ -77,6 +79,8 @@ impl<R> Decision<R> {
 pub struct DecideContext<'a> {
     /// The index of the last log entry applied to the image.
     pub applied: i64,
+    /// The time to record. Nothing expires by it, because this node's clock may be ahead.
+    pub now: Timestamp,
     /// The cluster that this node belongs to.
     pub cluster_id: &'a str,
     /// Settings from this node's configuration.
@@ -89,6 +93,7 @@ impl std::fmt::Debug for DecideContext<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("DecideContext")
             .field("applied", &self.applied)
+            .field("now", &self.now)
             .field("cluster_id", &self.cluster_id)
             .field("settings", &self.settings)
             .finish_non_exhaustive()

@@ -5,7 +5,7 @@
 //! report their logs, `reports` elects the replicas that `log_choice` selects, and `actions` has the
 //! operator's decisions about the rest.
 
-mod actions;
+pub(crate) mod actions;
 pub(crate) mod advance;
 pub(crate) mod log_choice;
 pub(crate) mod reports;

@@ -42,8 +42,8 @@ pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
-    FeatureUpdate, FullLogDirs, MirrorAclPlan, NewToken, Purge, REGISTRY_FEATURE, Refusal,
-    SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes, UpgradeType,
+    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, NewToken, Purge, REGISTRY_FEATURE,
+    Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes, UpgradeType,
     scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};

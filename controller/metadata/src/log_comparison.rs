@@ -17,6 +17,9 @@
 //! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only
 //! because it crashed then proves that the best reported log is complete, and no other replica is
 //! awaited.
+//!
+//! After an undelete, an empty log may be one that its broker has erased from the trash. It then
+//! proves nothing, and no time limit runs while only a missing report can show a complete log.
 
 mod timers;
 
@@ -201,6 +204,17 @@ pub(crate) struct Reports<'a> {
     committed_end: Offset,
 }
 
+/// The evidence that the logs of an undeleted partition have survived the trash.
+#[derive(Clone, Copy, Debug, Default)]
+struct Erasures {
+    /// Whether some reported log is empty.
+    has_empty_log: bool,
+    /// Whether a log has records although those of all former ELR members are empty.
+    lacks_complete_log: bool,
+    /// Whether a former ELR member has not reported, and the logs of the others are empty.
+    awaits_complete_log: bool,
+}
+
 impl<'a> Reports<'a> {
     pub(crate) fn of(
         survey: &Survey<'a>,
@@ -289,6 +303,20 @@ impl<'a> Reports<'a> {
         })
     }
 
+    fn erasures(&self, partition: &Partition) -> Erasures {
+        let has_records = |log: &ReplicaLog<'_>| log.position.log_end_offset > Offset(0);
+        let former_elr = &partition.former_elr;
+        let has_complete_log =
+            former_elr.iter().any(|id| self.of_replica(*id).is_some_and(has_records));
+
+        Erasures {
+            has_empty_log: !self.logs.iter().all(has_records),
+            lacks_complete_log: !has_complete_log && self.logs.iter().any(has_records),
+            awaits_complete_log: !has_complete_log
+                && former_elr.iter().any(|id| !self.reported.contains_key(id)),
+        }
+    }
+
     /// Whether all available replicas have reported.
     fn covers_available(&self, image: &ClusterImage, partition: &Partition) -> bool {
         let mut available = partition.replicas.iter().filter(|id| image.may_lead(partition, **id));
@@ -334,7 +362,7 @@ impl ClusterImage {
         self.metadata_version() >= MetadataVersion::REPLICA_REPAIR
     }
 
-    fn may_lead(&self, partition: &Partition, id: BrokerId) -> bool {
+    pub(crate) fn may_lead(&self, partition: &Partition, id: BrokerId) -> bool {
         ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id)
     }
 
@@ -368,9 +396,16 @@ impl ClusterImage {
             let Some(topic) = self.topics().by_id(topic_id) else { continue };
             let config = self.topic_config(topic, settings);
             let reports = Reports::of(&survey, key, partition);
+            let erasures = if self.awaits_restored_logs(key) {
+                reports.erasures(partition)
+            } else {
+                Erasures::default()
+            };
 
             // A replica that is provably complete need not wait for the missing reports.
-            if let Some(complete) = reports.best_of_synced(self, partition, &config) {
+            if !erasures.has_empty_log
+                && let Some(complete) = reports.best_of_synced(self, partition, &config)
+            {
                 if decision.records.len() < ELECTIONS_PER_DECISION_MAX {
                     let changes = self.elect_as_eligible(key, partition, &config, complete);
                     decision.records.extend(changes.into_iter().map(MetadataRecord::from));
@@ -399,11 +434,15 @@ impl ClusterImage {
                 Some(winner) if bug!(ElectionIgnoresLogs) => {
                     available_last_known.map(|leader| Winner { leader, ..winner })
                 }
+                Some(winner) if erasures.lacks_complete_log => {
+                    Some(Winner { comparison: LogComparison::Incomplete, ..winner })
+                }
                 Some(winner) => Some(winner),
                 // No time limit runs until an ELR member or the last known leader is back.
                 None if !is_unclean && available_last_known.is_none() => None,
                 // If it were still registered, such a broker might be in the ELR.
                 None if !is_unclean && relies_on_unregistered => None,
+                None if !is_unclean && erasures.awaits_complete_log => None,
                 None => {
                     decision.response.insert(wait, reports.pending_replicas(self, partition));
 

@@ -20,11 +20,12 @@ use protocol::{
         incremental_alter_configs::{
             AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, SET,
         },
+        manage_trash::{ManageTrashRequest, UNDELETE},
     },
 };
 
 use crate::{
-    BrokerRegistration, Change, ClusterImage, ConfigResource, Delta, FeatureUpdate,
+    BrokerRegistration, Change, ClusterImage, ConfigResource, DeletedTopic, Delta, FeatureUpdate,
     LeaderRecoveryState, MetadataVersion, Partition, Topic, UpgradeType,
     config::Overrides,
     test_cluster::{TestCluster, directory, no_full_dirs, topic},
@@ -78,6 +79,14 @@ enum Event {
         partitions: i32,
     },
     Delete(usize),
+    /// Undeletes the latest deletion of `topic`, under the name `name`.
+    Undelete {
+        topic: usize,
+        name: usize,
+        replace: bool,
+    },
+    /// This many hours pass, and the trash expires.
+    Expire(i64),
     MinInsync {
         topic: usize,
         min: i32,
@@ -137,7 +146,10 @@ fn event() -> impl Strategy<Value = Event> {
             }
         ),
         1 => (which(), 0..8_i32).prop_map(|(topic, partitions)| Event::Grow { topic, partitions }),
-        1 => which().prop_map(Event::Delete),
+        2 => which().prop_map(Event::Delete),
+        3 => (which(), which(), any::<bool>())
+            .prop_map(|(topic, name, replace)| Event::Undelete { topic, name, replace }),
+        1 => (0..30_i64).prop_map(Event::Expire),
         1 => (which(), 0..4_i32).prop_map(|(topic, min)| Event::MinInsync { topic, min }),
         1 => (which(), any::<bool>()).prop_map(|(topic, enable)| Event::Unclean { topic, enable }),
         6 => (which(), any::<u8>(), prop::bool::weighted(0.1), any::<bool>()).prop_map(
@@ -145,7 +157,7 @@ fn event() -> impl Strategy<Value = Event> {
         ),
         2 => (which(), any::<bool>()).prop_map(|(topic, unclean)| Event::Elect { topic, unclean }),
         1 => Just(Event::Balance),
-        1 => prop::sample::select(&[1_i16, 2, 3, 4, 4, 5][..]).prop_map(Event::Level),
+        1 => prop::sample::select(&[1_i16, 2, 3, 4, 4, 5, 6, 7][..]).prop_map(Event::Level),
         5 => (which(), prop::option::weighted(0.75, prop::collection::vec(broker(), 1..4)))
             .prop_map(|(topic, target)| Event::Reassign { topic, target }),
         1 => broker().prop_map(Event::ProducerIds),
@@ -228,7 +240,26 @@ impl History {
                     .extend(cluster.image.topics().get(TOPICS[topic]).map(|topic| topic.id));
                 let topic_names = vec![TOPICS[topic].into()];
                 let request = DeleteTopicsRequest { topic_names, ..Default::default() };
-                cluster.decide(|image, context| image.delete_topics(&request, context.settings));
+                cluster.decide(|image, context| image.delete_topics(&request, context));
+            }
+            Event::Undelete { topic, name, replace } => {
+                let deleted = cluster.image.deleted_topics().by_name(TOPICS[topic]).next();
+                let request = ManageTrashRequest {
+                    action: UNDELETE,
+                    topic_ids: Vec::from_iter(deleted.map(|topic| topic.id)),
+                    name: Some(TOPICS[name].into()),
+                    replace,
+                    ..Default::default()
+                };
+                let response =
+                    cluster.decide(|image, context| image.manage_trash(&request, context));
+                self.deleted_topics.remove(&response.topic_id);
+            }
+            Event::Expire(hours) => {
+                cluster.now.0 += hours * 60 * 60 * 1000;
+                cluster.decide(|image, context| {
+                    image.expire_trash(context.now, context.now, context.settings)
+                });
             }
             Event::MinInsync { topic, min } => {
                 set(cluster, topic, "min.insync.replicas", min.to_string());
@@ -290,6 +321,9 @@ impl History {
         let topics = cluster.image.topics();
         for id in &self.deleted_topics {
             assert_eq!(topics.by_id(*id), None, "topic id reused");
+        }
+        for deleted in cluster.image.deleted_topics().iter() {
+            assert_eq!(topics.by_id(deleted.id), None, "a deleted topic exists");
         }
     }
 }
@@ -484,6 +518,7 @@ struct ImageModel {
     brokers: BTreeMap<BrokerId, BrokerRegistration>,
     topics: BTreeMap<TopicId, (TopicName, BTreeMap<PartitionIndex, Partition>)>,
     configs: BTreeMap<ConfigResource, Overrides>,
+    deleted_topics: BTreeMap<TopicId, DeletedTopic>,
 }
 
 impl ImageModel {
@@ -493,14 +528,21 @@ impl ImageModel {
             (topic.id, (topic.name.clone(), partitions))
         });
         let configs = image.configs();
+        let deleted = image.deleted_topics().iter().map(|topic| (topic.id, topic.clone()));
         Self {
+            deleted_topics: deleted.collect(),
             brokers: image.brokers().iter().map(|broker| (broker.id, broker.clone())).collect(),
             topics: topics.collect(),
             configs: configs.resources().map(|r| (r.clone(), configs.of(r).clone())).collect(),
         }
     }
 
-    fn apply(&mut self, delta: Delta) {
+    fn apply(&mut self, delta: Delta, newer: &ClusterImage) {
+        for id in delta.deleted_topics {
+            self.deleted_topics.remove(&id);
+            let changed = newer.deleted_topics().by_id(id).cloned();
+            self.deleted_topics.extend(changed.map(|topic| (id, topic)));
+        }
         for (id, change) in delta.brokers {
             match change {
                 Change::Set(broker) => drop(self.brokers.insert(id, (*broker).clone())),
@@ -584,7 +626,7 @@ proptest! {
         let delta = checkpointed.delta(&cluster.image);
         prop_assert_eq!(&delta, &checkpointed.delta(&rebuilt));
         let mut model = ImageModel::of(&checkpointed);
-        model.apply(delta);
+        model.apply(delta, &cluster.image);
         prop_assert_eq!(model, ImageModel::of(&cluster.image));
     }
 }

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use protocol::{
-    BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Offset, PartitionIndex, Stored, TopicId, Uuid,
+    BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Offset, PartitionIndex, Stored, Timestamp,
+    TopicId, Uuid,
     api::{
         alter_partition::{
             AlterPartitionPartition, AlterPartitionPartitionResult, AlterPartitionRequest,
@@ -35,6 +36,8 @@ pub(crate) struct TestCluster {
     pub(crate) settings: Settings,
     /// The index of the last entry.
     pub(crate) applied: i64,
+    /// The time that decisions record.
+    pub(crate) now: Timestamp,
     last_id: u8,
     incarnations: u64,
 }
@@ -54,6 +57,7 @@ impl TestCluster {
             image: ClusterImage::default(),
             settings: Settings::default(),
             applied: 0,
+            now: Timestamp(1_000_000),
             last_id: 0,
             incarnations: 0,
         };
@@ -88,6 +92,7 @@ impl TestCluster {
         };
         let mut context = DecideContext {
             applied: self.applied,
+            now: self.now,
             cluster_id: CLUSTER_ID,
             settings: &self.settings,
             new_id: &mut new_id,

@@ -48,7 +48,7 @@ impl Controller {
         &self,
         request: DeleteTopicsRequest,
     ) -> Result<DeleteTopicsResponse, ErrorCode> {
-        self.decide(move |image, context| image.delete_topics(&request, context.settings)).await
+        self.decide(move |image, context| image.delete_topics(&request, context)).await
     }
 
     /// Adds partitions to topics.

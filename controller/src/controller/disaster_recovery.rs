@@ -62,10 +62,8 @@ impl Controller {
             Some(_) if !actions.is_empty() => return Err(ErrorCode::InvalidRequest),
             Some(action) => {
                 let reports = reports.clone();
-                self.decide(move |image, context| {
-                    image.act_on_recovery(&action, &reports, context.settings)
-                })
-                .await?
+                self.decide(move |image, context| image.act_on_recovery(&action, &reports, context))
+                    .await?
             }
             None => {
                 self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;

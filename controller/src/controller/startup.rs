@@ -30,6 +30,7 @@ use crate::{
     raft::{Quorum, QuorumConfig, QuorumParts},
     store_repair,
     token_expiry::TokenExpiry,
+    trash_expiry::TrashExpiry,
     voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
 };
 
@@ -121,6 +122,7 @@ impl Controller {
                 decision_counter: controller.decision_counter.clone(),
                 node: config.node_id,
                 clock: env.clock.clone(),
+                cluster_clock: controller.clock.own.clone(),
                 entropy: env.entropy.clone(),
                 observer: env.observer.clone(),
                 cluster_id: controller.cluster_id.clone(),
@@ -248,6 +250,14 @@ impl Controller {
             interval: config.token_expiry_check_interval,
         };
         self.spawn(token_expiry.run());
+        let trash_expiry = TrashExpiry {
+            quorum: quorum.clone(),
+            published: published.clone(),
+            proposer: proposer.clone(),
+            clock: self.clock.clone(),
+            settings: self.settings.clone(),
+        };
+        self.spawn(trash_expiry.run());
     }
 
     /// The tasks that make this node a member of the quorum.

@@ -56,6 +56,7 @@ impl Process for Controller {
         let settings = &Settings::default();
         let context = &mut DecideContext {
             applied: 0,
+            now: protocol::Timestamp(0),
             cluster_id: CLUSTER_ID,
             settings,
             new_id: &mut || TOPIC_ID,

@@ -18,7 +18,7 @@ use metadata::config::ConfigDef;
 use super::remote_storage::OPTION_PREFIX;
 
 /// The tables of keys, each with its heading in `docs/reference/configuration.md`.
-pub(super) const TABLES: [(&str, &[ConfigDef]); 13] = [
+pub(super) const TABLES: [(&str, &[ConfigDef]); 14] = [
     ("Node", server::SERVER),
     ("Network", network::NETWORK),
     ("Log storage and topic defaults", log::LOG),
@@ -31,6 +31,7 @@ pub(super) const TABLES: [(&str, &[ConfigDef]); 13] = [
     ("Quotas", quota::QUOTA),
     ("Tiered storage", remote::REMOTE),
     ("Automatic balancing", metadata::balance::BALANCER_KEYS),
+    ("Deleted topics", metadata::config::TRASH_KEYS),
     ("Ottla's own keys", ottla::OTTLA),
 ];
 

@@ -36,6 +36,7 @@ fn start(
     let settings = Settings::default();
     let context = DecideContext {
         applied: 0,
+        now: protocol::Timestamp(0),
         cluster_id: "",
         settings: &settings,
         new_id: &mut || Uuid::ZERO,

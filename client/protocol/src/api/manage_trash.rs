@@ -71,7 +71,7 @@ crate::api! {
         is_tiered: bool { 0.. },
         /// The mirror that was copying it. It comes back as a writable topic.
         mirror: Option<String> { 0.. },
-        /// Whether a limit has kept the controller from recording the outcomes of some transactions.
+        /// Whether a limit or a disaster recovery may have left out the outcomes of some transactions.
         lacks_outcomes: bool { 0.. },
         configs: Vec<DeletedTopicConfig> { 0.. },
         partitions: Vec<DeletedPartitionDescription> { 0.. },

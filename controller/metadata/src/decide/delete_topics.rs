@@ -1,4 +1,4 @@
-//! DeleteTopics, by name or by id.
+//! DeleteTopics, by name or by id. The topics go to the [trash](super::trash).
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use protocol::{
     api::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse},
 };
 
-use super::{Decision, Refusal, Settings};
+use super::{DecideContext, Decision, Refusal, Settings};
 use crate::{ClusterImage, Topic};
 
 impl ClusterImage {
@@ -15,8 +15,9 @@ impl ClusterImage {
     pub fn delete_topics(
         &self,
         request: &DeleteTopicsRequest,
-        settings: &Settings,
+        context: &DecideContext<'_>,
     ) -> Decision<DeleteTopicsResponse> {
+        let settings = context.settings;
         let by_name = request.topic_names.iter().map(|name| (Some(name), TopicId::ZERO));
         let by_either = request.topics.iter().map(|topic| (topic.name.as_ref(), topic.topic_id));
         let named = by_name.chain(by_either);
@@ -50,7 +51,7 @@ impl ClusterImage {
             };
             let result = match found {
                 Ok(topic) => {
-                    decision.records.extend(self.topic_removal(topic.id));
+                    decision.records.extend(self.topic_removal(topic, context));
                     DeletableTopicResult {
                         name: Some(topic.name.clone()),
                         topic_id: topic.id,

@@ -181,6 +181,7 @@ impl ClusterImage {
             && let Some(reason) = self
                 .validation_downgrade_risk(*level)
                 .or_else(|| self.restore_downgrade_risk(*level))
+                .or_else(|| self.trash_downgrade_risk(*level))
         {
             return invalid(&format!("The downgrade is unsafe. {reason}"));
         }

@@ -1,5 +1,6 @@
-//! The life of a remote log: it starts with `remote.storage.enable`, is `Deleting` once its topic is
-//! deleted or disables tiering, and ends when a broker reports its purge.
+//! The life of a remote log: it starts with `remote.storage.enable`, is `Trashed` while its topic
+//! can be undeleted, is `Deleting` once its topic is purged or disables tiering, and ends when a
+//! broker reports its purge.
 
 mod identity;
 mod prefixes;
@@ -28,7 +29,7 @@ use crate::{
         validate_remote_limits,
     },
     generation::reports::INTERNAL_TOPICS,
-    record::{LeaderRecoveryState, RemoteLogRecord, RemoteLogState, RemoveTopicRecord},
+    record::{LeaderRecoveryState, RemoteLogRecord, RemoteLogState},
 };
 
 /// The most remote logs. Those of deleted topics accumulate while the store is down.
@@ -56,7 +57,9 @@ impl ClusterImage {
         }
         match (self.remote_logs().active(topic_id), remote.is_enabled) {
             (None, true) => self.new_remote_log(name, topic_id).map(Some),
-            (Some(log), false) if remote.deletes_on_disable => Ok(Some(deleting(log))),
+            (Some(log), false) if remote.deletes_on_disable => {
+                Ok(Some(log.in_state(RemoteLogState::Deleting)))
+            }
             (Some(_), false) => Err(InvalidConfig::DisablingKeepsRemoteData.into()),
             (None, false) | (Some(_), true) => Ok(None),
         }
@@ -186,12 +189,6 @@ impl ClusterImage {
         partition.leader.filter(|_| !awaits_bucket)
     }
 
-    /// The records that delete a topic, and have its objects purged.
-    pub(crate) fn topic_removal(&self, topic_id: TopicId) -> Vec<MetadataRecord> {
-        let remote_log = self.remote_logs().active(topic_id).map(|log| deleting(log).into());
-        remote_log.into_iter().chain([RemoveTopicRecord { topic_id }.into()]).collect()
-    }
-
     /// The records for the purges that a heartbeat reports. A broker repeats a report until its
     /// image shows the result.
     pub(super) fn complete_purges(&self, purged: &[PurgedRemoteLog]) -> Vec<MetadataRecord> {
@@ -230,6 +227,13 @@ impl ClusterImage {
                 topic.name
             ));
         }
+        if let Some(log) = logs.all_trashed().next() {
+            return Some(format!(
+                "A lower level has no tiered storage, and the deleted topic with id {} is tiered. \
+                 Give it up with `ottla trash purge`.",
+                log.topic_id
+            ));
+        }
         logs.deleting().next().map(|log| {
             format!(
                 "A lower level has no tiered storage, and the objects of topic id {} are still \
@@ -242,10 +246,6 @@ impl ClusterImage {
 
 fn deleted(&RemoteLogRecord { topic_id, generation, .. }: &RemoteLogRecord) -> RemoteLogRecord {
     RemoteLogRecord { topic_id, generation, state: RemoteLogState::Deleted, ..Default::default() }
-}
-
-fn deleting(log: &RemoteLogRecord) -> RemoteLogRecord {
-    RemoteLogRecord { state: RemoteLogState::Deleting, ..log.clone() }
 }
 
 #[cfg(test)]

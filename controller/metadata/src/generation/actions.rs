@@ -10,13 +10,18 @@ use super::{
     reports::{Holders, INTERNAL_TOPICS, LogReports, Obstacle, Survey},
 };
 use crate::{
-    ClusterImage, Decision, MetadataRecord, Refusal, ResourceType, Settings,
+    ClusterImage, DecideContext, Decision, DeletedTopic, LeaderRecoveryState, MetadataRecord,
+    Refusal, ResourceType, Settings,
     record::{ConfigRecord, PartitionRecord, RecoveryRecord, TopicRecord},
     validate_topic_name,
 };
 
 /// The most partitions that an adopted topic may have.
 const ADOPTED_PARTITIONS_MAX: i32 = 100_000;
+
+/// The configuration of a topic whose records neither expire nor are compacted.
+pub(crate) const KEEP_ALL_RECORDS: &[(&str, &str)] =
+    &[("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
 /// A decision of the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,15 +121,17 @@ impl ClusterImage {
         &self,
         action: &RecoveryAction,
         reports: &LogReports,
-        settings: &Settings,
+        context: &DecideContext<'_>,
     ) -> Decision<Result<(), Refusal>> {
         let records = match action {
             _ if !self.generation().is_recovered() => {
                 Err(refusal("The quorum was never recovered."))
             }
-            RecoveryAction::GiveUpOn(brokers) => self.give_up_on(brokers, reports, settings),
+            RecoveryAction::GiveUpOn(brokers) => {
+                self.give_up_on(brokers, reports, context.settings)
+            }
             RecoveryAction::Adopt { topic, replace } => {
-                self.adopt(topic, *replace, reports, settings)
+                self.adopt(topic, *replace, reports, context)
             }
             RecoveryAction::Discard(topic) => self.discard(topic, reports),
             RecoveryAction::Finish if self.recovery().is_collecting => {
@@ -168,7 +175,7 @@ impl ClusterImage {
         topic: &str,
         replace: bool,
         reports: &LogReports,
-        settings: &Settings,
+        context: &DecideContext<'_>,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         if !self.awaited_brokers(reports).is_empty() {
             return Err(self.incomplete(reports));
@@ -184,7 +191,7 @@ impl ClusterImage {
                 )));
             }
             Some(existing) if replace => {
-                records.extend(self.topic_removal(existing.id));
+                records.extend(self.topic_removal(existing, context));
             }
             Some(existing) => {
                 let message = format!(
@@ -200,7 +207,7 @@ impl ClusterImage {
         let adoption = image.adoption(&survey, id, name)?;
         adoption.iter().for_each(|record| image.replay(record));
         records.extend(adoption);
-        records.extend(image.elections(&survey, settings));
+        records.extend(image.elections(&survey, context.settings));
         records.push(self.releasing(name).into());
         Ok(records)
     }
@@ -244,9 +251,19 @@ impl ClusterImage {
         {
             return Err(refusal(format!("The kept logs of '{name}' do not form a valid topic.")));
         }
+        // The lost history may have undeleted a topic that this image has in the trash.
+        let trashed = self.deleted_topics().by_id(topic_id).and_then(DeletedTopic::state);
+        let leader_recovery_state = match self.remote_logs().trashed(topic_id) {
+            Some(_) => LeaderRecoveryState::Recovering,
+            None => LeaderRecoveryState::Recovered,
+        };
+
         let mut records = Vec::new();
         if known.is_none() {
-            records.push(TopicRecord { name: name.clone(), topic_id }.into());
+            match trashed {
+                Some(state) => records.extend(self.topic_revival(state, name)),
+                None => records.push(TopicRecord { name: name.clone(), topic_id }.into()),
+            }
             records.extend(adopted_configs(name));
         }
         for index in (0..=last.0).skip(known.map_or(0, |topic| topic.partition_count())) {
@@ -257,6 +274,8 @@ impl ClusterImage {
                 refusal(format!("The leader epoch of {name}-{index} would overflow."))
             })?;
             let directory = |log_directory| own.map_or(DirectoryId::ZERO, |_| log_directory);
+            let deleted = trashed.and_then(|state| state.topic.partition(PartitionIndex(index)));
+            let epoch = epoch.max(deleted.map_or(0, |partition| partition.leader_epoch.0 + 1));
             let partition = PartitionRecord {
                 topic_id,
                 partition: PartitionIndex(index),
@@ -264,6 +283,8 @@ impl ClusterImage {
                 directories: holders.iter().map(|(_, log)| directory(log.directory)).collect(),
                 leader_epoch: LeaderEpoch(epoch),
                 partition_epoch: PartitionEpoch(epoch),
+                leader_recovery_state,
+                manifest: deleted.and_then(|partition| partition.manifest.as_deref().copied()),
                 ..PartitionRecord::default()
             };
             records.push(partition.into());
@@ -304,7 +325,7 @@ fn adopted_configs(name: &TopicName) -> impl Iterator<Item = MetadataRecord> {
             ("segment.bytes", "104857600"),
             ("unclean.leader.election.enable", "false"),
         ],
-        false => &[("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")],
+        false => KEEP_ALL_RECORDS,
     };
     configs.iter().map(move |(key, value)| {
         MetadataRecord::from(ConfigRecord {

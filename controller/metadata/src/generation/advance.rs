@@ -4,7 +4,10 @@ use protocol::{BrokerId, Timestamp, Uuid, bug};
 
 use crate::{
     ClusterImage, LeaderRecoveryState, MetadataRecord, MetadataVersion,
-    record::{FeatureLevelRecord, FenceReason, PartitionRecord, QuorumGeneration, RecoveryRecord},
+    record::{
+        FeatureLevelRecord, FenceReason, PartitionRecord, QuorumGeneration, RecoveryRecord,
+        TxnOutcomesRecord,
+    },
 };
 
 /// How far leader and partition epochs advance in each generation. A coordinator epoch is a leader
@@ -86,6 +89,12 @@ impl ClusterImage {
                         partition.leader_recovery_state = LeaderRecoveryState::Recovered;
                     }
                 }
+                // The lost history may have undeleted it for a while.
+                MetadataRecord::DeletedTopic(topic) => {
+                    for partition in &mut topic.partitions {
+                        advance_epochs(partition, steps)?;
+                    }
+                }
                 MetadataRecord::ProducerIds(ids) if !bug!(RecoveryKeepsProducerIds) => {
                     let next = ids.next_producer_id.0;
                     ids.next_producer_id.0 = advance(next, PRODUCER_ID_MARGIN, "the producer id")?;
@@ -102,6 +111,13 @@ impl ClusterImage {
             }
             image.replay(&record);
         }
+
+        // A later transaction's outcome must not pass for one that the lost history had recorded.
+        for topic in self.deleted_topics().restorable() {
+            let (topic_id, outcomes) = (topic.id, Vec::new());
+            image.replay(&TxnOutcomesRecord { topic_id, outcomes, is_incomplete: true }.into());
+        }
+
         let level = self.metadata_version().max(MetadataVersion::QUORUM_GENERATION).level();
         image.replay(&FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level }.into());
         image.replay(&self.first_recovery_record(new).into());
@@ -134,12 +150,18 @@ impl ClusterImage {
     }
 }
 
-/// Advances a partition's epochs, and forgets which of its replicas were complete.
-fn reset(partition: &mut PartitionRecord, steps: i32) -> Result<(), AdvanceError> {
+fn advance_epochs(partition: &mut PartitionRecord, steps: i32) -> Result<(), AdvanceError> {
     partition.leader_epoch.0 = advanced_epoch(partition.leader_epoch.0, steps)
         .ok_or(AdvanceError::Overflow("a leader epoch"))?;
     partition.partition_epoch.0 = advanced_epoch(partition.partition_epoch.0, steps)
         .ok_or(AdvanceError::Overflow("a partition epoch"))?;
+    Ok(())
+}
+
+/// Advances a partition's epochs, and forgets which of its replicas were complete.
+fn reset(partition: &mut PartitionRecord, steps: i32) -> Result<(), AdvanceError> {
+    advance_epochs(partition, steps)?;
+
     let isr = std::mem::take(&mut partition.isr);
     partition.elr = if bug!(RecoveryTrustsStaleIsr) { isr } else { Vec::new() };
     partition.last_known_elr.clear();

@@ -79,9 +79,8 @@ impl Recovered {
 
     fn act(&mut self, action: &RecoveryAction) -> Result<(), ErrorCode> {
         let reports = &self.reports;
-        let result = self
-            .cluster
-            .decide(|image, context| image.act_on_recovery(action, reports, context.settings));
+        let result =
+            self.cluster.decide(|image, context| image.act_on_recovery(action, reports, context));
         self.cluster.check();
         result.map_err(|refusal| refusal.error)
     }

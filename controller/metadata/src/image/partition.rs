@@ -314,7 +314,7 @@ impl Partition {
         );
     }
 
-    pub(super) fn to_record(
+    pub(crate) fn to_record(
         &self,
         topic_id: TopicId,
         partition: PartitionIndex,

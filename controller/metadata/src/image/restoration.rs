@@ -71,7 +71,7 @@ impl Restorations {
         of_topic.flat_map(move |topic| topic.markers.range(first..=last)).map(|(_, marker)| *marker)
     }
 
-    /// Whether a limit has left out some of a topic's outcomes.
+    /// Whether a limit or a disaster recovery may have left out some of a topic's outcomes.
     #[must_use]
     pub fn lacks_outcomes(&self, id: TopicId) -> bool {
         self.outcomes.get(&id).is_some_and(|topic| topic.is_incomplete)

@@ -44,6 +44,11 @@ protocol::wire_struct! {
 }
 
 impl RemoteLogRecord {
+    /// The record that moves this remote log to another state.
+    pub(crate) fn in_state(&self, state: RemoteLogState) -> Self {
+        Self { state, ..self.clone() }
+    }
+
     /// The prefix of its objects, without a final `/`. It equals `tiering::log_prefix`, which the
     /// controller does not link.
     #[must_use]

@@ -59,8 +59,8 @@ protocol::stored! {
     TxnOutcomesRecord {
         topic_id: TopicId { 0.. },
         outcomes: Vec<TxnOutcome> { 0.. },
-        /// Whether a limit has left out an outcome. The topic then gets no further ones, which
-        /// would be mistaken for it.
+        /// Whether a limit or a disaster recovery may have left out an outcome. The topic then gets
+        /// no further ones, which would be mistaken for it.
         is_incomplete: bool { 0.. },
     }
 }

@@ -13,7 +13,7 @@ fn delete(
     };
     let topics = topics.iter().map(state).collect();
     let request = DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() };
-    let response = cluster.decide(|image, context| image.delete_topics(&request, context.settings));
+    let response = cluster.decide(|image, context| image.delete_topics(&request, context));
     response.responses.into_iter().map(|r| (r.error_code, r.error_message)).collect()
 }
 
@@ -33,7 +33,7 @@ fn before_version_6_topics_are_deleted_by_a_list_of_names() {
     let id = cluster.create_on("a", &[&[1]]);
     let request =
         DeleteTopicsRequest { topic_names: vec!["a".into()], ..DeleteTopicsRequest::default() };
-    let response = cluster.decide(|image, context| image.delete_topics(&request, context.settings));
+    let response = cluster.decide(|image, context| image.delete_topics(&request, context));
     assert_eq!(
         (response.responses[0].error_code, response.responses[0].topic_id),
         (ErrorCode::None, id)

@@ -84,7 +84,7 @@ impl ClusterImage {
         match request.action {
             PROMOTE | FAIL_OVER => return self.begin_stop(changed, request),
             DELETE | DELETE_WITH_TOPICS => {
-                return self.delete_mirror(mirror, request.action, context.settings);
+                return self.delete_mirror(mirror, request.action, context);
             }
             _ if mirror.is_stopped() => {
                 return Err(invalid(format!(
@@ -92,7 +92,7 @@ impl ClusterImage {
                      deleted."
                 )));
             }
-            ALTER => return self.alter_mirror(mirror, request, context.settings),
+            ALTER => return self.alter_mirror(mirror, request, context),
             PAUSE if mirror.promotion.is_some() => return Err(promotion_in_progress(mirror)),
             PAUSE | RESUME => changed.is_paused = request.action == PAUSE,
             // A success would hide that the promotion has completed.
@@ -148,10 +148,10 @@ impl ClusterImage {
         &self,
         mirror: &MirrorRecord,
         request: &ManageMirrorRequest,
-        settings: &Settings,
+        context: &DecideContext<'_>,
     ) -> Outcome<'_> {
         let changed = MirrorRecord {
-            configs: self.altered_configs(mirror, request, settings)?,
+            configs: self.altered_configs(mirror, request, context.settings)?,
             ..mirror.clone()
         };
         let (before, after) = (mirror.config(), changed.config());
@@ -171,7 +171,7 @@ impl ClusterImage {
             )));
         }
         let mut records = self.dismiss_findings(mirror, &request.accepted)?;
-        records.extend(self.removals(&deselected, settings)?);
+        records.extend(self.removals(&deselected, context)?);
         records.extend((changed != *mirror).then(|| next_epoch(changed).into()));
         Ok((records, deselected))
     }
@@ -179,15 +179,15 @@ impl ClusterImage {
     fn removals(
         &self,
         topics: &[&Topic],
-        settings: &Settings,
+        context: &DecideContext<'_>,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
-        if !topics.is_empty() && !settings.delete_topic_enable {
+        if !topics.is_empty() && !context.settings.delete_topic_enable {
             return Err(Refusal::new(
                 ErrorCode::TopicDeletionDisabled,
                 "Topic deletion is disabled.",
             ));
         }
-        Ok(topics.iter().flat_map(|topic| self.topic_removal(topic.id)).collect())
+        Ok(topics.iter().flat_map(|topic| self.topic_removal(topic, context)).collect())
     }
 
     fn altered_configs(
@@ -297,7 +297,12 @@ impl ClusterImage {
         Ok(records)
     }
 
-    fn delete_mirror(&self, mirror: &MirrorRecord, action: i8, settings: &Settings) -> Outcome<'_> {
+    fn delete_mirror(
+        &self,
+        mirror: &MirrorRecord,
+        action: i8,
+        context: &DecideContext<'_>,
+    ) -> Outcome<'_> {
         let (name, topics) = (mirror.name.clone(), self.mirror_topics(mirror.id, false));
         match topics.first() {
             Some(first) if action == DELETE => Err(invalid(format!(
@@ -312,7 +317,7 @@ impl ClusterImage {
                 // Otherwise a new mirror would take the copied ACLs for the administrator's, and ignore their revocation.
                 let acls =
                     if topics.is_empty() { Vec::new() } else { self.copy_acls(mirror.id, &[])? };
-                let removals = acls.into_iter().chain(self.removals(&topics, settings)?);
+                let removals = acls.into_iter().chain(self.removals(&topics, context)?);
                 Ok((removals.chain([RemoveMirrorRecord { name }.into()]).collect(), topics))
             }
         }

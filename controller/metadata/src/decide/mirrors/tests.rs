@@ -142,7 +142,7 @@ impl TestCluster {
 
     fn delete_topic(&mut self, name: &str) {
         let request = DeleteTopicsRequest { topic_names: vec![name.into()], ..Default::default() };
-        self.decide(|image, context| image.delete_topics(&request, context.settings));
+        self.decide(|image, context| image.delete_topics(&request, context));
         self.check_mirrors();
     }
 

@@ -88,8 +88,9 @@ impl ClusterImage {
         if logs.store_id() != Some(store_id) && !logs.has_unidentified_store() {
             return Err("The cluster has no tiered records in that object store.".to_owned());
         }
-        let successors = logs.all_active().map(|log| RemoteLogRecord {
+        let successors = logs.all_active().chain(logs.all_trashed()).map(|log| RemoteLogRecord {
             topic_id: log.topic_id,
+            state: log.state,
             generation: log.generation + 1,
             has_recorded_manifests: true,
             ..RemoteLogRecord::default()

@@ -101,6 +101,7 @@ impl ClusterImage {
         let attempts = self
             .remote_logs()
             .deleting()
+            .chain(self.remote_logs().all_trashed())
             .filter(|it| it.source == log.source && it.owned.is_empty() && !is_source(it));
         attempts.chain([log]).for_each(|it| others.replay(&super::deleted(it).into()));
         check_owned(&owned, &PrefixUses::of(&others, cluster_id), self, cluster_id)?;
@@ -154,8 +155,8 @@ fn check_owned(
     }
     for prefix in owned {
         let (cluster, topic_id) = parse_prefix(prefix)?;
-        // An existing topic may come to use any of its prefixes.
-        let is_of_topic = cluster == cluster_id && image.topics().by_id(topic_id).is_some();
+        // An existing or undeleted topic may come to use any of its prefixes.
+        let is_of_topic = cluster == cluster_id && image.exists_or_is_restorable(topic_id);
         if is_of_topic || uses.get(prefix).is_some() {
             return Err(format!(
                 "Cannot own {prefix}: another topic of this cluster uses its objects."

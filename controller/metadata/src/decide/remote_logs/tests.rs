@@ -16,6 +16,7 @@ use protocol::{
 use super::*;
 use crate::{
     FeatureUpdate, LeaderRecoveryState, UpgradeType,
+    config::DELETED_TOPIC_RETENTION_MS,
     record::RecoveryRecord,
     test_cluster::{CLUSTER_ID, TestCluster, assigned, brokers, restored},
 };
@@ -32,6 +33,8 @@ const OLDER: &str = "older/yMjIyMjIyMjIyMjIyMjIyA.3";
 fn cluster() -> TestCluster {
     let mut cluster = TestCluster::with_brokers(2);
     cluster.enable_tiering();
+    // The tests of the trash cover the wait before a purge.
+    cluster.settings.static_config.insert(DELETED_TOPIC_RETENTION_MS.into(), "0".into());
     cluster
 }
 
@@ -93,7 +96,7 @@ fn assert_refused(cluster: &mut TestCluster, resource: (i8, &str, &str), part: &
 
 fn delete(cluster: &mut TestCluster, name: &str) {
     let request = DeleteTopicsRequest { topic_names: vec![name.into()], ..Default::default() };
-    let response = cluster.decide(|image, context| image.delete_topics(&request, context.settings));
+    let response = cluster.decide(|image, context| image.delete_topics(&request, context));
     assert_eq!(response.responses[0].error_code, ErrorCode::None);
 }
 

@@ -1,0 +1,232 @@
+//! Undeletes a topic: it comes back with its id, assignment, configuration and remote log.
+//!
+//! Each broker may have erased or lost its logs meanwhile. So the partitions start without a leader,
+//! an ISR and an ELR, and [`crate::log_comparison`] elects the best copy.
+
+use protocol::{
+    BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId, TopicName,
+    api::{
+        create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        manage_trash::{ManageTrashRequest, ManageTrashResponse},
+    },
+};
+
+use super::{TrashDecision, invalid};
+use crate::{
+    ClusterImage, ConfigResource, DecideContext, Decision, DeletedTopic, LeaderRecoveryState,
+    MetadataRecord, Partition, Refusal, Topic, TopicState,
+    config::Overrides,
+    record::{
+        MirrorTopicRecord, PartitionRecord, RemoteLogState, RestoredPartition, RestoredTopicRecord,
+        TopicRecord,
+    },
+};
+
+impl ClusterImage {
+    pub(super) fn undelete_topic(
+        &self,
+        request: &ManageTrashRequest,
+        context: &mut DecideContext<'_>,
+    ) -> TrashDecision {
+        let &[topic_id] = request.topic_ids.as_slice() else {
+            return Err(invalid("An undelete takes exactly one topic id."));
+        };
+        self.check_may_restore_as(request.name.as_ref().map_or("", TopicName::as_str))?;
+        let (deleted, state) = self.topic_to_undelete(topic_id)?;
+        let name = request.name.as_ref().unwrap_or(&deleted.name);
+
+        // The lost history of a disaster recovery may have undeleted it, and added records.
+        self.check_no_kept_logs(&deleted.name)?;
+
+        let replaced = self.topic_to_replace(name, request.replace, context)?;
+        let mut records =
+            replaced.map(|topic| self.topic_removal(topic, context)).unwrap_or_default();
+        let mut image = self.clone();
+        for record in &records {
+            image.replay(record);
+        }
+        image.check_as_new_topic(name, &state.configs, context)?;
+
+        records.extend(self.topic_revival(state, name));
+        let mut restored =
+            RestoredTopicRecord { topic_id, restored_at: context.now, partitions: Vec::new() };
+        for (index, partition) in state.topic.partitions() {
+            let record = self.undeleted_partition((topic_id, index), partition);
+            restored.partitions.push(RestoredPartition {
+                first_leader_epoch: record.leader_epoch,
+                ..RestoredPartition::default()
+            });
+            records.push(record.into());
+        }
+        records.push(restored.into());
+
+        let response = ManageTrashResponse {
+            topics: vec![self.describe_deleted(deleted, true, context.settings)],
+            topic_id,
+            replaced_topic_id: replaced.map_or(TopicId::ZERO, |topic| topic.id),
+            ..ManageTrashResponse::default()
+        };
+        Ok(Decision { records, response })
+    }
+
+    /// Whether a partition has had no leader since its topic was undeleted.
+    #[must_use]
+    pub fn awaits_restored_logs(&self, (topic_id, index): (TopicId, PartitionIndex)) -> bool {
+        let restored = self.restorations().partition(topic_id, index);
+        let partition = self.topics().partition(topic_id, index);
+        restored.zip(partition).is_some_and(|(restored, partition)| {
+            partition.leader.is_none() && partition.leader_epoch == restored.first_leader_epoch
+        })
+    }
+
+    fn topic_to_undelete(&self, id: TopicId) -> Result<(&DeletedTopic, &TopicState), Refusal> {
+        if let Some(topic) = self.topics().by_id(id) {
+            let message = format!("The topic with id {id} exists, as '{}'.", topic.name);
+            return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+        }
+
+        let deleted = self.deleted_topics().by_id(id);
+        deleted.and_then(|deleted| Some((deleted, deleted.state()?))).ok_or_else(|| {
+            let message = format!(
+                "The trash has no topic with id {id}. It has expired, was purged, or never existed."
+            );
+            Refusal::new(ErrorCode::UnknownTopicId, message)
+        })
+    }
+
+    /// The topic that has the name now, if the request may delete it.
+    fn topic_to_replace(
+        &self,
+        name: &TopicName,
+        replace: bool,
+        context: &DecideContext<'_>,
+    ) -> Result<Option<&Topic>, Refusal> {
+        let Some(topic) = self.topics().get(name.as_str()) else { return Ok(None) };
+        if !replace {
+            let message = format!(
+                "Another topic, with id {}, has the name '{name}'. Choose another name with \
+                 `--as`, or move that topic to the trash with `--replace`.",
+                topic.id
+            );
+            return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+        }
+
+        if !context.settings.delete_topic_enable {
+            let message = "Topic deletion is disabled.";
+            return Err(Refusal::new(ErrorCode::TopicDeletionDisabled, message));
+        }
+        if self.deleted_topic_retention_ms(&context.settings.static_config) == 0 {
+            return Err(invalid(format!(
+                "The present topic '{name}' would be erased, because \
+                 ottla.deleted.topic.retention.ms is 0. Choose another name with `--as`."
+            )));
+        }
+        self.check_unused_by_registry(topic)?;
+        Ok(Some(topic))
+    }
+
+    /// Makes the checks of CreateTopics for a name and a configuration.
+    fn check_as_new_topic(
+        &self,
+        name: &TopicName,
+        configs: &Overrides,
+        context: &mut DecideContext<'_>,
+    ) -> Result<(), Refusal> {
+        let configs = configs.iter().map(|(name, value)| CreatableTopicConfig {
+            name: name.clone(),
+            value: Some(value.clone()),
+        });
+        let topic = CreatableTopic {
+            name: name.clone(),
+            num_partitions: 1,
+            replication_factor: 1,
+            configs: configs.collect(),
+            ..CreatableTopic::default()
+        };
+        let request =
+            CreateTopicsRequest { topics: vec![topic], validate_only: true, ..Default::default() };
+
+        let result = self.create_topics(&request, context).response.topics.remove(0);
+        match result.error_code {
+            // The placement is checked last, and an undeleted topic needs none.
+            ErrorCode::None | ErrorCode::InvalidReplicationFactor => Ok(()),
+            error => Err(Refusal::new(error, result.error_message.unwrap_or_default())),
+        }
+    }
+
+    /// The records that bring back a restorable topic as `name`, except for its partitions.
+    pub(crate) fn topic_revival(
+        &self,
+        state: &TopicState,
+        name: &TopicName,
+    ) -> Vec<MetadataRecord> {
+        let topic_id = state.topic.id;
+        let resource = ConfigResource::topic(name.as_str());
+        let remote_log = self.remote_logs().trashed(topic_id);
+
+        let mut records = vec![TopicRecord { name: name.clone(), topic_id }.into()];
+        records.extend(resource.records(&state.configs).map(MetadataRecord::from));
+        records.extend(remote_log.map(|log| log.in_state(RemoteLogState::Active).into()));
+
+        // The mirror may have ended, or created the topic again. The record still tells the mirrored
+        // batches from the local ones.
+        if let Some(mirror) = state.mirror.as_deref() {
+            records.push(MirrorTopicRecord { is_stopped: true, ..mirror.clone() }.into());
+        }
+        records
+    }
+
+    /// A partition in the state that follows an unclean shutdown of all its replicas. A reassignment
+    /// in progress continues.
+    fn undeleted_partition(
+        &self,
+        (topic_id, index): (TopicId, PartitionIndex),
+        partition: &Partition,
+    ) -> PartitionRecord {
+        let former_elr = self.replicas_to_rely_on(partition);
+
+        // The election's time limit runs only while the last known leader is available.
+        let available = former_elr.iter().find(|id| self.may_lead(partition, **id));
+        let last_known = available.or(former_elr.first()).unwrap_or(&partition.replicas[0]);
+
+        // The bucket may have records that all brokers have erased.
+        let leader_recovery_state = match self.remote_logs().trashed(topic_id) {
+            Some(_) => LeaderRecoveryState::Recovering,
+            None => partition.leader_recovery_state,
+        };
+
+        PartitionRecord {
+            leader: BrokerId::default(),
+            isr: Vec::new(),
+            elr: Vec::new(),
+            last_known_elr: vec![*last_known],
+            former_elr,
+            leader_epoch: LeaderEpoch(partition.leader_epoch.0 + 1),
+            partition_epoch: PartitionEpoch(partition.partition_epoch.0 + 1),
+            leader_recovery_state,
+            ..partition.to_record(topic_id, index)
+        }
+    }
+
+    /// The replicas that had all committed records at the deletion, the leader first. An election
+    /// waits for an unregistered one without a time limit, so those count only if no other remains.
+    fn replicas_to_rely_on(&self, partition: &Partition) -> Vec<BrokerId> {
+        let electable = partition.leader.iter().chain(&partition.isr).chain(&partition.elr);
+        let candidates: Vec<_> = if partition.has_no_complete_replica() {
+            partition.formerly_complete().collect()
+        } else {
+            electable.copied().collect()
+        };
+
+        let is_registered = |id: BrokerId| self.brokers().get(id).is_some();
+        let has_registered = candidates.iter().any(|id| is_registered(*id));
+
+        let mut replicas = Vec::new();
+        for id in candidates {
+            if !replicas.contains(&id) && (is_registered(id) || !has_registered) {
+                replicas.push(id);
+            }
+        }
+        replicas
+    }
+}
