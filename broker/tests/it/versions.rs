@@ -60,6 +60,7 @@ use protocol::{
         list_partition_reassignments::ListPartitionReassignmentsRequest,
         manage_mirror::ManageMirrorRequest,
         manage_remote_logs::ManageRemoteLogsRequest,
+        manage_trash::ManageTrashRequest,
         metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest,
         offset_delete::OffsetDeleteRequest,
@@ -340,6 +341,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeBalancerRequest::default()).await;
     call_at_every_version(&mut c, ManageMirrorRequest::default()).await;
     call_at_every_version(&mut c, ManageRemoteLogsRequest::default()).await;
+    call_at_every_version(&mut c, ManageTrashRequest::default()).await;
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
     call_at_every_version(&mut c, ResumeDeadLettersRequest::default()).await;

@@ -1,5 +1,5 @@
-//! The audit log: one line for each denied operation, each failed login, each changed ACL and each
-//! action in the console.
+//! The audit log: one line for each denied operation, each failed login, each changed ACL, each
+//! command's change to the trash, and each action in the console.
 //!
 //! Any client can cause the first two, so their lines are rate-limited, and the metrics count them all.
 //! So are the lines of actions that have changed nothing.
@@ -7,7 +7,7 @@
 
 use std::{fmt::Display, net::IpAddr};
 
-use protocol::{acl::Acl, sync::Mutex};
+use protocol::{Uuid, acl::Acl, sync::Mutex};
 use tokio::time::Instant;
 
 use super::{Operation, Principal, Resource};
@@ -23,7 +23,7 @@ const LINES_PER_WINDOW_MAX: u32 = 100;
 /// The limit for one source, so that a client in a retry loop does not hide the others.
 const LINES_PER_SOURCE_MAX: u32 = 10;
 
-/// The limit on the lines for one request that changes ACLs.
+/// The limit on the lines for one request that changes ACLs or the trash.
 const LINES_PER_CHANGE_MAX: usize = 100;
 
 /// The limit on the characters of a text that a client chose.
@@ -176,6 +176,30 @@ impl Audit {
                 resource = truncated(&acl.resource_name),
                 suppressed = (is_last && !left_out.is_empty()).then_some(left_out.len()),
                 "ACL {change}"
+            );
+        }
+    }
+
+    /// Logs the deleted topics or trash entries that one request has changed, each by its topic's name,
+    /// if that is known, and its id. `new_name` is the topic that now has the records.
+    pub fn trash_changed<'a>(
+        principal: &Principal,
+        host: IpAddr,
+        change: &str,
+        items: impl ExactSizeIterator<Item = (&'a str, Uuid)>,
+        new_name: Option<&str>,
+    ) {
+        let left_out = items.len().saturating_sub(LINES_PER_CHANGE_MAX);
+        for (number, (topic, id)) in (1..=LINES_PER_CHANGE_MAX).zip(items) {
+            let is_last = number == LINES_PER_CHANGE_MAX;
+            info!(
+                principal = truncated(principal.as_str()),
+                host = %host.to_canonical(),
+                topic = (!topic.is_empty()).then_some(topic),
+                %id,
+                new_name,
+                suppressed = (is_last && left_out > 0).then_some(left_out),
+                "{change}"
             );
         }
     }

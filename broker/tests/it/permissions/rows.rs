@@ -26,8 +26,9 @@ use protocol::{
         broker_heartbeat::BrokerHeartbeatRequest, broker_registration::BrokerRegistrationRequest,
         call_registry::CallRegistryRequest, copy_mirror_offsets::CopyMirrorOffsetsRequest,
         envelope::EnvelopeRequest, read_schemas::ReadSchemasRequest,
-        report_disk_usage::ReportDiskUsageRequest, report_manifests::ReportManifestsRequest,
-        resume_dead_letters::ResumeDeadLettersRequest, update_mirror::UpdateMirrorRequest,
+        record_txn_outcomes::RecordTxnOutcomesRequest, report_disk_usage::ReportDiskUsageRequest,
+        report_manifests::ReportManifestsRequest, resume_dead_letters::ResumeDeadLettersRequest,
+        update_mirror::UpdateMirrorRequest,
     },
 };
 
@@ -170,6 +171,8 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ReportManifests => between_nodes::<ReportManifestsRequest>(),
         ApiKey::ManageRemoteLogs => cluster::manage_remote_logs(),
         ApiKey::ResumeDeadLetters => between_nodes::<ResumeDeadLettersRequest>(),
+        ApiKey::ManageTrash => cluster::manage_trash(),
+        ApiKey::RecordTxnOutcomes => between_nodes::<RecordTxnOutcomesRequest>(),
         ApiKey::CallRegistry => {
             let request =
                 CallRegistryRequest { principal: Some("User:a".to_owned()), ..Default::default() };

@@ -310,6 +310,16 @@ pub(super) fn manage_remote_logs() -> Vec<Row> {
     ]
 }
 
+pub(super) fn manage_trash() -> Vec<Row> {
+    use api::manage_trash::{DESCRIBE, ManageTrashRequest, PURGE};
+
+    let request = |action| ManageTrashRequest { action, ..ManageTrashRequest::default() };
+    vec![
+        row("to describe", request(DESCRIBE)).needs(Describe, Cluster),
+        row("any other action", request(PURGE)).needs(Alter, Cluster),
+    ]
+}
+
 pub(super) fn describe_mirrors() -> Vec<Row> {
     let request = |is_local| new!(api::describe_mirrors::DescribeMirrorsRequest { is_local });
     vec![

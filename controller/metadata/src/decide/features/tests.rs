@@ -27,7 +27,7 @@ fn unsupported_level_is_rejected() {
     assert_eq!(
         update_error(&cluster, "metadata.version", 9, upgrade),
         "Invalid update version 9 for feature metadata.version. The controller only supports \
-         versions 1-6"
+         versions 1-7"
     );
     for cluster in [&cluster, &TestCluster::empty()] {
         assert_eq!(
@@ -48,7 +48,7 @@ fn downgrade_requires_a_downgrade_type() {
     let message = update_error(&cluster, "metadata.version", 0, UpgradeType::Upgrade);
     assert!(message.contains("without setting the upgrade type"), "{message}");
     let message = update_error(&cluster, "metadata.version", 0, UpgradeType::UnsafeDowngrade);
-    assert!(message.contains("only supports versions 1-6"), "{message}");
+    assert!(message.contains("only supports versions 1-7"), "{message}");
     let message = update_error(&cluster, "kraft.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("by a downgrade"), "{message}");
 }

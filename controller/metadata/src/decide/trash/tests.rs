@@ -42,7 +42,7 @@ impl TestCluster {
         id
     }
 
-    fn manage(&mut self, request: &ManageTrashRequest) -> ManageTrashResponse {
+    fn manage_trash(&mut self, request: &ManageTrashRequest) -> ManageTrashResponse {
         let before = self.image.clone();
         let response = self.decide(|image, context| image.manage_trash(request, context));
         assert!(response.error_code.is_none() || self.image == before, "{response:?}");
@@ -53,7 +53,7 @@ impl TestCluster {
 
     fn undelete(&mut self, id: TopicId, name: Option<&str>) -> ErrorCode {
         let name = name.map(Into::into);
-        self.manage(&ManageTrashRequest { name, ..request(UNDELETE, id) }).error_code
+        self.manage_trash(&ManageTrashRequest { name, ..request(UNDELETE, id) }).error_code
     }
 
     fn expire(&mut self, limits: TrashLimits, after_ms: i64) -> ExpiredTrash {
@@ -204,11 +204,12 @@ fn undelete_checks_the_name_and_replaces_only_on_request() {
     assert_eq!(cluster.undelete(Uuid([99; 16]), None), ErrorCode::UnknownTopicId);
 
     let replace = ManageTrashRequest { replace: true, ..request(UNDELETE, old) };
-    let dry_run = cluster.manage(&ManageTrashRequest { validate_only: true, ..replace.clone() });
+    let dry_run =
+        cluster.manage_trash(&ManageTrashRequest { validate_only: true, ..replace.clone() });
     assert_eq!((dry_run.replaced_topic_id, cluster.stage(old)), (new, Some(true)));
     assert_eq!(dry_run.topics[0].partitions[0].isr, brokers(&[1, 2, 3]));
 
-    assert_eq!(cluster.manage(&replace), dry_run);
+    assert_eq!(cluster.manage_trash(&replace), dry_run);
     assert_eq!((cluster.stage(old), cluster.stage(new)), (None, Some(true)));
     assert!(cluster.image.configs().of(&ConfigResource::topic("t")).is_empty());
 }
@@ -219,7 +220,7 @@ fn description_lists_the_latest_deletion_first() {
     let ids = ["t", "u", "t"].map(|name| cluster.create_and_delete(name, &[]));
     let mut describe = |name: Option<&str>| {
         let request = ManageTrashRequest { name: name.map(Into::into), ..Default::default() };
-        Vec::from_iter(cluster.manage(&request).topics.iter().map(|topic| topic.topic_id))
+        Vec::from_iter(cluster.manage_trash(&request).topics.iter().map(|topic| topic.topic_id))
     };
     assert_eq!(describe(None), [ids[2], ids[1], ids[0]]);
     assert_eq!(describe(Some("t")), [ids[2], ids[0]]);
@@ -291,7 +292,7 @@ fn mirror_topic_comes_back_writable() {
     cluster.commit(vec![mirrored.clone().into()]);
     cluster.delete("t");
 
-    let response = cluster.manage(&request(UNDELETE, topic_id));
+    let response = cluster.manage_trash(&request(UNDELETE, topic_id));
     assert_eq!(response.topics[0].mirror.as_deref(), Some("m"));
     let stopped = MirrorTopicRecord { is_stopped: true, ..mirrored };
     assert_eq!(**cluster.image.mirrors().topic(topic_id).unwrap(), stopped);
@@ -309,12 +310,12 @@ fn objects_stay_until_the_purge() {
     cluster.elect(id, &[(1, 0), (2, 0), (3, 0)]).unwrap();
     assert_eq!(cluster.remote_log_states(), [RemoteLogState::Active]);
     assert_eq!(cluster.partition("t", 0).leader_recovery_state, LeaderRecoveryState::Recovering);
-    assert_eq!(cluster.manage(&request(PURGE, id)).error_code, ErrorCode::InvalidRequest);
+    assert_eq!(cluster.manage_trash(&request(PURGE, id)).error_code, ErrorCode::InvalidRequest);
 
     cluster.delete("t");
-    assert_eq!(cluster.manage(&request(PURGE, id)).topics.len(), 1);
+    assert_eq!(cluster.manage_trash(&request(PURGE, id)).topics.len(), 1);
     assert_eq!(cluster.image.remote_log_purges(CLUSTER_ID).len(), 1);
-    assert_eq!(cluster.manage(&request(PURGE, id)).error_code, ErrorCode::None);
+    assert_eq!(cluster.manage_trash(&request(PURGE, id)).error_code, ErrorCode::None);
     assert_eq!(cluster.undelete(id, None), ErrorCode::UnknownTopicId);
 }
 
@@ -332,7 +333,7 @@ fn internal_topics_zero_retention_and_old_levels_skip_the_trash() {
     cluster.set_level(MetadataVersion::PROTECTED_RECORDS);
     let old = cluster.create_and_delete("t", &[]);
     assert_eq!(cluster.stage(old), None);
-    assert_eq!(cluster.manage(&request(DESCRIBE, old)).retention_ms, 0);
+    assert_eq!(cluster.manage_trash(&request(DESCRIBE, old)).retention_ms, 0);
     assert_eq!(cluster.undelete(old, None), ErrorCode::UnsupportedVersion);
 }
 
@@ -381,7 +382,7 @@ fn first_outcome_after_each_deletion_counts() {
     cluster.end_transactions(id, &[7], false);
     assert_eq!([0, 2].map(|epoch| cluster.is_committed(id, 7, epoch)), [Some(true), Some(false)]);
 
-    cluster.manage(&request(PURGE, id));
+    cluster.manage_trash(&request(PURGE, id));
     cluster.end_transactions(id, &[11], true);
     assert_eq!(cluster.image.restorations().outcome_count(), 0);
 }
@@ -425,7 +426,7 @@ fn entries_become_partitions_on_their_brokers() {
     let mut restore = |entries| {
         let name = Some("r".into());
         let action = RESTORE_ENTRIES;
-        cluster.manage(&ManageTrashRequest { action, name, entries, ..Default::default() })
+        cluster.manage_trash(&ManageTrashRequest { action, name, entries, ..Default::default() })
     };
 
     let elsewhere = EntryToRestore { directory_id: directory(1, 2), ..entry(1, 7, 0) };
@@ -475,8 +476,8 @@ fn recovery_suspends_expiry_and_adopts_a_topic_that_lost_history_undeleted() {
     (1..=3).for_each(|id| cluster.join(id));
 
     assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS), ExpiredTrash::default());
-    let described =
-        cluster.manage(&ManageTrashRequest { include_details: true, ..request(DESCRIBE, id) });
+    let described = cluster
+        .manage_trash(&ManageTrashRequest { include_details: true, ..request(DESCRIBE, id) });
     assert!(described.topics[0].lacks_outcomes);
     assert_eq!(described.topics[0].partitions[0].leader_epoch, LeaderEpoch(EPOCH_MARGIN));
 
