@@ -166,7 +166,7 @@ family! {
     /// Keeps a topic that is about to be removed, for an undelete.
     TrashTopic(TrashTopicRecord) { 7 => 0 }
     /// A topic that can be undeleted. Only in snapshots.
-    DeletedTopic(DeletedTopicRecord) { 7 => 0 }
+    DeletedTopic(DeletedTopicRecord) { 7 => 2 }
     /// Gives up a deleted topic.
     PurgedTopic(PurgedTopicRecord) { 7 => 0 }
     /// Drops a purged topic, or the restoration of an existing one.

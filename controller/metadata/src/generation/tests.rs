@@ -1,4 +1,7 @@
-use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Stored, TopicId, Uuid};
+use protocol::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Stored, TopicId, Uuid,
+    api::manage_trash::{ManageTrashRequest, PURGE},
+};
 
 use super::*;
 use crate::{
@@ -330,11 +333,17 @@ fn tiered_partition_recovers_from_the_bucket_if_no_log_was_compared_with_it() {
 }
 
 #[test]
-fn replaced_tiered_topic_is_purged_after_the_recovery() {
+fn replaced_tiered_topic_goes_to_the_trash() {
     let mut case = recovered_with_tiering(false);
     case.report(1, &[("t", UNKNOWN, 0, 0, 5)]);
     case.report(2, &[]);
     assert_eq!(case.act(&RecoveryAction::Adopt { topic: "t".into(), replace: true }), Ok(()));
+    assert!(case.cluster.image.deleted_topics().is_restorable(case.topic));
+
+    // Even after a purge, its objects stay until the recovery is finished.
+    let topic_ids = vec![case.topic];
+    let purge = ManageTrashRequest { action: PURGE, topic_ids, ..Default::default() };
+    case.cluster.decide(|image, context| image.manage_trash(&purge, context));
     assert_eq!(case.cluster.image.remote_log_purges("c"), []);
     assert_eq!(case.act(&RecoveryAction::Finish), Ok(()));
     assert_eq!(case.cluster.image.remote_log_purges("c")[0].topic_id, case.topic);

@@ -16,7 +16,9 @@ protocol::stored! {
     }
 
     /// The whole state of a topic that can be undeleted. Only in snapshots.
-    type 101, versions 0..=0;
+    ///
+    /// Nested records are encoded at its version, so that follows the latest of [`PartitionRecord`].
+    type 101, versions 2..=2;
     DeletedTopicRecord {
         topic_id: TopicId { 0.. },
         name: TopicName { 0.. },

@@ -232,7 +232,7 @@ fn deletion_leaves_stopped_topics_which_block_a_downgrade() {
     assert_eq!(cluster.succeed(&action(DELETE_WITH_TOPICS, None)), ["mirror-deleted m"]);
     assert!(cluster.image.mirrors().is_empty() && cluster.mirror_topic("a").is_stopped);
     assert_eq!(cluster.image.topics().len(), 1);
-    assert_eq!(cluster.image.remote_logs().deleting().count(), 1);
+    assert_eq!(cluster.image.remote_logs().all_trashed().count(), 1);
 
     let mut cluster = mirroring(&["a"]);
     cluster.succeed(&action(FAIL_OVER, None));
