@@ -62,7 +62,8 @@ fn audit(context: &RequestContext, request: &ManageTrashRequest, response: &Mana
 
     match request.action {
         UNDELETE => {
-            let name = new_name.or(topics.clone().next().map(|(name, _)| name));
+            let name =
+                new_name.or_else(|| response.topics.first().map(|topic| topic.name.as_str()));
             if response.replaced_topic_id != TopicId::ZERO {
                 let replaced = [(name.unwrap_or_default(), response.replaced_topic_id)];
                 Audit::trash_changed(principal, host, "topic replaced", replaced.into_iter(), None);

@@ -106,6 +106,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
 fn remote_log(record: RemoteLogRecord) -> (String, Node) {
     let state = match record.state {
         RemoteLogState::Active => "active",
+        RemoteLogState::Trashed => "trashed",
         RemoteLogState::Deleting => "deleting",
         RemoteLogState::Deleted => "deleted",
     };

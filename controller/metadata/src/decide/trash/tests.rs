@@ -112,7 +112,8 @@ impl TestCluster {
 
         let mut elected = None;
         for record in self.image.elect_from_reports(&reports, &overdue, &self.settings).records {
-            elected = elected.or(self.image.leader_change(&record).and_then(|change| change.to));
+            let leader = self.image.leader_change(&record).and_then(|change| change.to);
+            elected = elected.or(leader);
             self.commit(vec![record]);
         }
         self.check();

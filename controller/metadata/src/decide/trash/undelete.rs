@@ -187,7 +187,7 @@ impl ClusterImage {
 
         // The election's time limit runs only while the last known leader is available.
         let available = former_elr.iter().find(|id| self.may_lead(partition, **id));
-        let last_known = available.or(former_elr.first()).unwrap_or(&partition.replicas[0]);
+        let last_known = available.or_else(|| former_elr.first()).unwrap_or(&partition.replicas[0]);
 
         // The bucket may have records that all brokers have erased.
         let leader_recovery_state = match self.remote_logs().trashed(topic_id) {
