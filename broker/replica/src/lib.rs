@@ -31,8 +31,8 @@ pub use read_bounds::{FetchIsolation, ReadBounds, ServedBy};
 pub use replica::{
     Acknowledgement, Advance, Appended, Assigned, Assignment, DropReason, Dropped, Fetch,
     FetchPosition, FetchSender, Follower, Hold, LogOffsets, MirrorLog, OffsetSpec, Operation,
-    Phase, Refusal, Replica, ReplicaConfig, Role, RoleChange, Served, TimestampAndOffset,
-    Transition, Truncation, TruncationPlan, truncation_offset,
+    Phase, Refusal, RemainingReplicas, Replica, ReplicaConfig, Role, RoleChange, Served,
+    TimestampAndOffset, Transition, TrashedTail, Truncation, TruncationPlan, truncation_offset,
 };
 pub use tier::{Term, Tier, TierStatus, TierUpdate};
 pub use verification::VerificationGuard;

@@ -34,7 +34,7 @@ mod tests;
 mod truncation;
 
 pub use assignment::{Assigned, Assignment, Role, Transition};
-pub use dropping::{DropReason, Dropped, TruncationPlan};
+pub use dropping::{DropReason, Dropped, RemainingReplicas, TrashedTail, TruncationPlan};
 pub use fetch::{Acknowledgement, Fetch, FetchSender, Follower, Served};
 pub use following::FetchPosition;
 pub use lifecycle::{Hold, Operation, Phase, Refusal, RoleChange};

@@ -6,7 +6,11 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use crate::{Error, LogDir, segment::Segment, segment_file::SegmentFile};
+use crate::{
+    Error, LogDir,
+    segment::{LOG, Segment},
+    segment_file::SegmentFile,
+};
 
 /// The suffix of a file that is no longer part of its log.
 pub(crate) const DELETED: &str = ".deleted";
@@ -18,11 +22,18 @@ pub struct DeletedFiles {
     dir: Arc<LogDir>,
     paths: Vec<PathBuf>,
     handles: Vec<Weak<SegmentFile>>,
+    /// The entry of the trash that takes the `.log` files instead.
+    entry: Option<PathBuf>,
 }
 
 impl DeletedFiles {
     pub(crate) fn new(dir: &Arc<LogDir>) -> Self {
-        Self { dir: Arc::clone(dir), paths: Vec::new(), handles: Vec::new() }
+        Self { dir: Arc::clone(dir), paths: Vec::new(), handles: Vec::new(), entry: None }
+    }
+
+    /// Makes [`DeletedFiles::rename`] move `.log` files into the directory of an entry of the trash.
+    pub(crate) fn keep_logs_in(&mut self, entry: Option<PathBuf>) {
+        self.entry = entry;
     }
 
     /// Renames a file to `.deleted`, if it exists. On a disk too full for the longer name, the file
@@ -33,6 +44,13 @@ impl DeletedFiles {
             return Ok(());
         }
         dir.before_write()?;
+
+        if let Some((entry, name)) = self.entry.as_ref().zip(path.file_name())
+            && path.extension().is_some_and(|extension| extension == LOG)
+        {
+            return dir.check(path, dir.disk().rename(path, &entry.join(name)));
+        }
+
         let mut deleted = path.as_os_str().to_owned();
         deleted.push(DELETED);
         let deleted = PathBuf::from(deleted);

@@ -3,7 +3,8 @@
 //! Every call blocks. Production uses [`OsDisk`]; the simulator injects a disk that loses unsynced
 //! writes. Only two things survive a power loss: a file's bytes after [`File::sync_data`] returns,
 //! and a directory's entries (creations, renames, removals) after [`Disk::sync_dir`] returns. There
-//! is no other ordering guarantee.
+//! is no other ordering guarantee. A rename between two directories is atomic, as on a journaling
+//! file system, and survives once either of them is synced.
 
 mod cache;
 pub(crate) mod observed;
@@ -181,6 +182,8 @@ pub struct Space {
     pub total: u64,
     /// The space available for writing.
     pub free: u64,
+    /// The space that files take. A file system may reserve some of the rest, which is then not free.
+    pub used: u64,
 }
 
 impl Space {
@@ -189,6 +192,14 @@ impl Space {
     #[must_use]
     pub fn is_known(self) -> bool {
         self.total > 0 || self.free > 0
+    }
+
+    /// The used space in percent of the used and the free space, rounded up, as `df` reports it. It
+    /// is 0 if the size is unknown.
+    #[must_use]
+    pub fn used_percent(self) -> u64 {
+        let (used, free) = (u128::from(self.used), u128::from(self.free));
+        u64::try_from((100 * used).div_ceil((used + free).max(1))).unwrap_or(100)
     }
 
     /// The free space, which is unlimited if the size is unknown.

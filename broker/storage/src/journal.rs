@@ -159,6 +159,11 @@ impl Journal {
         self.state.lock().unsynced.iter().flat_map(BTreeMap::keys).cloned().collect()
     }
 
+    /// Whether a log depends on either file.
+    pub(crate) fn has_entries_of(&self, partition: &TopicPartition) -> bool {
+        self.state.lock().unsynced.iter().any(|logs| logs.contains_key(partition))
+    }
+
     /// Adds an entry that ends at the offset `end`. Returns the round that will sync it, or `None` if
     /// it is too large or the journal is full.
     pub(crate) fn append(

@@ -28,6 +28,7 @@ mod segment;
 mod segment_file;
 mod sparse_index;
 mod time_index;
+pub mod trash;
 mod txn_index;
 mod walk;
 
@@ -44,15 +45,13 @@ pub use log::{
     RepairStep, RollJob, SegmentCheck, SegmentSummary, Slice, SnapshotRead, StartJob, StartReason,
     SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy, ZeroCopyTerms,
 };
-pub use log_dir::{
-    FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, SetAside, StoppedLog,
-    StoppedLogDir,
-};
+pub use log_dir::{FoundLogs, LogDir, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir};
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
 pub use producer_snapshot::{EncodedSnapshot, ProducerState};
 pub use properties;
 pub use read_buffer::{ReadBuffer, idle_buffer_bytes, limit_idle_buffers, release_idle_buffers};
 pub use replay::{Replay, read_marker};
+pub use trash::LogExtent;
 pub use txn_index::{AbortedLookup, AbortedTxn};
 pub use walk::Hole;

@@ -8,10 +8,8 @@
 mod bad_blocks;
 mod bulk_creation;
 pub(crate) mod checkpoint;
-mod kept;
 mod latency_probe;
 mod moves;
-mod set_aside;
 mod stopped;
 
 use std::{
@@ -27,14 +25,12 @@ use std::{
 
 pub(crate) use bad_blocks::BLOCK_BYTES;
 use checkpoint::Checkpoint;
-pub use kept::{KeptLog, LogExtent};
 pub(crate) use moves::CheckpointedOffsets;
 pub use moves::{FoundLogs, MoveDir, MoveRole};
 use protocol::{
     BrokerEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, Uuid, bug,
     sync::Mutex,
 };
-pub use set_aside::SetAside;
 pub use stopped::{StoppedLog, StoppedLogDir};
 
 use crate::{
@@ -48,6 +44,7 @@ use crate::{
     meta_properties,
     no_wait::assert_may_wait,
     partition_metadata,
+    trash::TrashIndex,
 };
 
 pub(crate) const LOCK: &str = ".lock";
@@ -57,9 +54,7 @@ pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 
 /// The suffix of a partition directory that is being deleted.
-const DELETED: &str = "-delete";
-/// The suffix of a partition directory that belongs to no topic of the cluster.
-const STRAY: &str = "-stray";
+pub(crate) const DELETED: &str = "-delete";
 /// The maximum length of a directory name.
 const NAME_LEN_MAX: usize = 255;
 /// The metadata log of an Apache Kafka controller that shares the directory. It is ignored.
@@ -81,8 +76,7 @@ pub struct LogDir {
     cleaner_offsets: Checkpoint,
     checkpoint_errors: Vec<Error>,
     journal: Journal,
-    /// Cleared by a search that finds none, because a search lists every partition.
-    may_have_set_aside: AtomicBool,
+    trash: TrashIndex,
     /// The files and block numbers at which reads have failed.
     bad_blocks: Mutex<BTreeSet<(PathBuf, u64)>>,
     failure: OnceLock<String>,
@@ -134,7 +128,7 @@ impl LogDir {
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
             checkpoint_errors,
             journal,
-            may_have_set_aside: true.into(),
+            trash: TrashIndex::default(),
             bad_blocks: Mutex::default(),
             failure: OnceLock::new(),
             disk: Arc::new(Observed { inner: disk, observer: sync_observer.clone() }),
@@ -168,7 +162,7 @@ impl LogDir {
                 self.check(&path, self.disk.remove_file(&path))?;
             }
         }
-        Ok(())
+        self.remove_trash_leftovers()
     }
 
     /// The directory's path.
@@ -181,6 +175,10 @@ impl LogDir {
     #[must_use]
     pub fn journal(&self) -> &Journal {
         &self.journal
+    }
+
+    pub(crate) fn trash(&self) -> &TrashIndex {
+        &self.trash
     }
 
     /// The content of `meta.properties` when the directory was opened.
@@ -324,6 +322,8 @@ impl LogDir {
     /// Renames a log's directory with the `-delete` suffix, durably. `unique` distinguishes it from
     /// other deleted logs of the partition. The log must not be written afterwards.
     ///
+    /// This skips the trash, so it is only for records that are safe elsewhere, or were purged.
+    ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn delete_log(
@@ -332,7 +332,10 @@ impl LogDir {
         unique: Uuid,
     ) -> Result<Removal, Error> {
         let to = self.path.join(unique_name(partition, unique, DELETED));
-        self.rename_log_dir(partition, &to)?;
+        let from = self.log_path(partition);
+        self.before_write()?;
+        self.check(&from, self.disk.rename(&from, &to))?;
+        self.forget_renamed_log(partition)?;
         Ok(Removal { dir: Arc::clone(self), path: to })
     }
 
@@ -373,25 +376,8 @@ impl LogDir {
         self.recovery_point(partition).filter(|end| self.was_closed_cleanly() && *end > Offset(0))
     }
 
-    /// Renames a log's directory with the `-stray` suffix, and returns the new path. A stray log
-    /// belongs to no topic of the cluster: the topic was deleted while this broker was down, or the
-    /// directory was copied from elsewhere. As in Kafka, it is no longer used, and its data is
-    /// kept.
-    ///
-    /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn mark_stray(&self, partition: &TopicPartition, unique: Uuid) -> Result<PathBuf, Error> {
-        let to = self.path.join(unique_name(partition, unique, STRAY));
-        self.replay_journal(partition)?;
-        self.rename_log_dir(partition, &to)?;
-        Ok(to)
-    }
-
-    /// Renames a log's directory, durably, and drops its checkpoint entries.
-    fn rename_log_dir(&self, partition: &TopicPartition, to: &Path) -> Result<(), Error> {
-        self.before_write()?;
-        let from = self.log_path(partition);
-        self.check(&from, self.disk.rename(&from, to))?;
+    /// Makes the rename of a log's directory durable, and drops its checkpoint entries.
+    pub(crate) fn forget_renamed_log(&self, partition: &TopicPartition) -> Result<(), Error> {
         match self.disk.sync_dir(&self.path) {
             // Skipping the sync is safe. A log that reappears after a power loss is detected as
             // stray, and creating a new log with this name syncs this rename too.

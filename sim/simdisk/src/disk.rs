@@ -327,9 +327,7 @@ impl Disk for SimDisk {
         let (parent, from) = state.tree.parent(from)?;
         let (parent_to, to) = state.tree.parent(to)?;
         if parent != parent_to {
-            // Cross-directory renames are unsupported: nothing uses them, and their crash semantics
-            // are hard to model.
-            return Err(ErrorKind::CrossesDevices.into());
+            return state.tree.move_between(inode, (parent, from), (parent_to, to));
         }
         state.tree.directory_mut(parent)?.rename(from, to, inode);
         Ok(())
@@ -391,11 +389,10 @@ impl Disk for SimDisk {
         let mut state = self.lock_if_alive()?;
         let inode = state.tree.find(dir)?;
         let result = state.begin(Call::Sync);
-        let directory = state.tree.directory_mut(inode)?;
         match result {
-            Ok(()) => directory.sync(),
+            Ok(()) => state.tree.sync_directory(inode)?,
             Err(ref error) if error.kind() == ErrorKind::BrokenPipe => {}
-            Err(_) => directory.lose_pending(),
+            Err(_) => state.tree.directory_mut(inode)?.lose_pending(),
         }
         state.tree.maybe_collect_garbage();
         result
@@ -420,7 +417,8 @@ impl Disk for SimDisk {
 
     fn space(&self, _: &Path) -> io::Result<Space> {
         let mut state = self.lock_if_alive()?;
-        Ok(Space { total: state.capacity_bytes, free: state.free_bytes() })
+        let (total, free) = (state.capacity_bytes, state.free_bytes());
+        Ok(Space { total, free, used: total - free })
     }
 }
 

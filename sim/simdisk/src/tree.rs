@@ -8,7 +8,11 @@ use std::{
     sync::Arc,
 };
 
-use crate::{directory::Directory, image::Image, rng::Rng};
+use crate::{
+    directory::{Directory, Moves},
+    image::Image,
+    rng::Rng,
+};
 
 /// Identifies a file or directory independently of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,12 +34,18 @@ pub(crate) struct Tree {
     last: InodeId,
     /// The number of inodes after the last garbage collection.
     inodes_after_gc: usize,
+    moves: Moves,
 }
 
 impl Default for Tree {
     fn default() -> Self {
         let root = Inode::Directory(Directory::default());
-        Self { inodes: BTreeMap::from([(ROOT, root)]), last: ROOT, inodes_after_gc: 1 }
+        Self {
+            inodes: BTreeMap::from([(ROOT, root)]),
+            last: ROOT,
+            inodes_after_gc: 1,
+            moves: Moves::default(),
+        }
     }
 }
 
@@ -52,7 +62,7 @@ impl Tree {
     pub(crate) fn find_durable(&self, path: &Path) -> io::Result<InodeId> {
         let mut at = ROOT;
         for name in names(path)? {
-            at = self.directory(at)?.get_durable(name).ok_or(ErrorKind::NotFound)?;
+            at = self.directory(at)?.get_durable(name, &self.moves).ok_or(ErrorKind::NotFound)?;
         }
         Ok(at)
     }
@@ -133,6 +143,31 @@ impl Tree {
         Ok(id)
     }
 
+    /// Renames an inode from one directory and name to another directory and name, atomically.
+    pub(crate) fn move_between(
+        &mut self,
+        inode: InodeId,
+        (source, from): (InodeId, &str),
+        (target, to): (InodeId, &str),
+    ) -> io::Result<()> {
+        if self.directory(target)?.get(to).is_some_and(|replaced| self.is_directory(replaced)) {
+            return Err(ErrorKind::DirectoryNotEmpty.into());
+        }
+
+        let id = self.moves.begin();
+        self.directory_mut(source)?.change_by_move(from, None, id);
+        self.directory_mut(target)?.change_by_move(to, Some(inode), id);
+        Ok(())
+    }
+
+    pub(crate) fn sync_directory(&mut self, id: InodeId) -> io::Result<()> {
+        match self.inodes.get_mut(&id) {
+            Some(Inode::Directory(directory)) => directory.sync(&mut self.moves),
+            _ => return Err(ErrorKind::NotADirectory.into()),
+        }
+        Ok(())
+    }
+
     /// Removes a directory's content depth-first, with one change per entry.
     pub(crate) fn remove_content(&mut self, id: InodeId) -> io::Result<()> {
         let content: Vec<(String, InodeId)> =
@@ -159,7 +194,7 @@ impl Tree {
         for inode in self.inodes.values_mut() {
             match inode {
                 Inode::File(image, _) => image.lose_power(rng),
-                Inode::Directory(directory) => directory.lose_power(rng),
+                Inode::Directory(directory) => directory.lose_power(rng, &mut self.moves),
             }
         }
     }
@@ -170,8 +205,11 @@ impl Tree {
             Inode::File(image, _) => Inode::File(image.clone(), Arc::default()),
             Inode::Directory(directory) => Inode::Directory(directory.clone()),
         };
-        let mut fork =
-            Self { inodes: self.inodes.iter().map(|(id, it)| (*id, copy(it))).collect(), ..*self };
+        let mut fork = Self {
+            inodes: self.inodes.iter().map(|(id, it)| (*id, copy(it))).collect(),
+            moves: self.moves.clone(),
+            ..*self
+        };
         fork.collect_garbage();
         fork
     }
@@ -189,7 +227,7 @@ impl Tree {
         for inode in self.inodes.values_mut() {
             match inode {
                 Inode::File(image, _) => image.lose_power_keeping(kept),
-                Inode::Directory(directory) => directory.lose_power_keeping(kept),
+                Inode::Directory(directory) => directory.lose_power_keeping(kept, &mut self.moves),
             }
         }
     }
@@ -214,7 +252,7 @@ impl Tree {
         for inode in self.inodes.values_mut() {
             match inode {
                 Inode::File(image, _) => image.sync(),
-                Inode::Directory(directory) => directory.sync(),
+                Inode::Directory(directory) => directory.sync(&mut self.moves),
             }
         }
     }

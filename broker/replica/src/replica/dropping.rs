@@ -1,8 +1,9 @@
 //! Every reason to drop records from a replica, and the records that each one drops. Compaction and
 //! repair rewrite segments instead, and move neither end of the log.
 
+use metadata::Partition;
 use protocol::{LeaderEpoch, Offset, bug};
-use storage::{EpochEnd, StartReason};
+use storage::{EpochEnd, StartReason, trash::TrashReason};
 
 use super::{FetchPosition, Operation, Refusal, Replica, Truncation};
 use crate::{LogView, Term};
@@ -41,10 +42,47 @@ pub enum DropReason {
     /// An uncleanly elected replica lacks tiered records. It restarts at the end of the remote log.
     ElectedBehindTier { term: Term, tiered_end: EpochEnd },
 
-    /// The topic is deleted, or a reassignment has moved the replica.
-    Unassigned,
-    /// A disaster recovery adopts a kept log in place of this one.
+    /// The topic is deleted, and may be undeleted.
+    TopicDeleted,
+    /// The topic is deleted for good: it was purged, has expired, or skips the trash.
+    TopicPurged,
+    /// Another topic takes this one's name: an undeleted one, or one that a disaster recovery adopts.
     Replaced,
+    /// A reassignment has removed the replica.
+    Unassigned(RemainingReplicas),
+}
+
+/// The metadata of a partition after a replica was removed, as far as it shows that the others have
+/// that replica's records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemainingReplicas {
+    /// Whether the partition has a leader that reports no damage.
+    has_intact_leader: bool,
+    /// The leader has all committed records from this leader epoch on.
+    complete_from: LeaderEpoch,
+}
+
+impl From<&Partition> for RemainingReplicas {
+    fn from(partition: &Partition) -> Self {
+        Self {
+            has_intact_leader: partition.leader.is_some_and(|leader| !partition.is_damaged(leader)),
+            // Below `metadata.version` 7, some lossy elections move only `protected_from`.
+            complete_from: partition.lossy_epoch.max(partition.protected_from),
+        }
+    }
+}
+
+impl RemainingReplicas {
+    /// The reason to move a removed replica's log into the trash; `None` if the leader is known to
+    /// have its committed records. `last_epoch` is that of the log's last record, and `None` if it is
+    /// unknown because the log is not open.
+    ///
+    /// A log with a record from after the last lossy election has matched a later leader's log.
+    #[must_use]
+    pub fn trash_reason(self, last_epoch: Option<LeaderEpoch>) -> Option<TrashReason> {
+        let has_matched = last_epoch.unwrap_or(LeaderEpoch(0)) >= self.complete_from;
+        (!(self.has_intact_leader && has_matched)).then_some(TrashReason::ReplicaRemoved)
+    }
 }
 
 /// The records to drop.
@@ -56,8 +94,8 @@ pub enum Dropped {
     /// confirmed.
     RemoteBefore(Offset),
     Truncated(TruncationPlan),
-    /// The whole replica.
-    All,
+    /// The whole replica. Its log goes to the trash for this reason, or else is deleted.
+    All(Option<TrashReason>),
 }
 
 /// A truncation, and its consequences.
@@ -66,13 +104,19 @@ pub struct TruncationPlan {
     pub truncation: Truncation,
     /// The leader epoch that an emptied log continues from.
     pub last_epoch: LeaderEpoch,
-    /// The start of the records that may have been acknowledged. Their bytes are set aside.
-    pub set_aside_from: Option<Offset>,
-    /// Whether the truncation waits for the space to set them aside. A topic with unclean elections
-    /// does not wait: it prefers availability.
-    pub must_set_aside: bool,
+    /// The records that may have been acknowledged.
+    pub trashed: Option<TrashedTail>,
     /// See [`Truncation::first_lost_offset`].
     pub first_lost: Option<Offset>,
+}
+
+/// The records of a truncation that go to the trash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TrashedTail {
+    pub from: Offset,
+    pub reason: TrashReason,
+    /// See [`storage::trash::Tail::may_refetch`].
+    pub may_refetch: bool,
 }
 
 impl Replica {
@@ -127,8 +171,12 @@ impl Replica {
             TornWrite(offset) => Ok(Dropped::Truncated(TruncationPlan {
                 truncation: Truncation::To(offset),
                 last_epoch: log.epochs.epoch_for_offset(offset).unwrap_or_default(),
-                set_aside_from: Some(offset),
-                must_set_aside: true,
+                trashed: Some(TrashedTail {
+                    from: offset,
+                    reason: TrashReason::TornTail,
+                    // No leader is known to have the records before the tail.
+                    may_refetch: false,
+                }),
                 first_lost: None,
             })),
 
@@ -166,7 +214,13 @@ impl Replica {
                 truncate(Some(Truncation::FullyAndStartAt(offset)))
             }
 
-            Unassigned | Replaced => Ok(Dropped::All),
+            TopicDeleted => Ok(Dropped::All(Some(TrashReason::TopicDeleted))),
+            TopicPurged => Ok(Dropped::All(None)),
+            Replaced => Ok(Dropped::All(Some(TrashReason::TopicReplaced))),
+            Unassigned(remaining) => {
+                let has_records = self.log.log_start_offset < self.log.log_end_offset;
+                Ok(Dropped::All(remaining.trash_reason(log.last_epoch).filter(|_| has_records)))
+            }
         }
     }
 
@@ -189,14 +243,14 @@ impl Replica {
                 (Operation::Truncate, self.can_apply_fetch_response(fetch))
             }
             ElectedBehindTier { term, .. } => (Operation::Truncate, self.tier_in(term).is_ok()),
-            Unassigned | Replaced => (Operation::Delete, true),
+            TopicDeleted | TopicPurged | Replaced | Unassigned(_) => (Operation::Delete, true),
         };
 
         if is_current { self.admit(operation) } else { Err(Refusal::Obsolete) }
     }
 
     /// Refuses a truncation that would lose committed records without a recorded reason. Otherwise
-    /// decides its extent, and which records are set aside or reported as lost.
+    /// decides its extent, and which records go to the trash or are reported as lost.
     fn plan_truncation(
         &self,
         reason: &DropReason,
@@ -227,7 +281,7 @@ impl Replica {
         }
 
         // Records from before a lossy election may have been acknowledged.
-        let must_set_aside = is_divergence
+        let may_be_acknowledged = is_divergence
             && offset < self.log.log_end_offset
             && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
 
@@ -250,8 +304,12 @@ impl Replica {
         Ok(TruncationPlan {
             truncation,
             last_epoch: self.epoch_of_emptied_log(reason, requested),
-            set_aside_from: (must_set_aside || drops_committed).then_some(offset),
-            must_set_aside,
+            trashed: (may_be_acknowledged || drops_committed).then_some(TrashedTail {
+                from: offset,
+                reason: TrashReason::LossyTruncation,
+                // An election counts on the records of a member of the ISR or the ELR.
+                may_refetch: !is_electable,
+            }),
             first_lost,
         })
     }

@@ -11,22 +11,49 @@ use protocol::{
     ErrorCode, Offset, Timestamp, Uuid, api::delete_records::HIGH_WATERMARK, bug, sometimes,
 };
 use replica::{
-    DropReason, Dropped, Operation, ProducerStates, Refusal, Truncation, TruncationPlan,
+    DropReason, Dropped, Operation, ProducerStates, Refusal, TrashedTail, Truncation,
+    TruncationPlan,
 };
-use storage::{ExpiredSegments, Log, Removal, StartReason};
+use storage::{
+    ExpiredSegments, Log, LogDir, Removal, StartReason,
+    trash::{OpenTransaction, Tail, TrashEntry, TrashReason, Trashing},
+};
 
 use crate::{
     log_dirs::{DiskSpaceState, ProducerStateReplay},
-    partition::{Partition, PartitionState, StateGuard, jobs::drop_on_pool},
+    partition::{Partition, PartitionState, StateGuard, jobs::drop_on_pool, log_extent},
 };
 
+/// The work that [`PartitionState::drop_records`] leaves to the caller's job.
+#[derive(Debug)]
+pub(super) enum DropJob {
+    /// Retention deletes the files later.
+    None,
+    Truncate(Box<TruncationJob>),
+    /// The log goes to the trash for this reason, or else is deleted.
+    Remove(Option<TrashReason>),
+}
+
+/// A truncation of a working copy of the log.
+#[derive(Debug)]
+pub(super) struct TruncationJob {
+    plan: TruncationPlan,
+    /// The records that go to the trash.
+    tail: Option<Tail>,
+    log: Log,
+}
+
+/// A log that has left service.
+#[derive(Debug)]
+pub(crate) enum RemovedLog {
+    Trashed(TrashEntry),
+    /// The job removes its files.
+    Deleted(Removal),
+}
+
 impl PartitionState {
-    /// Drops the records that the replica decides on. The caller's job removes their bytes, if it has one. For a
-    /// truncation, that job gets the plan and a working copy of the log.
-    pub(super) fn drop_records(
-        &mut self,
-        reason: &DropReason,
-    ) -> Result<Option<Box<(TruncationPlan, Log)>>, Refusal> {
+    /// Drops the records that the replica decides on. The caller's job removes their bytes, if it has one.
+    pub(super) fn drop_records(&mut self, reason: &DropReason) -> Result<DropJob, Refusal> {
         match self.replica.decide_drop(reason, &(&self.log).into())? {
             Dropped::Before(offset, reason) => self.advance_log_start_offset(offset, reason)?,
             Dropped::RemoteBefore(offset) => {
@@ -46,14 +73,45 @@ impl PartitionState {
                 self.observer.emit(&Event::Truncating { from });
                 self.staged_high_watermark = Offset(-1);
                 self.mark_changed();
-                return Ok(Some(Box::new((plan, self.log.begin_truncation()))));
+
+                let tail = plan.trashed.map(|trashed| self.tail(trashed, plan.truncation));
+                let log = self.log.begin_truncation();
+                return Ok(DropJob::Truncate(Box::new(TruncationJob { plan, tail, log })));
             }
-            Dropped::All => {
+            Dropped::All(trash_reason) => {
                 self.retire(ErrorCode::UnknownTopicOrPartition);
                 self.log.close_files();
+                return Ok(DropJob::Remove(trash_reason));
             }
         }
-        Ok(None)
+        Ok(DropJob::None)
+    }
+
+    fn tail(&self, trashed: TrashedTail, truncation: Truncation) -> Tail {
+        let TrashedTail { from, reason, may_refetch } = trashed;
+        let restart_at = match truncation {
+            Truncation::To(_) => None,
+            Truncation::FullyAndStartAt(offset) => Some(offset),
+        };
+        Tail {
+            from,
+            reason,
+            open_transactions: self.transactions_for_trash(),
+            restart_at,
+            may_refetch,
+        }
+    }
+
+    fn transactions_for_trash(&self) -> Vec<OpenTransaction> {
+        let producers = self.replica.producers().open_transactions();
+        let transactions = producers.filter_map(|producer| {
+            Some(OpenTransaction {
+                producer_id: producer.producer_id,
+                producer_epoch: producer.producer_epoch,
+                first_offset: producer.transaction_first_offset?,
+            })
+        });
+        transactions.collect()
     }
 
     /// Followers learn the offset from their next fetch response.
@@ -200,30 +258,54 @@ impl Partition {
         self.state().check(result).and(Ok(deleted))
     }
 
-    /// Takes the log out of use and deletes it; its waiters fail. Returns the job that removes its files.
+    /// Takes the log out of service; its waiters fail. The replica decides whether it goes to the trash. `id` is
+    /// random, and `stamp_time` is the cluster clock's. Returns `None` after a failure, which is logged.
     pub(crate) async fn delete(
         self: &Arc<Self>,
         reason: DropReason,
-        suffix: Uuid,
-    ) -> Option<Removal> {
-        let this = Arc::clone(self);
-        let deleted = self.job(
-            Operation::Delete,
-            move |state| state.drop_records(&reason),
-            move |_| this.log_dir.delete(&this.name, suffix),
-            |_, result| Ok(result),
-        );
-        let deleted = deleted.await.ok()?;
-        match &deleted {
-            Ok(_) => info!(partition = %self.name, "log deleted"),
-            Err(error) => {
-                error!(partition = %self.name, error = %error, "failed to delete the log")
+        id: Uuid,
+        stamp_time: Timestamp,
+    ) -> Option<RemovedLog> {
+        let prepare = move |state: &mut StateGuard<'_>| {
+            // Dropping the replica may discard this state.
+            let extent = Some(log_extent(&state.log, state.replica.high_watermark()));
+            let open_transactions = state.transactions_for_trash();
+            let dir = Arc::clone(state.log.log_dir());
+
+            let DropJob::Remove(trash_reason) = state.drop_records(&reason)? else {
+                unreachable!("the reason is one for a removal");
+            };
+            let trashing = trash_reason.map(|reason| Trashing {
+                id,
+                reason,
+                time: stamp_time,
+                extent,
+                open_transactions,
+            });
+            Ok((dir, trashing))
+        };
+        let name = self.name.clone();
+        let remove = move |(dir, trashing): (Arc<LogDir>, Option<Trashing>)| match trashing {
+            Some(trashing) => dir.trash_log(&name, trashing).map(RemovedLog::Trashed),
+            None => dir.delete_log(&name, id).map(RemovedLog::Deleted),
+        };
+        let removed = self.job(Operation::Delete, prepare, remove, |_, result| Ok(result));
+        let removed = removed.await.ok()?;
+
+        let partition = &self.name;
+        match &removed {
+            Ok(RemovedLog::Trashed(TrashEntry { id, reason, .. })) => {
+                info!(%partition, entry = %id, %reason, "log moved to the trash");
             }
+            Ok(RemovedLog::Deleted(_)) => info!(%partition, "log deleted"),
+            Err(error) => error!(%partition, %error, "failed to delete the log"),
         }
-        deleted.ok()
+        removed.ok()
     }
 
     /// Truncates or restarts the log. `producers` is the state of a log that restarts at the tiered offset.
+    ///
+    /// `now` is the cluster clock's stamp time: records that go to the trash expire from it.
     pub(super) async fn truncate(
         self: &Arc<Self>,
         reason: DropReason,
@@ -246,13 +328,15 @@ impl Partition {
             } else if let (Ok(_), DropReason::MissedTombstones { .. }) = (&begun, &reason) {
                 warn!(%partition, "the log has missed tombstones that the leader has removed; fetching it again");
             }
-            Ok(begun?.expect("the reason is one for a truncation"))
+            let DropJob::Truncate(job) = begun? else {
+                unreachable!("the reason is one for a truncation");
+            };
+            Ok(job)
         };
-        let space = self.log_dir.bytes_until_low().unwrap_or(u64::MAX);
         let truncated = self.job(
             Operation::Truncate,
             prepare,
-            move |mut job| (truncate_log(&mut job.1, job.0, producers, space, now), job),
+            move |mut job: Box<TruncationJob>| (job.run(producers, now), job),
             |state, (result, job)| state.finish_truncation(*job, result),
         );
         truncated.await
@@ -271,7 +355,7 @@ impl StateGuard<'_> {
 
     fn finish_truncation(
         &mut self,
-        (plan, log): (TruncationPlan, Log),
+        TruncationJob { plan, log, .. }: TruncationJob,
         result: Result<ProducerStates, TruncationFailure>,
     ) -> Result<(), Refusal> {
         let (end, high_watermark) = (self.log.log_end_offset(), self.replica.high_watermark());
@@ -309,50 +393,73 @@ struct TruncationFailure {
     is_retriable: bool,
 }
 
-/// Truncates the log and rebuilds the producer state from the rest. Blocks.
-fn truncate_log(
-    log: &mut Log,
-    TruncationPlan { truncation, last_epoch, set_aside_from, must_set_aside, .. }: TruncationPlan,
-    producers: Option<Box<dyn storage::ProducerState>>,
-    space: u64,
-    now: Timestamp,
-) -> Result<ProducerStates, TruncationFailure> {
-    if let Some(offset) = set_aside_from {
-        let (partition, to) = (log.topic_partition(), log.log_end_offset());
-        match log.set_aside(offset, space, now) {
-            Ok(path) => {
-                warn!(%partition, from = %offset, %to, path = %path.display(), "set records aside before their truncation")
+impl TruncationJob {
+    /// Truncates the log and rebuilds the producer state from the rest. Blocks.
+    fn run(
+        &mut self,
+        producers: Option<Box<dyn storage::ProducerState>>,
+        now: Timestamp,
+    ) -> Result<ProducerStates, TruncationFailure> {
+        let fatal = |error| TruncationFailure { error, is_retriable: false };
+        let end_before = self.log.log_end_offset();
+
+        match self.truncate(now) {
+            Ok(()) => self.start_if_emptied(producers).map_err(fatal)?,
+            Err(error) if !self.log.can_retry_truncation(&error) => return Err(fatal(error)),
+            Err(error) if self.log.log_end_offset() == end_before => {
+                return Err(TruncationFailure { error, is_retriable: true });
             }
-            Err(error) if error.is_resource_exhausted() && !must_set_aside => {
-                warn!(%partition, from = %offset, %to, %error, "truncating records without setting them aside")
+            // The replica must learn the log's new end. It then finds the rest of the tail again.
+            Err(error) => {
+                let partition = self.log.topic_partition();
+                warn!(%partition, %error, "moved only a part of the truncated records to the trash");
             }
-            Err(error) => return Err(TruncationFailure { error, is_retriable: true }),
+        }
+
+        let mut producers = ProducerStateReplay::new(self.log.config());
+        self.log.replay_producers(&mut producers).map_err(fatal)?;
+        Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
+    }
+
+    fn truncate(&mut self, now: Timestamp) -> Result<(), storage::Error> {
+        let Some(tail) = &self.tail else {
+            return match self.plan.truncation {
+                Truncation::To(offset) => self.log.truncate_to(offset, now).map(drop),
+                Truncation::FullyAndStartAt(offset) => {
+                    self.log.truncate_fully_and_start_at(offset, now)
+                }
+            };
+        };
+
+        let to = self.log.log_end_offset();
+        if let Some(TrashEntry { id, partition, path, reason, .. }) =
+            self.log.truncate_into_trash(tail, now)?
+        {
+            warn!(%partition, from = %tail.from, %to, entry = %id, %reason, path = %path.display(), "set truncated records aside in the trash");
+        }
+        Ok(())
+    }
+
+    /// Gives a log without records its leader epoch, and the producer state of the remote log.
+    fn start_if_emptied(
+        &mut self,
+        producers: Option<Box<dyn storage::ProducerState>>,
+    ) -> Result<(), storage::Error> {
+        let (log, last_epoch) = (&mut self.log, self.plan.last_epoch);
+        let is_discarded = matches!(self.plan.truncation, Truncation::FullyAndStartAt(_));
+
+        let started = match producers {
+            Some(producers) => log
+                .start_with_producers(&*producers)
+                .and_then(|()| log.assign_epoch_if_emptied(last_epoch)),
+            // Without an epoch, the next fetch shows the leader that the log has no producer state.
+            None if is_discarded && log.config().is_tiered => Ok(()),
+            None => log.assign_epoch_if_emptied(last_epoch),
+        };
+        match started {
+            // The log is empty and has no epoch, so it is started again once the disk has space.
+            Err(error) if is_discarded && error.is_resource_exhausted() => Ok(()),
+            started => started,
         }
     }
-    let truncated = match truncation {
-        Truncation::To(offset) => log.truncate_to(offset, now).map(drop),
-        Truncation::FullyAndStartAt(offset) => log.truncate_fully_and_start_at(offset, now),
-    };
-    truncated.map_err(|error| TruncationFailure {
-        is_retriable: log.can_retry_truncation(&error),
-        error,
-    })?;
-    let is_discarded = matches!(truncation, Truncation::FullyAndStartAt(_));
-    let started = match producers {
-        Some(producers) => log
-            .start_with_producers(&*producers)
-            .and_then(|()| log.assign_epoch_if_emptied(last_epoch)),
-        // Without an epoch, the next fetch shows the leader that the log has no producer state.
-        None if is_discarded && log.config().is_tiered => Ok(()),
-        None => log.assign_epoch_if_emptied(last_epoch),
-    };
-    match started {
-        // The log is empty and has no epoch, so it is started again once the disk has space.
-        Err(error) if is_discarded && error.is_resource_exhausted() => {}
-        started => started.map_err(|error| TruncationFailure { error, is_retriable: false })?,
-    }
-    let mut producers = ProducerStateReplay::new(log.config());
-    log.replay_producers(&mut producers)
-        .map_err(|error| TruncationFailure { error, is_retriable: false })?;
-    Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
 }

@@ -32,6 +32,7 @@ use crate::{
     scan::Step,
     segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, file_name, parse_file_name},
     segment_file::SegmentFile,
+    trash::RESTORED_MARKER,
     txn_index,
     walk::EndGap,
 };
@@ -46,6 +47,8 @@ struct Files {
     snapshots: BTreeSet<Offset>,
     /// The log start offset and its reason, from the name of the `log-start-*` file.
     start: Option<StoredStart>,
+    /// Whether the log comes from the trash, and was not opened since.
+    is_restored: bool,
 }
 
 impl Files {
@@ -54,7 +57,7 @@ impl Files {
     fn list(dir: &Arc<LogDir>, path: &Path) -> Result<Self, Error> {
         let names = swap::finish_interrupted(dir, path)?;
 
-        let mut files = Self::default();
+        let mut files = Self { is_restored: names.contains(RESTORED_MARKER), ..Self::default() };
         for name in &names {
             let Some((base_offset, extension)) = parse_file_name(name) else {
                 // The name of the `log-start-*` file also ends like that of a temporary file.
@@ -119,8 +122,6 @@ impl Log {
         now: Timestamp,
         replay: &mut dyn Replay,
     ) -> Result<Self, Error> {
-        // This becomes false if the log turns out to be damaged at its end.
-        let mut is_clean = dir.was_closed_cleanly();
         let path = dir.log_path(&partition);
 
         // The journal comes first: the listing removes its markers, with the other temporary files.
@@ -128,6 +129,10 @@ impl Log {
         let mut files = Files::list(dir, &path)?;
         let checksums = Checksums::read(dir, &path)?;
         let checksums = checksums.as_ref();
+
+        let was_closed = dir.was_closed_cleanly() && !files.is_restored;
+        // This becomes false if the log turns out to be damaged at its end.
+        let mut is_clean = was_closed;
 
         let StoredStart { offset: stored_start, reason: stored_reason } = files
             .start
@@ -196,7 +201,7 @@ impl Log {
             log.synced_before_acks = SyncPromise::Kept;
         }
 
-        let is_end_intact = log.check_end(checksums, durable_end)?;
+        let is_end_intact = log.check_end(checksums, durable_end, was_closed)?;
         is_clean &= is_end_intact;
 
         if log.log_end_offset < log.log_start_offset {
@@ -231,7 +236,7 @@ impl Log {
         // only after a clean shutdown: after a crash, the replicas' logs are compared anyway.
         log.damage.unconfirmed_batch = log.unconfirmed_last_batch(checksums)?;
         log.damage.is_end_unconfirmed |= log.damage.unconfirmed_batch.is_some()
-            && dir.was_closed_cleanly()
+            && was_closed
             && log.config.recovery.is_protected;
 
         // Rebuild the producer state. The transaction indexes must be complete before a sync
@@ -242,6 +247,9 @@ impl Log {
         let reindex = log.load_txn_indexes(&files.txn_indexes, checksums, recovered_from)?;
         log.replay_and_reindex(replay, &reindex)?;
 
+        if files.is_restored {
+            log.remove_file(&log.path.join(RESTORED_MARKER))?;
+        }
         if is_clean {
             log.sync_dir_entries()?;
         } else {
@@ -275,13 +283,14 @@ impl Log {
         &mut self,
         checksums: Option<&Checksums>,
         mut durable_end: Offset,
+        was_closed: bool,
     ) -> Result<bool, Error> {
         let dir = &self.dir;
         let partition = &self.topic_partition;
         let end = self.log_end_offset.max(self.log_start_offset);
         let is_in_doubt = dir.take_recovery_point_doubt(partition);
 
-        if dir.was_closed_cleanly() && self.config.recovery.is_protected {
+        if was_closed && self.config.recovery.is_protected {
             // A clean shutdown checkpoints each log's high watermark, and its end unless that is 0.
             self.damage.is_end_unconfirmed =
                 is_in_doubt || durable_end != end || dir.high_watermark(partition).is_none();

@@ -105,6 +105,8 @@ pub struct Repair {
     may_lack_marker: bool,
     /// The batch of the needed range, if it is intact apart from one bit of its leader epoch.
     with_flipped_epoch: Option<Bytes>,
+    /// When the operator's decision gave up records of the originals, which then go to the trash.
+    discarded_at: Option<Timestamp>,
 }
 
 impl Log {
@@ -180,6 +182,7 @@ impl Log {
             unended: BTreeSet::new(),
             may_lack_marker: true,
             with_flipped_epoch: None,
+            discarded_at: None,
             unsynced_bytes: 0,
         })))
     }
@@ -222,7 +225,11 @@ impl Log {
         }
 
         let epochs = if repair.has_other_epochs { Some(repair.new_epochs.clone()) } else { None };
-        job.repair = Some(Repaired { partition: self.topic_partition.clone(), epochs });
+        job.repair = Some(Repaired {
+            partition: self.topic_partition.clone(),
+            epochs,
+            discarded_at: repair.discarded_at,
+        });
         is_unchanged.then_some(job)
     }
 }
@@ -376,17 +383,20 @@ impl Repair {
     /// transactions are given up too, and aborted. Returns their producers; `None`, without any
     /// change, if the offsets are too few for the abort markers.
     ///
+    /// `discarded_at` is `None` if the offsets never had records, or were deleted. Otherwise the
+    /// operator has given them up, and the swap moves the original segments into the trash.
+    ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn skip_to(
         &mut self,
         offset: Offset,
-        had_records: bool,
+        discarded_at: Option<Timestamp>,
     ) -> Result<Option<Vec<ProducerId>>, Error> {
         let skipped = self.needed.start..offset.clamp(self.needed.start, self.needed.end);
 
         // Without its marker, a transaction would take the outcome of its producer's next one.
-        let may_skip_marker = had_records && self.may_lack_marker;
+        let may_skip_marker = discarded_at.is_some() && self.may_lack_marker;
         let none = OpenTransactions::default();
         let aborted = match &self.open {
             Some(open) if may_skip_marker => open,
@@ -400,6 +410,7 @@ impl Repair {
             markers.iter().flat_map(|marker| BatchHeader::parse(marker)).collect();
         self.write(&markers.concat(), &headers)?;
         self.needed.start = skipped.end;
+        self.discarded_at = self.discarded_at.or(discarded_at);
         Ok(Some(producers))
     }
 

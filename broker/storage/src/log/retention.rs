@@ -308,10 +308,8 @@ impl Log {
 
             let is_expired = self.is_expired(segment, now)?;
             let is_excess = segment.size > 0 && segment.size <= excess_bytes;
-            // As in Kafka, the log start offset alone never deletes the active segment. In a tiered
-            // log or on a follower it stands for retention, which does.
-            let is_before_start = end <= self.log_start_offset
-                && (!is_active || self.config.is_tiered || self.follows_start);
+            // Unlike in Kafka, this includes the active segment, so that DeleteRecords frees a full disk.
+            let is_before_start = end <= self.log_start_offset;
             if !(is_expired || is_excess || is_before_start) {
                 break;
             }

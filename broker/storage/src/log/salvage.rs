@@ -4,8 +4,7 @@
 //! opens with holes, and only damage with nothing readable after it shortens the log.
 //!
 //! A hole in unsynced data may be a write that a power loss has torn, and that no replica has. The
-//! log's tail is then undecided: its owner repairs the hole, or sets the tail aside and truncates
-//! it.
+//! log's tail is then undecided: its owner repairs the hole, or truncates the tail into the trash.
 
 use std::{ops::Range, sync::Arc};
 
@@ -19,7 +18,7 @@ use crate::{
     Error, Hole,
     checksums::{self, Checksums},
     offset_index::OffsetEntry,
-    segment::Segment,
+    segment::{BatchEnd, Segment},
     time_index::TimeEntry,
     walk::{EndGap, Found, MISSING, Walk},
 };
@@ -268,10 +267,10 @@ impl Log {
             return Ok(RecoveredSegment { end, is_truncated: false });
         };
 
-        // This may be the only replica with the records that are truncated, so keep a copy.
+        // This may be the only replica with the records that are truncated, so they go to the trash.
         if end < durable_end || is_protected {
-            match self.set_aside_from(base_offset, position, end, now) {
-                Ok(_) => {}
+            match self.trash_torn_tail(base_offset, BatchEnd { position, next_offset: end }, now) {
+                Ok(()) => {}
                 // Only an open log can free space, so a full disk does without the unsynced bytes.
                 Err(error) if error.is_resource_exhausted() && end >= durable_end => {}
                 Err(error) => return Err(error),

@@ -13,11 +13,12 @@
 
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
-use protocol::Offset;
+use protocol::{Offset, Uuid};
 
 use crate::{
     DeletedFiles, Error, LogDir,
     deleted_files::DELETED,
+    disk::TEMPORARY_SUFFIX,
     scan::{Scan, Step},
     segment::{CLEANED, INDEX, LOG, TIME_INDEX, corrupt, file_name, parse_file_name},
     segment_file::SegmentFile,
@@ -27,6 +28,18 @@ use crate::{
 const SWAP: &str = ".swap";
 
 const INDEXES: [&str; 3] = [INDEX, TIME_INDEX, txn_index::EXTENSION];
+
+/// The start of the name of an empty file that sends the originals of a swap to the trash.
+const TRASH_MARKER_PREFIX: &str = "originals-to-trash-";
+
+/// The name of the marker for the entry `id`. Opening the log removes it, like any temporary file.
+pub(super) fn trash_marker_name(id: Uuid) -> String {
+    format!("{TRASH_MARKER_PREFIX}{id}{TEMPORARY_SUFFIX}")
+}
+
+fn parse_trash_marker(name: &str) -> Option<Uuid> {
+    name.strip_prefix(TRASH_MARKER_PREFIX)?.strip_suffix(TEMPORARY_SUFFIX)?.parse().ok()
+}
 
 /// Commits the swap of a synced cleaned segment, by renaming its files from `.cleaned` to `.swap`.
 pub(super) fn begin(dir: &LogDir, path: &Path, base_offset: Offset) -> Result<(), Error> {
@@ -113,6 +126,11 @@ pub(super) fn finish_interrupted(
     }
     sync(dir, path)?;
 
+    let entry = match names.iter().find_map(|name| parse_trash_marker(name)) {
+        Some(id) => dir.trash_entry(id)?,
+        None => None,
+    };
+
     // A committed segment replaces all segments that start within its offsets.
     for name in ending(SWAP) {
         if let Some((base_offset, extension)) = parse_file_name(name)
@@ -130,9 +148,13 @@ pub(super) fn finish_interrupted(
                 .collect();
 
             let mut deleted = DeletedFiles::new(dir);
+            deleted.keep_logs_in(entry.as_ref().map(|entry| entry.path.clone()));
             finish(dir, path, base_offset, &originals, &mut deleted)?;
             deleted.remove()?;
         }
+    }
+    if let Some(entry) = entry {
+        dir.reread_trash_entry(entry.id)?;
     }
 
     for name in ending(CLEANED).chain(ending(SWAP)).chain(ending(DELETED)) {

@@ -2,14 +2,16 @@
 
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
-use protocol::Offset;
+use protocol::{Offset, Timestamp};
 
 use super::{Log, swap};
 use crate::{
     DeletedFiles, Error, LogDir,
     checksums::Checksums,
+    disk::Mode,
     leader_epoch_cache::LeaderEpochCache,
     segment::{SNAPSHOT, Segment, file_name},
+    trash::{NewEntry, TrashReason},
     txn_index::{self, Summary},
 };
 
@@ -62,6 +64,8 @@ pub(super) struct Repaired {
     pub(super) partition: protocol::TopicPartition,
     /// The epochs of the new batches, if the leader epoch cache has others.
     pub(super) epochs: Option<LeaderEpochCache>,
+    /// Set if the originals go to the trash, with this time.
+    pub(super) discarded_at: Option<Timestamp>,
 }
 
 impl SwapJob {
@@ -98,7 +102,12 @@ impl SwapJob {
             });
         }
 
-        if let Err(error) = self.rename() {
+        let entry = self.create_trash_entry()?;
+        let renamed = match entry {
+            Some(entry) => self.rename_into(entry),
+            None => self.rename(),
+        };
+        if let Err(error) = renamed {
             // A full disk leaves the other logs usable, and their retention may free it.
             if !error.is_resource_exhausted() {
                 self.dir.fail(&self.path, &error);
@@ -116,6 +125,32 @@ impl SwapJob {
         }
 
         self.remove_snapshots()
+    }
+
+    /// The entry for the originals, if a repair has given up some of their records.
+    fn create_trash_entry(&self) -> Result<Option<NewEntry>, Error> {
+        let Some(Repaired { partition, discarded_at: Some(time), .. }) = &self.repair else {
+            return Ok(None);
+        };
+
+        let (topic_id, reason) = (Some(self.checksums.topic_id), TrashReason::DamageDiscarded);
+        NewEntry::create(&self.dir, partition, topic_id, reason, *time, None, &[]).map(Some)
+    }
+
+    /// Like [`SwapJob::rename`], and moves the originals' `.log` files into the entry.
+    fn rename_into(&mut self, entry: NewEntry) -> Result<(), Error> {
+        let marker = self.path.join(swap::trash_marker_name(entry.id()));
+        self.files.keep_logs_in(Some(entry.path().to_owned()));
+
+        // The swap syncs the marker before it commits.
+        let created = self.dir.check(&marker, self.dir.disk().open(&marker, Mode::Write));
+        let renamed = created.and_then(|_| self.rename());
+        if self.needs_recovery() {
+            // Recovery needs the marker and the entry, even if that is still empty.
+            return renamed;
+        }
+
+        renamed.and(self.dir.remove_if_exists(&marker)).and(entry.finish()).map(drop)
     }
 
     /// Commits the swap, and then gives the new segments their final names.

@@ -300,7 +300,7 @@ impl Log {
 
     /// Leaves the journal, and lowers the checkpoints. These writes need disk space, so they precede
     /// the removal of any record.
-    fn lower_checkpoints(
+    pub(super) fn lower_checkpoints(
         &mut self,
         recovery_point: Offset,
         log_start_offset: Offset,
@@ -335,7 +335,7 @@ impl Log {
 
     /// Brings the offsets, leader epochs and producer snapshots in line with segments that now end at
     /// `end`, and syncs the directory.
-    fn end_truncation(&mut self, end: Offset) -> Result<(), Error> {
+    pub(super) fn end_truncation(&mut self, end: Offset) -> Result<(), Error> {
         self.log_end_offset = end;
         self.recovery_point = self.recovery_point.min(end);
         self.log_start_offset = self.log_start_offset.min(end);

@@ -19,7 +19,7 @@ use std::{cmp::Reverse, collections::BTreeSet, io::ErrorKind, path::PathBuf, syn
 
 use protocol::{Offset, PartitionIndex, TopicId, TopicPartition, Uuid};
 
-use super::{DELETED, LogDir, STRAY, unique_name};
+use super::{DELETED, LogDir, unique_name};
 use crate::{Error, disk::Mode};
 
 /// The file that marks a copy until its source is out of use.
@@ -140,15 +140,11 @@ impl MoveDir {
         dir.check(&remaining, dir.disk().remove_dir_all(&remaining))
     }
 
-    /// Renames the directory as stray, and returns its new path.
-    fn mark_stray(&self, unique: Uuid) -> Result<PathBuf, Error> {
-        let (dir, path) = (&self.dir, self.path());
+    /// Moves the directory into the trash, and returns its new path.
+    fn trash(&self, id: Uuid) -> Result<PathBuf, Error> {
         let topic = self.stem.rsplit_once('-').map_or("", |(topic, _)| topic);
         let partition = TopicPartition { topic: topic.into(), partition: self.index };
-        let stray = dir.path.join(unique_name(&partition, unique, STRAY));
-        dir.before_write()?;
-        dir.check(&path, dir.disk().rename(&path, &stray))?;
-        dir.sync_dir(&dir.path).map(|()| stray)
+        Ok(self.dir.trash_orphaned_source(&self.path(), partition, id)?.path)
     }
 
     /// Creates a future directory durably, or empties the one of an interrupted move.
@@ -268,13 +264,13 @@ pub struct FoundLogs {
     pub move_dirs: Vec<MoveDir>,
     /// The partitions whose log may be in a directory that is not open. None may be created.
     pub in_doubt: BTreeSet<(TopicId, PartitionIndex)>,
-    /// Former logs whose successor is gone with its directory. They are now stray.
+    /// Former logs whose successor is gone with its directory. They are now in the trash.
     pub orphaned: Vec<PathBuf>,
 }
 
 impl FoundLogs {
     /// Lists the logs, and completes or undoes each interrupted switch. `are_all_open` is false if
-    /// a configured directory is missing from `dirs`. `unique` names stray directories. Blocks.
+    /// a configured directory is missing from `dirs`. `unique` makes ids for the trash. Blocks.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -304,7 +300,7 @@ impl FoundLogs {
             if move_dir.role == MoveRole::Future || found.has_log_of(dirs, &move_dir)? {
                 found.move_dirs.push(move_dir);
             } else if are_all_open {
-                found.orphaned.push(move_dir.mark_stray(unique())?);
+                found.orphaned.push(move_dir.trash(unique())?);
             } else {
                 found.in_doubt.insert(move_dir.key());
             }

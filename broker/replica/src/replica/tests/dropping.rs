@@ -1,6 +1,6 @@
 //! The reasons to drop records.
 
-use storage::{EpochEnd, LeaderEpochCache, StartReason};
+use storage::{EpochEnd, LeaderEpochCache, StartReason, trash::TrashReason};
 
 use super::{DropReason::*, *};
 use crate::LogView;
@@ -79,7 +79,7 @@ fn committed_records_are_truncated_only_after_a_lossy_election_and_then_set_asid
             leader_start: Offset(0),
         };
         let Dropped::Truncated(plan) = replica.decide_drop(&reason, &log)? else { panic!() };
-        Ok(plan.set_aside_from)
+        Ok(plan.trashed.map(|tail| tail.from))
     };
     assert_eq!(set_aside(&[2], 0, 6), Ok(None));
     assert_eq!(set_aside(&[2], 0, 5), Err(Refusal::Committed(Offset(5))));
@@ -93,4 +93,44 @@ fn follower_requires_a_reason_for_its_leaders_start() {
     let reason = LeaderStart(Offset(3), StartReason::Missing);
     assert_eq!(decide(&protected_follower(&[2], 0), reason.clone()), Err(Refusal::MustKeep));
     assert!(decide(&protected_follower(&[2], -1), reason).is_ok());
+}
+
+#[test]
+fn removed_replica_goes_to_the_trash_unless_the_leader_has_its_records() {
+    use metadata::record::{DamageKind, PartitionRecord, ReplicaDamage};
+
+    let is_trashed = |partition: &metadata::Partition, last_epoch: Option<i32>| {
+        RemainingReplicas::from(partition).trash_reason(last_epoch.map(LeaderEpoch)).is_some()
+    };
+    let mut healthy = metadata::Partition::from(&PartitionRecord::default());
+    (healthy.leader, healthy.protected_from) = (Some(FOLLOWERS[0]), LeaderEpoch(0));
+    assert!(!is_trashed(&healthy, Some(0)) && !is_trashed(&healthy, None));
+
+    let lossy = metadata::Partition { lossy_epoch: LeaderEpoch(3), ..healthy.clone() };
+    assert_eq!(
+        [None, Some(2), Some(3)].map(|epoch| is_trashed(&lossy, epoch)),
+        [true, true, false]
+    );
+
+    let unrecorded = metadata::Partition { protected_from: LeaderEpoch(3), ..healthy.clone() };
+    assert!(is_trashed(&unrecorded, Some(2)));
+
+    let offline = metadata::Partition { leader: None, ..healthy.clone() };
+    assert!(is_trashed(&offline, Some(9)));
+
+    let hole = ReplicaDamage {
+        broker: FOLLOWERS[0],
+        start_offset: Offset(1),
+        end_offset: Offset(2),
+        kind: DamageKind::NoCopy,
+    };
+    assert!(is_trashed(&metadata::Partition { damage: vec![hole], ..healthy }, Some(9)));
+}
+
+#[test]
+fn only_a_purged_topic_skips_the_trash() {
+    let replica = follower(&[1, 2]);
+    let reasons = [TopicDeleted, Replaced, TopicPurged].map(|reason| decide(&replica, reason));
+    let expected = [Some(TrashReason::TopicDeleted), Some(TrashReason::TopicReplaced), None];
+    assert_eq!(reasons, expected.map(|reason| Ok(Dropped::All(reason))));
 }

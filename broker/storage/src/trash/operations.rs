@@ -1,0 +1,310 @@
+//! Moving a whole log into the trash, restoring an entry, and erasing one.
+//!
+//! Each operation commits by one rename of a directory. After any crash, the records are therefore
+//! either a log or an entry.
+
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    sync::atomic::Ordering,
+};
+
+use protocol::{Offset, TopicId, TopicPartition, Uuid};
+
+use super::{
+    DIRECTORY, LogExtent, TrashClass, TrashEntry, TrashReason, Trashing,
+    description::{self, Description},
+    index::{Claim, segment_base_offsets},
+    name::EntryName,
+};
+use crate::{
+    Error, LogDir,
+    checksums::Checksums,
+    disk::Mode,
+    log_dir::{DELETED, unique_name},
+    segment::{LOG, file_name},
+};
+
+/// An empty file in a restored log until that is opened. The log was not closed, so it needs recovery
+/// even if its log directory was shut down cleanly.
+pub(crate) const RESTORED_MARKER: &str = "restored-from-trash";
+
+impl LogDir {
+    /// Moves a log into the trash, durably, and drops its checkpoint entries. The log need not be
+    /// closed, but must not be written afterwards. Works on a full disk. Blocks.
+    ///
+    /// A deleted topic's log costs one sync, like its deletion: a power loss may take its unsynced
+    /// records, and the entry's `extent`. Any other log is synced first.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn trash_log(
+        &self,
+        partition: &TopicPartition,
+        trashing: Trashing,
+    ) -> Result<TrashEntry, Error> {
+        let Trashing { id, reason, time, extent, open_transactions } = trashing;
+        let path = self.log_path(partition);
+        let may_be_last_copy = reason.class() != TrashClass::DeletedTopic;
+        self.before_write()?;
+
+        // The journal knows a log only by name, so the segments must have all its records.
+        match self.replay_journal(partition) {
+            Err(error) if error.is_resource_exhausted() && !may_be_last_copy => {}
+            replayed => drop(replayed?),
+        }
+        if may_be_last_copy || self.journal().has_entries_of(partition) {
+            self.sync_segments(partition)?;
+        }
+
+        let checkpointed = LogExtent {
+            log_start_offset: self.log_start_offset(partition).unwrap_or(Offset(0)),
+            high_watermark: self.high_watermark(partition).unwrap_or(Offset(0)),
+            ..LogExtent::default()
+        };
+        let topic_id = match self.topic_id_in(&path)? {
+            Some(topic_id) => topic_id,
+            None => Checksums::read(self, &path)?.map(|found| found.topic_id).unwrap_or_default(),
+        };
+        let description = Description {
+            entry_id: id,
+            topic: partition.topic.clone(),
+            topic_id,
+            has_extent: extent.is_some(),
+            extent: extent.unwrap_or(checkpointed),
+            open_transactions,
+            recovery_point: self.recovery_point(partition).unwrap_or(Offset(-1)),
+            cleaner_offset: self.cleaner_offset(partition).unwrap_or(Offset(-1)),
+        };
+        description.write(self, &path, may_be_last_copy)?;
+        if may_be_last_copy {
+            self.sync_dir(&path)?;
+        }
+
+        let name = EntryName { partition: partition.clone(), id, reason, time: Some(time) };
+        let claim = self.claim_entry(id)?;
+        let entry_path = self.rename_into_trash(&path, &name)?;
+        self.forget_renamed_log(partition)?;
+        self.publish_entry(claim, entry_path, name)
+    }
+
+    /// Moves the former log of a move between log directories into the trash, durably. Blocks.
+    pub(crate) fn trash_orphaned_source(
+        &self,
+        path: &Path,
+        partition: TopicPartition,
+        id: Uuid,
+    ) -> Result<TrashEntry, Error> {
+        let name = EntryName { partition, id, reason: TrashReason::OrphanedMove, time: None };
+        let claim = self.claim_entry(id)?;
+        self.before_write()?;
+
+        let entry_path = self.rename_into_trash(path, &name)?;
+        self.sync_dir(self.path())?;
+        self.publish_entry(claim, entry_path, name)
+    }
+
+    /// Syncs the segments of a log that may have records above its recovery point.
+    fn sync_segments(&self, partition: &TopicPartition) -> Result<(), Error> {
+        let path = self.log_path(partition);
+        let files = self.check(&path, self.disk().list(&path))?;
+        let base_offsets: Vec<_> = segment_base_offsets(&files).collect();
+        let recovery_point = self.recovery_point(partition).unwrap_or(Offset(0));
+        let first = base_offsets.partition_point(|base| *base <= recovery_point).saturating_sub(1);
+
+        for base_offset in &base_offsets[first..] {
+            let path = path.join(file_name(*base_offset, LOG));
+            let file = self.check(&path, self.disk().open_existing(&path))?;
+            self.sync_file(&path, &*file)?;
+        }
+        Ok(())
+    }
+
+    /// Gives a directory an entry's name, and returns its new path. The caller syncs the log directory.
+    fn rename_into_trash(&self, from: &Path, name: &EntryName) -> Result<PathBuf, Error> {
+        let rename_into = |parent: &Path| {
+            let to = parent.join(name.format());
+            self.check(from, self.disk().rename(from, &to)).map(|()| to)
+        };
+
+        match self.create_trash().and_then(|trash| rename_into(&trash)) {
+            // A new directory, or a longer one, needs a free block.
+            Err(error) if error.is_resource_exhausted() => {
+                self.ensure_online()?;
+                let renamed = rename_into(self.path());
+                self.trash().has_none_beside_logs.store(false, Ordering::SeqCst);
+                renamed
+            }
+            renamed => renamed,
+        }
+    }
+
+    /// Creates the trash durably, unless it exists, and returns its path.
+    pub(super) fn create_trash(&self) -> Result<PathBuf, Error> {
+        let (path, is_created) = (self.path().join(DIRECTORY), &self.trash().is_created);
+        if !is_created.load(Ordering::Acquire) || !self.check(&path, self.disk().exists(&path))? {
+            self.check(&path, self.disk().create_dir_all(&path))?;
+            self.sync_dir(self.path())?;
+            is_created.store(true, Ordering::Release);
+        }
+        Ok(path)
+    }
+
+    fn claim_entry(&self, id: Uuid) -> Result<Claim, Error> {
+        self.trash().claim(id).ok_or_else(|| self.no_such_entry(id))
+    }
+
+    fn no_such_entry(&self, id: Uuid) -> Error {
+        let reason = format!("the entry {id} is gone, or is being restored or erased");
+        let source = std::io::Error::new(ErrorKind::NotFound, reason);
+        Error::Io { path: self.path().join(DIRECTORY), source }
+    }
+
+    pub(super) fn publish_entry(
+        &self,
+        claim: Claim,
+        path: PathBuf,
+        name: EntryName,
+    ) -> Result<TrashEntry, Error> {
+        let entry = self.read_entry(path, name)?;
+        claim.publish(entry.clone());
+        Ok(entry)
+    }
+
+    /// Makes an entry the log of `partition`, with the id `topic_id`, durably. Both may differ from
+    /// the entry's. A tail becomes a log that starts at its first offset. The log is recovered when
+    /// it is opened. Its batches keep their leader epochs, so its partition needs a higher one. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], also if the entry is gone ([`Error::is_not_found`]) or the partition has a log
+    /// here; [`Error::LogDirOffline`]. The entry stays, unless the directory is offline.
+    pub fn restore_from_trash(
+        &self,
+        id: Uuid,
+        partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<(), Error> {
+        let entry = self.trash_entry(id)?.ok_or_else(|| self.no_such_entry(id))?;
+        let claim = self.claim_entry(id)?;
+        self.ensure_no_log(partition)?;
+        self.before_write()?;
+
+        self.prepare_restore(&entry.path, topic_id)?;
+        let path = self.log_path(partition);
+        let renamed = self
+            .checkpoint_entry(&entry, partition)
+            .and_then(|()| self.check(&entry.path, self.disk().rename(&entry.path, &path)));
+        renamed.inspect_err(|_| self.forget_log(partition))?;
+        claim.unlist();
+        self.sync_entries()?;
+
+        for name in description::FILE_NAMES {
+            self.remove_if_exists(&path.join(name))?;
+        }
+        Ok(())
+    }
+
+    /// Gives an entry's directory the topic id and the marker of a restored log, durably.
+    fn prepare_restore(&self, path: &Path, topic_id: TopicId) -> Result<(), Error> {
+        if self.topic_id_in(path)? != Some(topic_id) {
+            self.write_partition_metadata(path, topic_id)?;
+        }
+        if let Some(checksums) = Checksums::read(self, path)?
+            && checksums.topic_id != topic_id
+            && !(Checksums { topic_id, ..checksums }).write(self, path)?
+        {
+            return Err(Error::Io { path: path.to_owned(), source: ErrorKind::StorageFull.into() });
+        }
+
+        let marker = path.join(RESTORED_MARKER);
+        self.check(&marker, self.disk().open(&marker, Mode::Write))?;
+        self.sync_dir(path)
+    }
+
+    /// Replaces the checkpoint entries of `partition` with the entry's offsets, durably.
+    fn checkpoint_entry(
+        &self,
+        entry: &TrashEntry,
+        partition: &TopicPartition,
+    ) -> Result<(), Error> {
+        let description = Description::read(self, &entry.path, entry.id)?.unwrap_or_default();
+        let Description { extent, recovery_point, cleaner_offset, .. } = description;
+        let known = |offset: Offset| (offset > Offset(0)).then_some(offset);
+
+        // The records before a tail are not lost, so recovery must not report them as a hole.
+        let mut log_start_offset = extent.log_start_offset;
+        if entry.reason.is_partial() || Checksums::read(self, &entry.path)?.is_none() {
+            let files = self.check(&entry.path, self.disk().list(&entry.path))?;
+            let first = segment_base_offsets(&files).next().unwrap_or(log_start_offset);
+            log_start_offset =
+                if entry.reason.is_partial() { first } else { first.max(log_start_offset) };
+        }
+
+        self.forget_log(partition);
+        if recovery_point >= Offset(0) {
+            self.set_recovery_point(partition, recovery_point);
+        }
+        if let Some(offset) = known(log_start_offset) {
+            self.set_log_start_offset(partition, offset);
+        }
+        if let Some(offset) = known(extent.high_watermark) {
+            self.set_high_watermark(partition, offset);
+        }
+        if let Some(offset) = known(cleaner_offset) {
+            self.set_cleaner_offset(partition, offset);
+        }
+        self.checkpoint()?;
+        self.checkpoint_high_watermarks()
+    }
+
+    /// Erases an entry. Returns false if it is gone, or is being restored or erased. Works on a full
+    /// disk. Blocks until the files are removed.
+    ///
+    /// # Errors
+    /// [`Error::LogDirOffline`]; [`Error::Io`], which leaves the log directory online unless a sync
+    /// has failed: an operator may be at work in the entry.
+    pub fn erase_from_trash(&self, id: Uuid) -> Result<bool, Error> {
+        let Some(entry) = self.trash_entry(id)? else { return Ok(false) };
+        let Some(claim) = self.trash().claim(id) else { return Ok(false) };
+        let io_error = |source| Error::Io { path: entry.path.clone(), source };
+
+        // Renamed first, so that a crash leaves no entry that lacks some of its files.
+        let parent = entry.path.parent().expect("an entry is in a directory");
+        let deleted = parent.join(unique_name(&entry.partition, id, DELETED));
+        let remaining = match self.disk().rename(&entry.path, &deleted) {
+            Ok(()) => {
+                claim.unlist();
+                self.sync_dir(parent)?;
+                &deleted
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                claim.unlist();
+                return Ok(false);
+            }
+            Err(error) if crate::error::lacks_space(&error) => &entry.path,
+            Err(error) => return Err(io_error(error)),
+        };
+
+        self.disk().remove_dir_all(remaining).map_err(io_error)?;
+        claim.unlist();
+        Ok(true)
+    }
+
+    /// Completes the erasures that a crash has interrupted. Blocks.
+    pub(crate) fn remove_trash_leftovers(&self) -> Result<(), Error> {
+        let trash = self.path().join(DIRECTORY);
+        let mut leftovers = description::or_default(self, &trash, self.disk().list(&trash))?;
+        leftovers.retain(|entry| entry.is_dir && entry.name.ends_with(DELETED));
+        if leftovers.is_empty() {
+            return Ok(());
+        }
+
+        // The previous process's renames may not be durable.
+        self.sync_dir(&trash)?;
+        for leftover in leftovers {
+            let path = trash.join(leftover.name);
+            description::or_default(self, &path, self.disk().remove_dir_all(&path))?;
+        }
+        Ok(())
+    }
+}
