@@ -106,3 +106,31 @@ fn crash_outcomes_have_every_subset_of_the_unsynced_writes_and_all_synced_ones()
     assert_eq!(contents(false).len(), 256);
     assert_eq!(contents(true), [vec![1; 8]].into());
 }
+
+#[test]
+fn rename_between_directories_is_atomic_and_durable_after_a_sync_of_either() {
+    let (from, to) = (Path::new("/a/file"), Path::new("/b/file"));
+    for synced in [None, Some("/a"), Some("/b")] {
+        let disk = SimDisk::new(1);
+        for dir in ["/a", "/b"] {
+            disk.create_dir_all(Path::new(dir)).unwrap();
+        }
+        replace_file(&disk, from, b"x").unwrap();
+        disk.sync_dir(Path::new("/")).unwrap();
+
+        let outcomes = disk.crash_outcomes(|| {
+            disk.rename(from, to).unwrap();
+            if let Some(dir) = synced {
+                disk.sync_dir(Path::new(dir)).unwrap();
+            }
+        });
+        let mut may_be_undone = false;
+        for outcome in outcomes {
+            let [is_old, is_new] = [from, to].map(|path| outcome.disk.exists(path).unwrap());
+            assert_ne!(is_old, is_new, "{outcome}");
+            may_be_undone |= is_old && outcome.is_after_last;
+        }
+        assert_eq!(may_be_undone, synced.is_none());
+        assert_eq!(disk.durable(to).is_some(), synced.is_some());
+    }
+}

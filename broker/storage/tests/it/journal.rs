@@ -14,6 +14,8 @@ use storage::{
     formats::{JOURNAL_FILES, journal_entries, segment_file_name},
 };
 
+use storage::trash::{TrashReason, Trashing};
+
 use crate::model::{DIR, Model, Replayed, append, partition, sync};
 
 struct Fixture {
@@ -152,7 +154,8 @@ fn stray_log_keeps_its_journaled_records() {
     fixture.rounds(3);
     let bytes = fixture.disk.look_at(&segment(&partition()));
     fixture.lose_power();
-    let stray = fixture.dir.mark_stray(&partition(), Uuid::ZERO).unwrap();
+    let trashing = Trashing::new(Uuid::ZERO, TrashReason::Stray, Timestamp(0));
+    let stray = fixture.dir.trash_log(&partition(), trashing).unwrap().path;
     assert_eq!(fixture.disk.durable(&stray.join(segment_file_name(Offset(0), "log"))), bytes);
 }
 

@@ -13,4 +13,5 @@ mod moves;
 mod read_committed;
 mod recovery_sync;
 mod repair;
+mod trash;
 mod zero_copy;

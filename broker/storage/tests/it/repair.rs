@@ -205,3 +205,36 @@ fn crash_while_intact_indexes_are_replaced_is_no_damage() {
         assert_eq!(scrub(&mut log).unwrap(), 0, "{crash:?} after {changes} changes");
     }
 }
+
+#[test]
+fn discarded_original_is_in_the_log_or_in_the_trash_at_every_point() {
+    let (disk, mut log, _) = damaged_log(1, 20);
+    let hole = log.hole_after(Offset(-1)).unwrap();
+    let path = log_file(hole.segment.unwrap());
+    let original = disk.look_at(&path);
+
+    crate::model::sync(&mut log);
+    let Some(RepairPlan::Ready(mut repair)) = log.plan_repair(&hole, Offset(0)) else { panic!() };
+    loop {
+        match repair.step().unwrap() {
+            RepairStep::Copied => {}
+            RepairStep::Needs(offsets) => {
+                repair.skip_to(offsets.end, Some(protocol::Timestamp(7))).unwrap().unwrap();
+            }
+            RepairStep::Done => break,
+        }
+    }
+
+    let mut job = log.begin_repair_swap(&repair, Offset(0)).unwrap();
+    check_each(disk.crash_outcomes(|| job.run().unwrap()), |outcome| {
+        let (log, _) = open_log(&outcome.disk, config()).unwrap();
+        let is_trashed = log.log_dir().list_trash().unwrap().iter().any(|entry| {
+            let kept = outcome.disk.look_at(&entry.path.join(path.file_name().unwrap()));
+            entry.reason == storage::trash::TrashReason::DamageDiscarded
+                && kept == original
+                && entry.bytes >= kept.unwrap().len() as u64
+        });
+        assert_ne!(is_trashed, outcome.disk.look_at(&path) == original);
+        assert!(is_trashed || !outcome.is_after_last);
+    });
+}

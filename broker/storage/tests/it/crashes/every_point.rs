@@ -2,10 +2,17 @@
 
 use protocol::{BrokerEpoch, Offset, Timestamp, Uuid};
 use simdisk::{Crash, CrashOutcome};
-use storage::{Log, LogConfig, formats::JOURNAL_FILES};
+use storage::{
+    Log, LogConfig, RecoveryConfig,
+    formats::JOURNAL_FILES,
+    trash::{TrashReason, Trashing},
+};
 
 use super::{InFlight, Run};
-use crate::model::{DIR, append, check_each, config, open_dir, open_log, partition, sync};
+use crate::{
+    model::{DIR, Replayed, append, check_each, config, open_dir, open_log, partition, sync},
+    trash::{ID, batches_in_trash, tail},
+};
 
 struct Fixture {
     run: Run,
@@ -217,5 +224,126 @@ fn deletion_leaves_the_whole_log_or_none() {
         } else {
             assert!(log.log_end_offset() == Offset(0) && log.lost_tail().is_none());
         }
+    });
+}
+
+#[test]
+fn trashing_leaves_the_log_or_an_entry_that_restores_it() {
+    for reason in [TrashReason::TopicDeleted, TrashReason::Stray] {
+        let Fixture { mut run, log } = Fixture::journaled();
+        let trashing = Trashing::new(ID, reason, Timestamp(7));
+        let trash = || drop(log.log_dir().trash_log(&partition(), trashing).unwrap());
+
+        check_each(run.disk.crash_outcomes(trash), |outcome| {
+            let dir = open_dir(&outcome.disk).unwrap();
+            let entries = dir.list_trash().unwrap();
+            if dir.has_log(&partition()).unwrap() {
+                assert!(entries.is_empty() && !outcome.is_after_last);
+            } else {
+                let facts = Vec::from_iter(entries.iter().map(|entry| (entry.reason, entry.time)));
+                assert_eq!(facts, [(reason, Some(Timestamp(7)))]);
+                dir.restore_from_trash(ID, &partition(), Uuid([9; 16])).unwrap();
+            }
+            drop(dir);
+            run.model.check(&open_log(&outcome.disk, config()).unwrap().0, &mut run.rng);
+        });
+    }
+}
+
+#[test]
+fn restoring_leaves_the_entry_or_the_log() {
+    let Fixture { mut run, log } = Fixture::journaled();
+    let (dir, topic_id) = (log.log_dir(), Uuid([9; 16]));
+    dir.trash_log(&partition(), Trashing::new(ID, TrashReason::Kept, Timestamp(7))).unwrap();
+    let restore = || dir.restore_from_trash(ID, &partition(), topic_id).unwrap();
+
+    check_each(run.disk.crash_outcomes(restore), |outcome| {
+        let dir = open_dir(&outcome.disk).unwrap();
+        if !dir.has_log(&partition()).unwrap() {
+            assert!(!outcome.is_after_last, "the restored log is gone");
+            dir.restore_from_trash(ID, &partition(), topic_id).unwrap();
+        }
+        assert_eq!(dir.list_trash().unwrap(), []);
+        drop(dir);
+
+        let (log, producers) = open_log(&outcome.disk, config()).unwrap();
+        assert_eq!((log.topic_id(), log.lost_tail()), (Some(topic_id), None));
+        run.model.check(&log, &mut run.rng);
+        assert_eq!(producers, run.model.producers());
+    });
+}
+
+#[test]
+fn erasing_leaves_the_whole_entry_or_none() {
+    let Fixture { run, log } = Fixture::new();
+    let dir = log.log_dir();
+    dir.trash_log(&partition(), Trashing::new(ID, TrashReason::Stray, Timestamp(7))).unwrap();
+    let erase = || assert!(dir.erase_from_trash(ID).unwrap());
+
+    check_each(run.disk.crash_outcomes(erase), |outcome| {
+        let dir = open_dir(&outcome.disk).unwrap();
+        if !dir.list_trash().unwrap().is_empty() {
+            assert!(!outcome.is_after_last, "the erased entry is back");
+            assert_eq!(batches_in_trash(&outcome.disk, &dir), run.model.batches);
+        }
+    });
+}
+
+#[test]
+fn truncation_into_the_trash_loses_no_record() {
+    // With little free space, the first segment of the tail moves in pieces.
+    for (batch, free_bytes) in [(8, None), (4, None), (1, None), (5, Some(2500))] {
+        let mut fixture = Fixture::journaled();
+        fixture.append(8);
+        fixture.sync();
+        let target = fixture.batch_offset(batch);
+        let Fixture { mut run, mut log } = fixture;
+        if let Some(bytes) = free_bytes {
+            run.disk.limit_free_space(bytes);
+        }
+        let truncate = || drop(log.truncate_into_trash(&tail(target), Timestamp(7)).unwrap());
+
+        check_each(run.disk.crash_outcomes(truncate), |outcome| {
+            let (log, _) = open_log(&outcome.disk, config()).unwrap();
+            assert!(log.lost_tail().is_none() && !log.needs_repair(), "a crash is no damage");
+            let end = log.log_end_offset();
+            assert!(if outcome.is_after_last { end == target } else { end >= target });
+
+            let mut kept = run.model.clone();
+            let truncated = kept.batches.split_off(&end);
+            kept.check(&log, &mut run.rng);
+            let trashed = batches_in_trash(&outcome.disk, log.log_dir());
+            assert!(truncated.iter().all(|(offset, batch)| trashed.get(offset) == Some(batch)));
+        });
+    }
+}
+
+#[test]
+fn recovery_moves_a_damaged_end_into_the_trash() {
+    let mut fixture = Fixture::new();
+    let (last, segment) =
+        (fixture.batch_offset(5), crate::bit_flips::log_file(fixture.batch_offset(4)));
+    fixture.close();
+    let mut bytes = fixture.run.disk.look_at(&segment).unwrap();
+    let damaged = bytes.split_off(bytes.len() - fixture.run.model.batches[&last].len());
+    // The magic byte.
+    fixture.run.disk.flip_bit(&segment, 8 * (bytes.len() + 16)).unwrap();
+    fixture.restart(Crash::Power);
+
+    let open = |disk: &simdisk::SimDisk| {
+        let recovery = RecoveryConfig { is_protected: true, leader_epoch: None };
+        let (config, replay) = (LogConfig { recovery, ..config() }, &mut Replayed::default());
+        open_dir(disk).unwrap().open_log(&partition(), None, config, Timestamp(7), replay).unwrap()
+    };
+    let disk = &fixture.run.disk;
+    check_each(disk.crash_outcomes(|| drop(open(disk))), |outcome| {
+        let log = open(&outcome.disk);
+        assert_eq!(log.log_end_offset(), last);
+        let has_copy = log.log_dir().list_trash().unwrap().iter().any(|entry| {
+            let copy = entry.path.join(storage::formats::segment_file_name(last, "log"));
+            entry.reason == TrashReason::TornTail
+                && outcome.disk.look_at(&copy).is_some_and(|copy| copy[17..] == damaged[17..])
+        });
+        assert!(has_copy);
     });
 }

@@ -1,0 +1,259 @@
+//! The trash on a disk that is full, restoring under another name, and the directories of earlier
+//! releases. `crashes/every_point.rs` has the crashes.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+
+use bytes::Bytes;
+use protocol::{
+    BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicPartition, Uuid,
+    records::BatchHeader,
+};
+use simdisk::{Call, Crash, Rng, SimDisk};
+use storage::{
+    Log, LogConfig, LogDir, LogExtent, RecoveryConfig,
+    disk::{Disk, replace_file},
+    trash::{OpenTransaction, Tail, TrashClass, TrashReason, Trashing},
+};
+
+use crate::model::{
+    DIR, Model, append, config, open_dir, open_log, partition, run_due_checks, split, sync,
+};
+
+pub(crate) const ID: Uuid = Uuid([1; 16]);
+const TOPIC_ID: Uuid = Uuid([2; 16]);
+const NOW: Timestamp = Timestamp(7);
+
+pub(crate) fn tail(from: Offset) -> Tail {
+    let reason = TrashReason::LossyTruncation;
+    Tail { from, reason, open_transactions: Vec::new(), restart_at: None, may_refetch: false }
+}
+
+/// The batches of all entries, by base offset.
+pub(crate) fn batches_in_trash(disk: &SimDisk, dir: &LogDir) -> BTreeMap<Offset, Bytes> {
+    let mut batches = BTreeMap::new();
+    for entry in dir.list_trash().unwrap() {
+        for file in disk.list(&entry.path).unwrap() {
+            let path = entry.path.join(file.name);
+            if path.extension().is_some_and(|extension| extension == "log") {
+                for batch in split(&disk.look_at(&path).unwrap()) {
+                    batches.insert(BatchHeader::parse(&batch).unwrap().base_offset, batch);
+                }
+            }
+        }
+    }
+    batches
+}
+
+/// A synced and checkpointed log of 200 batches.
+fn filled_log(disk: &SimDisk, segment_bytes: u32) -> (Log, Model) {
+    let config = LogConfig { segment_bytes, segment_index_bytes: 1 << 20, ..config() };
+    let mut log =
+        open_dir(disk).unwrap().create_log(&partition(), Some(TOPIC_ID), config, NOW).unwrap();
+    let (mut model, mut rng) = (Model { epoch: LeaderEpoch(3), ..Model::default() }, Rng::new(1));
+    for _ in 0..200 {
+        append(&mut log, &mut model, &mut rng).unwrap();
+    }
+    sync(&mut log);
+    log.log_dir().checkpoint().unwrap();
+    (log, model)
+}
+
+fn batch_offset(model: &Model, index: usize) -> Offset {
+    *model.batches.keys().nth(index).unwrap()
+}
+
+/// Restores an entry under another name and id, and checks that it has the model's batches.
+fn check_restored(dir: &Arc<LogDir>, id: Uuid, model: &Model) {
+    let name = TopicPartition { topic: "copy".into(), partition: PartitionIndex(5) };
+    let topic_id = Uuid([3; 16]);
+    dir.restore_from_trash(id, &name, topic_id).unwrap();
+    assert_eq!(dir.topic_id(&name).unwrap(), Some(topic_id));
+    assert!(!dir.restore_topic_id(&name, TOPIC_ID).unwrap(), "the checksums have the former id");
+
+    let recovery = RecoveryConfig { is_protected: true, leader_epoch: None };
+    let config = LogConfig { recovery, ..config() };
+    let mut log = dir.open_log(&name, Some(topic_id), config, NOW, &mut ()).unwrap();
+    run_due_checks(&mut log).unwrap();
+    assert!(log.lost_tail().is_none() && !log.needs_repair());
+    assert_eq!(log.log_start_offset(), batch_offset(model, 0));
+    model.check(&log, &mut Rng::new(1));
+}
+
+#[test]
+fn long_tail_moves_on_a_nearly_full_disk_and_becomes_a_log() {
+    for segment_bytes in [3000, 1 << 20] {
+        let disk = SimDisk::new(1);
+        let (mut log, mut model) = filled_log(&disk, segment_bytes);
+        let (from, end) = (batch_offset(&model, 50), log.log_end_offset());
+        disk.limit_free_space(10_000);
+
+        let entry = log.truncate_into_trash(&tail(from), NOW).unwrap().unwrap();
+        assert!(entry.bytes > 30_000, "{}", entry.bytes);
+        let extent = entry.extent.unwrap();
+        assert_eq!(extent.log_start_offset..extent.log_end_offset, from..end);
+        assert_eq!((entry.topic_id, extent.last_epoch), (TOPIC_ID, LeaderEpoch(3)));
+
+        disk.restore_capacity();
+        let trashed = Model { batches: model.batches.split_off(&from), ..Model::default() };
+        append(&mut log, &mut model, &mut Rng::new(2)).unwrap();
+        model.check(&log, &mut Rng::new(1));
+        check_restored(log.log_dir(), entry.id, &trashed);
+    }
+}
+
+#[test]
+fn segment_that_cannot_be_split_moves_whole_only_if_its_records_can_be_refetched() {
+    for (segment_bytes, may_refetch) in [(20_000, false), (20_000, true), (1 << 20, true)] {
+        let disk = SimDisk::new(1);
+        let (mut log, model) = filled_log(&disk, segment_bytes);
+        let from = batch_offset(&model, 100);
+        let base_offset = log.segment_base_offsets().filter(|base| *base <= from).last().unwrap();
+        assert!(base_offset < from);
+        disk.limit_free_space(300);
+
+        let truncated = log.truncate_into_trash(&Tail { may_refetch, ..tail(from) }, NOW);
+        if may_refetch {
+            truncated.unwrap();
+            assert_eq!(log.log_end_offset(), base_offset);
+        } else {
+            assert!(log.can_retry_truncation(&truncated.unwrap_err()));
+            assert!(log.log_end_offset() > from);
+        }
+
+        let mut kept = model.clone();
+        let trashed = kept.batches.split_off(&log.log_end_offset());
+        assert_eq!(batches_in_trash(&disk, log.log_dir()), trashed);
+        kept.check(&log, &mut Rng::new(1));
+    }
+}
+
+#[test]
+fn lack_of_space_at_any_step_of_a_truncation_loses_no_record() {
+    for (call, calls) in (0..40).flat_map(|calls| [(Call::Name, calls), (Call::Write, calls)]) {
+        let disk = SimDisk::new(calls);
+        let (mut log, mut model) = filled_log(&disk, 20_000);
+        let from = batch_offset(&model, 10);
+        disk.lack_space_after(call, calls);
+
+        let first_attempt = log.truncate_into_trash(&tail(from), NOW);
+        if first_attempt.is_err_and(|error| !log.can_retry_truncation(&error)) {
+            drop(log);
+            disk.crash(Crash::Process);
+            log = open_log(&disk.reopen(), config()).unwrap().0;
+        }
+        disk.clear_faults();
+        log.truncate_into_trash(&tail(from), NOW).unwrap();
+
+        let trashed = model.batches.split_off(&from);
+        assert_eq!(batches_in_trash(&disk.reopen(), log.log_dir()), trashed, "{call:?} {calls}");
+        model.check(&log, &mut Rng::new(1));
+    }
+}
+
+#[test]
+fn restart_keeps_only_the_tail() {
+    let disk = SimDisk::new(1);
+    let (mut log, mut model) = filled_log(&disk, 3000);
+    let from = batch_offset(&model, 100);
+    log.truncate_into_trash(&Tail { restart_at: Some(Offset(0)), ..tail(from) }, NOW).unwrap();
+    assert_eq!(log.log_end_offset(), Offset(0));
+    assert_eq!(batches_in_trash(&disk, log.log_dir()), model.batches.split_off(&from));
+}
+
+#[test]
+fn unclosed_log_is_recovered_when_it_returns_after_a_clean_shutdown() {
+    let disk = SimDisk::new(1);
+    let (mut log, mut model) = filled_log(&disk, 3000);
+    model.epoch.0 += 1;
+    append(&mut log, &mut model, &mut Rng::new(2)).unwrap();
+
+    let extent = LogExtent { log_end_offset: log.log_end_offset(), ..LogExtent::default() };
+    let trashing = Trashing {
+        extent: Some(extent),
+        open_transactions: vec![OpenTransaction::default()],
+        ..Trashing::new(ID, TrashReason::TopicDeleted, NOW)
+    };
+    let entry = log.log_dir().trash_log(&partition(), trashing).unwrap();
+    assert_eq!((entry.extent, entry.open_transactions.len()), (Some(extent), 1));
+    assert!(entry.bytes > log.size_in_bytes());
+    log.log_dir().close(BrokerEpoch(1)).unwrap();
+    drop(log);
+
+    let dir = open_dir(&disk).unwrap();
+    assert_eq!(dir.trash_entries_of(TOPIC_ID, PartitionIndex(0)).unwrap(), [entry]);
+    assert_eq!(dir.partitions().unwrap(), []);
+    check_restored(&dir, ID, &model);
+    assert_eq!(dir.trash_entries_of(TOPIC_ID, PartitionIndex(0)).unwrap(), []);
+    assert!(dir.restore_from_trash(ID, &partition(), TOPIC_ID).unwrap_err().is_not_found());
+}
+
+#[test]
+fn restoring_never_replaces_a_log() {
+    let disk = SimDisk::new(1);
+    let dir = Arc::clone(filled_log(&disk, 3000).0.log_dir());
+    let entry = dir.trash_log(&partition(), Trashing::new(ID, TrashReason::Stray, NOW)).unwrap();
+    dir.create_log(&partition(), None, config(), NOW).unwrap();
+    assert!(dir.restore_from_trash(ID, &partition(), TOPIC_ID).is_err());
+    assert_eq!((dir.list_trash().unwrap(), dir.failure()), (vec![entry], None));
+}
+
+#[test]
+fn deleted_topic_enters_and_leaves_the_trash_of_a_full_disk() {
+    let disk = SimDisk::new(1);
+    let dir = Arc::clone(filled_log(&disk, 3000).0.log_dir());
+    disk.limit_free_space(0);
+    // The description's file is created, but the trash is not.
+    disk.lack_space_after(Call::Name, 1);
+    dir.trash_log(&partition(), Trashing::new(ID, TrashReason::TopicDeleted, NOW)).unwrap();
+    drop(dir);
+
+    let dir = open_dir(&disk).unwrap();
+    let [entry] = &dir.list_trash().unwrap()[..] else { panic!() };
+    assert_eq!((entry.class(), entry.topic_id), (TrashClass::DeletedTopic, TOPIC_ID));
+    assert_eq!(entry.path.parent(), Some(Path::new(DIR)));
+    assert_eq!([(); 2].map(|()| dir.erase_from_trash(ID).unwrap()), [true, false]);
+    assert!(dir.space().unwrap().free >= entry.bytes);
+}
+
+#[test]
+fn directories_of_earlier_releases_are_entries_with_stable_ids() {
+    let disk = SimDisk::new(1);
+    let (log, model) = filled_log(&disk, 3000);
+    let end = log.log_end_offset();
+    drop(log);
+
+    let path = |name: &str| Path::new(DIR).join(name);
+    disk.rename(&path("orders-0"), &path("ord-0.1f-kept")).unwrap();
+    let kept = format!(
+        "version=1\ntopic=orders\npartition=0\ntopic.id={TOPIC_ID}\nlog.start.offset=0\n\
+         log.end.offset={end}\nhigh.watermark=7\nlast.epoch=3\nlast.epoch.start=0\n"
+    );
+    replace_file(&disk, &path("ord-0.1f-kept/kept.properties"), kept.as_bytes()).unwrap();
+    for name in ["a-1.1f-stray", "b-2.1f-truncated", "c-3.1f-truncated", "trash/other"] {
+        disk.create_dir_all(&path(name)).unwrap();
+    }
+    replace_file(&disk, &path("c-3.1f-truncated/set-aside-at-5"), b"").unwrap();
+
+    let mut entries = open_dir(&disk).unwrap().list_trash().unwrap();
+    let dir = open_dir(&disk).unwrap();
+    assert_eq!(dir.list_trash().unwrap(), entries);
+    entries.sort_by_key(|entry| entry.partition.to_string());
+    let facts: Vec<_> = entries
+        .iter()
+        .map(|entry| format!("{}: {}, {:?}", entry.partition, entry.reason, entry.class()))
+        .collect();
+    let expected = [
+        "a-1: stray log, UntilCommand",
+        "b-2: lossy truncation, UntilCommand",
+        "c-3: lossy truncation, PossibleLastCopy",
+        "orders-0: kept by recovery, UntilCommand",
+        "other--1: unknown, UntilCommand",
+    ];
+    assert_eq!(facts, expected);
+
+    assert_eq!(entries[3].extent.unwrap().high_watermark, Offset(7));
+    check_restored(&dir, entries[3].id, &model);
+    assert!(dir.erase_from_trash(entries[4].id).unwrap());
+    disk.remove_dir_all(&entries[0].path).unwrap();
+    assert_eq!(dir.list_trash().unwrap().len(), 2);
+}
