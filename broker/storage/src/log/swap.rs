@@ -127,7 +127,7 @@ pub(super) fn finish_interrupted(
     sync(dir, path)?;
 
     let entry = match names.iter().find_map(|name| parse_trash_marker(name)) {
-        Some(id) => dir.trash_entry(id)?,
+        Some(id) => dir.reread_trash_entry(id)?,
         None => None,
     };
 

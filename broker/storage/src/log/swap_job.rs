@@ -150,7 +150,8 @@ impl SwapJob {
             return renamed;
         }
 
-        renamed.and(self.dir.remove_if_exists(&marker)).and(entry.finish()).map(drop)
+        let finished = self.dir.remove_if_exists(&marker).and_then(|_| entry.finish());
+        renamed.and(finished).map(drop)
     }
 
     /// Commits the swap, and then gives the new segments their final names.

@@ -262,6 +262,15 @@ fn advancing_log_start_offset_deletes_earlier_segments() {
 }
 
 #[test]
+fn deleting_all_records_frees_the_active_segment() {
+    let mut fixture = Fixture::new(LogConfig { retention_ms: None, ..LogConfig::default() });
+    fixture.append(0, 100).unwrap();
+    fixture.log.advance_log_start_offset(Offset(2), crate::StartReason::DeleteRecords).unwrap();
+    assert_eq!(fixture.log.delete_old_segments(Timestamp(0), Offset(2), Vec::new).unwrap(), 1);
+    assert_eq!((fixture.segments(), fixture.log.size_in_bytes()), (vec![2], 0));
+}
+
+#[test]
 fn reads_respect_byte_and_offset_limits() {
     let mut fixture = Fixture::new(LogConfig::default());
     for at in 0..3 {

@@ -144,10 +144,12 @@ impl LogDir {
         Ok(entries)
     }
 
-    /// Updates an entry that has got more segments. Blocks.
-    pub(crate) fn reread_trash_entry(&self, id: Uuid) -> Result<(), Error> {
+    /// Reads an entry that may be unlisted, or have more segments, because its swap was interrupted.
+    /// Blocks.
+    pub(crate) fn reread_trash_entry(&self, id: Uuid) -> Result<Option<TrashEntry>, Error> {
         self.trash().state.lock().remove(id);
-        self.scan_trash()
+        self.scan_trash()?;
+        self.trash_entry(id)
     }
 
     fn load_trash(&self) -> Result<(), Error> {

@@ -12,9 +12,8 @@ use storage::{
     Log, LogConfig, LogDir, StoppedLogDir,
     disk::{Disk as _, Mode},
     formats::{JOURNAL_FILES, journal_entries, segment_file_name},
+    trash::{TrashReason, Trashing},
 };
-
-use storage::trash::{TrashReason, Trashing};
 
 use crate::model::{DIR, Model, Replayed, append, partition, sync};
 

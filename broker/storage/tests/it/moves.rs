@@ -174,7 +174,7 @@ fn error_at_any_step_of_the_switch_is_undone_or_left_to_recovery() {
 }
 
 #[test]
-fn former_log_is_kept_as_stray_if_the_target_is_replaced() {
+fn former_log_goes_to_the_trash_if_the_target_is_replaced() {
     let (mut run, copy) = Run::before_switch(0);
     run.log.begin_storing_start().unwrap().run().unwrap();
     run.switch(copy).unwrap();

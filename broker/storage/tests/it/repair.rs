@@ -210,7 +210,8 @@ fn crash_while_intact_indexes_are_replaced_is_no_damage() {
 fn discarded_original_is_in_the_log_or_in_the_trash_at_every_point() {
     let (disk, mut log, _) = damaged_log(1, 20);
     let hole = log.hole_after(Offset(-1)).unwrap();
-    let path = log_file(hole.segment.unwrap());
+    let base_offsets = log.segment_base_offsets();
+    let path = log_file(base_offsets.filter(|base| *base <= hole.offsets.start).last().unwrap());
     let original = disk.look_at(&path);
 
     crate::model::sync(&mut log);
