@@ -64,8 +64,10 @@ pub struct RemainingReplicas {
 
 impl From<&Partition> for RemainingReplicas {
     fn from(partition: &Partition) -> Self {
+        // This includes a hole that no remaining replica can fill: the removed one may have its records.
+        let is_intact = |leader| partition.damage.iter().all(|damage| damage.broker != leader);
         Self {
-            has_intact_leader: partition.leader.is_some_and(|leader| !partition.is_damaged(leader)),
+            has_intact_leader: partition.leader.is_some_and(is_intact),
             // Below `metadata.version` 7, some lossy elections move only `protected_from`.
             complete_from: partition.lossy_epoch.max(partition.protected_from),
         }

@@ -287,7 +287,10 @@ impl LogDir {
 
         self.disk().remove_dir_all(remaining).map_err(io_error)?;
         claim.unlist();
-        Ok(true)
+
+        // A file system may count the blocks as free only once their removal is durable, and the
+        // caller would then erase more entries than it needs to.
+        self.sync_dir(parent).map(|()| true)
     }
 
     /// Completes the erasures that a crash has interrupted. Blocks.
