@@ -132,6 +132,17 @@ impl BestEffort {
 
     /// The offsets for ListOffsets' `EARLIEST` or `LATEST`, with one request for each leader.
     pub(crate) async fn offsets(&self, leaders: &Leaders, timestamp: Timestamp) -> Known {
+        let mut offsets = self.offsets_or_missing(leaders, timestamp).await;
+        offsets.retain(|_, offset| *offset >= 0);
+        offsets
+    }
+
+    /// Like [`Self::offsets`], with -1 for a partition that has no record at or after the time.
+    pub(crate) async fn offsets_or_missing(
+        &self,
+        leaders: &Leaders,
+        timestamp: Timestamp,
+    ) -> Known {
         let partition = |&partition_index: &PartitionIndex| ListOffsetsPartition {
             partition_index,
             timestamp,
@@ -148,9 +159,7 @@ impl BestEffort {
         }
         let mut offsets = Known::new();
         for topic in join_all(calls).await.into_iter().flatten().flat_map(|it| it.topics) {
-            for it in
-                topic.partitions.iter().filter(|it| it.error_code.is_none() && it.offset.0 >= 0)
-            {
+            for it in topic.partitions.iter().filter(|it| it.error_code.is_none()) {
                 let at =
                     TopicPartition { topic: topic.name.clone(), partition: it.partition_index };
                 offsets.insert(at, it.offset.0);

@@ -32,6 +32,7 @@ mod progress;
 mod prompt;
 mod quota;
 mod reassignments;
+mod record_count;
 mod registry;
 mod restore;
 mod schema;

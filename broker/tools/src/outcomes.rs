@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::{
     Context, Error,
     output::{Output, ignore_broken_pipe},
+    record_count::RecordCount,
 };
 
 /// The results of one command for several resources of one kind.
@@ -28,6 +29,9 @@ struct Outcome {
     /// A stable identifier, such as `created` or `failed`.
     outcome: &'static str,
     error: Option<String>,
+    /// The records that the command destroys, if it counts them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    records: Option<RecordCount>,
 }
 
 impl Outcomes {
@@ -47,6 +51,13 @@ impl Outcomes {
         self.push(name, outcome, None);
     }
 
+    /// Adds the number of destroyed records to the JSON of the latest result.
+    pub(crate) fn add_records(&mut self, records: Option<RecordCount>) {
+        if let Some(latest) = self.outcomes.last_mut() {
+            latest.records = records;
+        }
+    }
+
     /// Records a failure.
     pub(crate) fn failure(&mut self, name: &impl fmt::Display, error: Error) {
         self.push(name, "failed", Some(error.to_string()));
@@ -60,7 +71,7 @@ impl Outcomes {
 
     fn push(&mut self, name: &impl fmt::Display, outcome: &'static str, error: Option<String>) {
         let name = BTreeMap::from([(self.kind, name.to_string())]);
-        self.outcomes.push(Outcome { name, outcome, error });
+        self.outcomes.push(Outcome { name, outcome, error, records: None });
     }
 
     /// Prints all results, and returns the first failure.
