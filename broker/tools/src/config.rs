@@ -5,6 +5,7 @@ pub(crate) mod change;
 mod describe;
 mod list;
 mod loggers;
+pub(crate) mod loss;
 mod matching;
 mod resource;
 mod set;

@@ -127,7 +127,6 @@ pub(crate) async fn count_beyond(
     limits: Limits,
 ) -> RecordCounts {
     let leaders = Leaders::of(topics);
-    let starts = requests.offsets(&leaders, EARLIEST).await;
     let ends = requests.offsets(&leaders, LATEST).await;
 
     let (mut local_starts, mut sizes) = (Known::new(), Known::new());
@@ -138,7 +137,8 @@ pub(crate) async fn count_beyond(
         sizes = requests.sizes(&leaders).await;
     }
 
-    // Last, because this lookup may wait for the bucket.
+    // Last, because these lookups may wait for the bucket.
+    let starts = requests.offsets(&leaders, EARLIEST).await;
     let first_kept = match limits.keep_from {
         Some(time) => requests.offsets_or_missing(&leaders, time).await,
         None => Known::new(),
@@ -146,13 +146,16 @@ pub(crate) async fn count_beyond(
 
     sum_by_topic(topics, |at| {
         let log = LogFacts {
-            start: *starts.get(at)?,
+            start: starts.get(at).copied().unwrap_or(0),
             end: *ends.get(at)?,
             local_start: local_starts.get(at).copied(),
             local_bytes: sizes.get(at).copied(),
             first_kept: first_kept.get(at).copied(),
         };
-        log.count_beyond(limits)
+
+        // The start of a tiered partition is unknown while its bucket is unavailable.
+        let records = log.count_beyond(limits)?;
+        Some(if starts.contains_key(at) { records } else { records.at_most() })
     })
 }
 

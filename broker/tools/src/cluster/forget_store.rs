@@ -1,9 +1,9 @@
 //! `ottla cluster forget-store`: gives up the records in an object store that is gone for good.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use client::{Connection, cluster::Pool};
+use client::{Admin, Cluster, Connection, cluster::Pool};
 use futures_util::future::try_join_all;
 use metadata::{MetadataRecord, record::RemoteLogState};
 use protocol::{
@@ -15,8 +15,10 @@ use serde::Serialize;
 use super::describe_metadata;
 use crate::{
     Context, Error,
+    best_effort::BestEffort,
     connect::Connect,
     output::{Output, ignore_broken_pipe},
+    record_count::{Limits, RecordCount, count_beyond},
 };
 
 const EXAMPLES: &str = "\
@@ -43,6 +45,8 @@ pub(super) struct ForgetStore {
 struct Forgotten {
     executed: bool,
     topics: Vec<String>,
+    /// The records of each topic that only the store had.
+    records: BTreeMap<String, RecordCount>,
 }
 
 impl ForgetStore {
@@ -75,15 +79,33 @@ impl ForgetStore {
             manage_remote_logs(&pool.connection(broker.id).await?, &request(true)).await
         });
         try_join_all(checks).await?;
+
+        let records = Box::pin(self.count(&cluster, &topics)).await?;
         if self.execute {
             manage_remote_logs(&cluster.any().await?, &request(false)).await?;
         }
-        let forgotten = Forgotten { executed: self.execute, topics };
+        let forgotten = Forgotten { executed: self.execute, topics, records };
         ignore_broken_pipe(self.output.print_text(
             &mut *context.output,
             &forgotten,
             Forgotten::text,
         ))
+    }
+
+    /// Counts the records below the local start of each named topic.
+    async fn count(
+        &self,
+        cluster: &Cluster,
+        names: &[String],
+    ) -> Result<BTreeMap<String, RecordCount>, Error> {
+        let names: BTreeSet<_> = names.iter().map(String::as_str).collect();
+        let mut topics = Admin::new(cluster.clone()).list_topics().await?;
+        topics.retain(|topic| names.contains(topic.name.as_str()));
+
+        let requests = BestEffort::new(cluster.clone(), self.connect.timeout.limit());
+        let limits = Limits { keep_only_local: true, ..Limits::default() };
+        let counts = count_beyond(&requests, &topics, limits).await;
+        Ok(counts.into_iter().map(|(name, records)| (name.to_string(), records)).collect())
     }
 }
 
@@ -98,10 +120,11 @@ impl Forgotten {
                 "Nothing was changed. Add --execute only if the store will never return.",
             ),
         };
-        let lines = self
-            .topics
-            .iter()
-            .map(|name| format!("topic {name} {verb} the records below its local start\n"));
+        let lines = self.topics.iter().map(|name| {
+            let records = self.records.get(name).copied();
+            let records = records.unwrap_or_else(|| RecordCount::unknown(1));
+            format!("topic {name} {verb} the records below its local start: {records}\n")
+        });
         lines.chain([format!("{last}\n")]).collect()
     }
 }

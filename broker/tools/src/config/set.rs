@@ -22,6 +22,7 @@ use crate::{
 use super::{
     change::{Changed, alter, as_pair, describe_change},
     loggers::Loggers,
+    loss::ConfigLoss,
     resource::{Target, keys},
 };
 
@@ -79,8 +80,8 @@ pub(super) struct Unset {
 
 #[derive(Debug, Args)]
 pub(super) struct ChangeOptions {
-    /// Only validate the change, without applying it.
-    #[arg(long)]
+    /// Only validate the change, and count the records that it would delete.
+    #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
     #[command(flatten)]
     pattern: TopicPattern,
@@ -162,23 +163,29 @@ impl ChangeOptions {
             let tip = format!("add {expected_argument} after the resource");
             return Err(Error::Usage(format!("nothing to change for {resource}")).with_tip(tip));
         }
+        let limit = self.connect.timeout.limit();
         let changes = match resource {
             Resource::Config(resource) => {
-                let admin = Admin::new(self.connect.cluster(false).await?);
+                let cluster = self.connect.cluster(false).await?;
+                let admin = Admin::new(cluster.clone());
                 require_topic_exists(&admin, resource).await?;
+                let loss = ConfigLoss::of_resource(&cluster, resource, changes, limit).await;
+
                 let keys = keys(resource, &context.broker_keys);
                 alter(&admin, resource, keys, changes, self.validate_only).await?;
                 for warning in keys.no_effect_warnings(changes.iter().map(as_pair)) {
                     context.warn(warning);
                 }
+                loss.warn(&mut context, !self.validate_only);
                 changes.to_vec()
             }
             Resource::Matching => {
-                let admin = Admin::new(self.connect.cluster(false).await?);
+                let cluster = self.connect.cluster(false).await?;
+                let admin = Admin::new(cluster.clone());
                 let topics = self.pattern.topics(&admin).await?.unwrap_or_default();
                 let (validate_only, execute) = (self.validate_only, self.execute);
-                let bulk = BulkAlter { changes, partitions: None, validate_only, execute };
-                return bulk.run(&admin, &topics, context, &self.output).await;
+                let bulk = BulkAlter { changes, partitions: None, validate_only, execute, limit };
+                return bulk.run(&cluster, &topics, context, &self.output).await;
             }
             Resource::Loggers(node) => {
                 Loggers::of(&self.connect, *node).await?.alter(changes, self.validate_only).await?

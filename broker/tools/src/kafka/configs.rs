@@ -1,6 +1,6 @@
 //! `kafka-configs`: its flags, and the configurations. Users, clients and addresses are in `quotas`.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args, ValueEnum};
 use client::{
@@ -14,7 +14,10 @@ use super::{
     quotas,
     text::join,
 };
-use crate::{Context, Error, printable};
+use crate::{Context, Error, config::loss::ConfigLoss, printable};
+
+/// The timeout from which the count of the records that a change gives up takes its share.
+const COUNT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Java's names of a value's sources, by their code.
 const SOURCES: [&str; 9] = [
@@ -167,7 +170,8 @@ impl EntityType {
 impl Configs {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let (entity, changes) = (self.entity()?, self.changes()?);
-        let admin = Admin::new(self.connection.open(&context).await?);
+        let cluster = self.connection.open(&context).await?;
+        let admin = Admin::new(cluster.clone());
         let (of, name) = entity[0];
         match (of.resource(), name.filter(|_| self.alter)) {
             (None, None) => return quotas::describe(&admin, &entity, &mut context).await,
@@ -183,13 +187,13 @@ impl Configs {
                     Some(value) => ConfigChange::set(key, value),
                     None => ConfigChange::delete(key),
                 });
-                admin
-                    .alter_resource_configs(
-                        &ResourceId::new(kind, name.replace(DEFAULT, "")),
-                        &Vec::from_iter(changes),
-                        false,
-                    )
-                    .await?;
+                let changes: Vec<_> = changes.collect();
+                let resource = ResourceId::new(kind, name.replace(DEFAULT, ""));
+
+                let loss =
+                    ConfigLoss::of_resource(&cluster, &resource, &changes, COUNT_LIMIT).await;
+                admin.alter_resource_configs(&resource, &changes, false).await?;
+                loss.warn(&mut context, true);
             }
         }
         let of = of.singular();

@@ -14,9 +14,13 @@ use super::bulk_alter::BulkAlter;
 use crate::{
     Context, Error,
     advice::{Keys, describe_topic},
-    config::change::{Changed, alter, as_pair, describe_change},
+    config::{
+        change::{Changed, alter, as_pair, describe_change},
+        loss::ConfigLoss,
+    },
     connect::{Connect, TopicArgument},
     output::Output,
+    record_count::RecordCount,
     setting::{Setting, setting},
     topic_pattern::{TopicPattern, not_with_pattern, or_pattern},
 };
@@ -43,8 +47,8 @@ pub(super) struct Alter {
     /// Reset a key to the cluster's default. May be repeated.
     #[arg(long, value_name = "KEY", value_delimiter = ',')]
     delete_config: Vec<String>,
-    /// Only validate the changes, without applying them.
-    #[arg(long)]
+    /// Only validate the changes, and count the records that they would delete.
+    #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
     /// Alter the topics that --pattern selects, instead of only showing them.
     #[arg(long, conflicts_with = "validate_only")]
@@ -63,6 +67,9 @@ struct Altered<'a> {
     /// The new partition count, if `--partitions` was given.
     partitions: Option<i32>,
     configs: Vec<Changed<'a>>,
+    /// The records that the new configuration gives up, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    records: Option<RecordCount>,
 }
 
 impl Alter {
@@ -72,11 +79,12 @@ impl Alter {
             return Err(Error::Usage("nothing to alter".to_owned())
                 .with_tip("use --partitions, --config or --delete-config"));
         }
-        let admin = Admin::new(self.connect.cluster(false).await?);
+        let cluster = self.connect.cluster(false).await?;
+        let (admin, limit) = (Admin::new(cluster.clone()), self.connect.timeout.limit());
         if let Some(topics) = self.pattern.topics(&admin).await? {
             let Self { partitions, validate_only, execute, .. } = self;
-            let bulk = BulkAlter { changes: &changes, partitions, validate_only, execute };
-            return bulk.run(&admin, &topics, context, &self.output).await;
+            let bulk = BulkAlter { changes: &changes, partitions, validate_only, execute, limit };
+            return bulk.run(&cluster, &topics, context, &self.output).await;
         }
         let name = self.topic.name();
         let topic = describe_topic(&admin, &name).await?;
@@ -91,12 +99,16 @@ impl Alter {
                 topic.partitions.len()
             ));
         }
+
+        let loss = ConfigLoss::of_topics(&cluster, &[topic], &changes, limit).await;
         if !self.validate_only {
             self.alter_configs(&admin, &name, &changes, false).await?;
-            if let Some(count) = self.partitions {
-                self.create_partitions(&admin, &name, count, false).await?;
-            }
         }
+        loss.warn(&mut context, !self.validate_only);
+        if let Some(count) = self.partitions.filter(|_| !self.validate_only) {
+            self.create_partitions(&admin, &name, count, false).await?;
+        }
+
         for warning in Keys::Topic.no_effect_warnings(changes.iter().map(as_pair)) {
             context.warn(warning);
         }
@@ -105,6 +117,7 @@ impl Alter {
             outcome: if self.validate_only { "valid" } else { "altered" },
             partitions: self.partitions,
             configs: changes.iter().map(|c| Changed::new(c, self.validate_only)).collect(),
+            records: loss.records_of(&name),
         };
         self.output.print_text(&mut *context.output, &altered, |_| self.summary(&name, &changes))
     }

@@ -1,9 +1,9 @@
 //! Alters all topics that match a pattern, for `topic alter`, `config set` and `config unset`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use client::{
-    Admin,
+    Admin, Cluster,
     admin::{ConfigChange, ConfigResource, ResourceId, ResourceKind},
     metadata_cache::Topic,
 };
@@ -12,7 +12,10 @@ use protocol::TopicName;
 use crate::{
     Context, Error,
     advice::{Keys, explain_config_error},
-    config::change::{TOPICS_PER_REQUEST, alter, as_pair, describe_change},
+    config::{
+        change::{TOPICS_PER_REQUEST, alter, as_pair, describe_change},
+        loss::ConfigLoss,
+    },
     outcomes::Outcomes,
     output::Output,
 };
@@ -24,27 +27,35 @@ pub(crate) struct BulkAlter<'a> {
     pub(crate) validate_only: bool,
     /// Without it the changes are only validated, because a shorter retention deletes records.
     pub(crate) execute: bool,
+    /// The command's timeout.
+    pub(crate) limit: Duration,
 }
 
 impl BulkAlter<'_> {
     /// Changes no topic unless the changes are valid for all of them.
     pub(crate) async fn run(
         &self,
-        admin: &Admin,
+        cluster: &Cluster,
         topics: &[Arc<Topic>],
         mut context: Context,
         output: &Output,
     ) -> Result<(), Error> {
+        let admin = &Admin::new(cluster.clone());
+
         // A misspelt key gets one error, and not one for each topic.
         if let (Some(first), [_, ..]) = (topics.first(), self.changes) {
             let resource = ResourceId::new(ResourceKind::Topic, first.name.as_str());
             alter(admin, &resource, Keys::Topic, self.changes, true).await?;
         }
         let mut failures = self.send(admin, topics, true).await?;
+        let mut loss = ConfigLoss::of_topics(cluster, topics, self.changes, self.limit).await;
         let is_applied = self.execute && failures.is_empty();
         if is_applied {
             failures = self.send(admin, topics, false).await?;
         }
+
+        failures.keys().for_each(|name| loss.forget(name));
+        loss.warn(&mut context, is_applied);
         for warning in Keys::Topic.no_effect_warnings(self.changes.iter().map(as_pair)) {
             context.warn(warning);
         }
@@ -73,6 +84,7 @@ impl BulkAlter<'_> {
                     );
                 }
             }
+            outcomes.add_records(loss.records_of(name));
         }
         if !is_applied && !self.validate_only {
             outcomes.note(note);

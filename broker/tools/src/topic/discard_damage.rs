@@ -18,6 +18,7 @@ use crate::{
     damage::{self, Damage, State},
     output::{Output, ignore_broken_pipe},
     printable::printable,
+    record_count::RecordCount,
 };
 
 const EXAMPLES: &str = "\
@@ -53,6 +54,7 @@ struct Discarded {
     topic: String,
     executed: bool,
     damage: Vec<Damage>,
+    records: RecordCount,
 }
 
 impl DiscardDamage {
@@ -84,13 +86,35 @@ impl DiscardDamage {
                 sleep(POLL_INTERVAL).await;
             }
         }
-        let discarded = Discarded { topic: name.to_string(), executed: self.execute, damage };
+
+        let records = count(&damage);
+        let discarded =
+            Discarded { topic: name.to_string(), executed: self.execute, damage, records };
         ignore_broken_pipe(self.output.print_text(
             &mut *context.output,
             &discarded,
             Discarded::text,
         ))
     }
+}
+
+/// The number of offsets in the ranges. It is an upper bound, because replicas may complete each
+/// other's ranges.
+fn count(damage: &[Damage]) -> RecordCount {
+    let mut ranges: Vec<_> = damage.iter().collect();
+    ranges.sort_by_key(|range| (range.partition, range.start_offset));
+
+    // Several replicas may lack the same offsets, which count once.
+    let mut total = RecordCount::default();
+    for of_partition in ranges.chunk_by(|a, b| a.partition == b.partition) {
+        let mut counted_to = 0;
+        for range in of_partition {
+            let start = range.start_offset.max(counted_to);
+            total += RecordCount::exact(range.end_offset.saturating_sub(start));
+            counted_to = counted_to.max(range.end_offset);
+        }
+    }
+    total.at_most()
 }
 
 fn overlaps(a: &Damage, b: &Damage) -> bool {
@@ -139,6 +163,30 @@ impl Discarded {
             }
         };
         let transactions = "A transaction whose marker may be in such a range is aborted, also its intact records.";
-        format!("{}\n{conclusion}\n{transactions}\n", damage::table(&self.damage))
+        let (table, records) = (damage::table(&self.damage), self.records);
+        format!("{table}\nThe ranges hold {records}.\n{conclusion}\n{transactions}\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn offsets_that_several_replicas_lack_count_once() {
+        let range = |partition, broker, start_offset, end_offset| Damage {
+            topic: "t".to_owned(),
+            topic_id: TopicId::ZERO,
+            partition,
+            broker,
+            start_offset,
+            end_offset,
+            state: State::NoCopy,
+        };
+        let damage =
+            [range(0, 1, 10, 20), range(1, 1, 0, 3), range(0, 2, 15, 25), range(0, 3, 11, 12)];
+        assert_eq!(count(&damage).to_string(), "up to 18 records");
     }
 }

@@ -44,6 +44,14 @@ impl Commands {
         self.for_topic("alter", &[format!("--config min.insync.replicas={count}")])
     }
 
+    pub(super) fn abort_transaction(&self, partition: i32, start_offset: i64) -> String {
+        format!(
+            "ottla txn abort {} --partition {partition} --start-offset {start_offset} {}",
+            flag("--topic", &self.topic),
+            self.connection_flags()
+        )
+    }
+
     pub(super) fn cluster_status(&self) -> String {
         format!("ottla cluster status {}", self.connection_flags())
     }

@@ -18,6 +18,8 @@ pub(in crate::topic) struct Facts {
     /// A replica's broker is missing here if it is not registered.
     pub(super) brokers: BTreeMap<BrokerId, Broker>,
     pub(in crate::topic) partitions: BTreeMap<PartitionIndex, Partition>,
+    /// The start offsets of the hanging transactions, for the partitions that have any.
+    pub(super) hanging: BTreeMap<PartitionIndex, Vec<i64>>,
     /// The limits of these facts, for the reader.
     pub(in crate::topic) notes: Vec<String>,
 }

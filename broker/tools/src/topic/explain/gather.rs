@@ -4,7 +4,11 @@
 //! reading all brokers at once, and the follow-up requests. A broker that does not respond
 //! therefore costs one step, whatever the number of brokers and partitions.
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    time::Duration,
+};
 
 use client::{Admin, ConfigResource, Endpoint};
 use controller::{blocking, events::ClusterEventsRequest, join::join_all};
@@ -14,7 +18,7 @@ use metadata::{
     record::{FenceReason, LeaderRecoveryState},
 };
 use protocol::{
-    BrokerId, ErrorCode, PartitionIndex, TopicName,
+    BrokerId, ErrorCode, PartitionIndex, TopicName, TopicPartition,
     api::{
         describe_cluster::DescribeClusterRequest,
         describe_topic_partitions::{
@@ -113,7 +117,8 @@ pub(in crate::topic) async fn gather(
     let follow_ups = probes.iter_mut().map(|(_, probe)| {
         timeout(step, follow_up(probe, is_any_behind.then_some(step / 4), &offline))
     });
-    let (_, found) = join(join_all(follow_ups), from_dirs).await;
+    let hanging = Box::pin(add_hanging_transactions(&mut facts, &admin, name, step));
+    let (_, (found, ())) = join(join_all(follow_ups), join(from_dirs, hanging)).await;
     for (id, probe) in probes {
         add_follow_up(&mut facts, id, probe);
     }
@@ -131,6 +136,46 @@ pub(in crate::topic) async fn gather(
     }
     note_reassignments(&mut facts);
     Ok((facts, admin))
+}
+
+/// Searches the partitions whose leader has responded, and notes if that search is incomplete.
+async fn add_hanging_transactions(
+    facts: &mut Facts,
+    admin: &Admin,
+    name: &TopicName,
+    limit: Duration,
+) {
+    let mut partitions = BTreeSet::new();
+    for (index, partition) in &facts.partitions {
+        let leader = partition.state.leader.and_then(|id| partition.replicas.get(&id));
+        let is_serving = leader.is_some_and(|leader| {
+            leader.log.is_some() && !leader.remote_log.as_ref().is_some_and(|log| log.is_waiting)
+        });
+        if is_serving {
+            partitions.insert(TopicPartition { topic: name.clone(), partition: *index });
+        }
+    }
+    if partitions.is_empty() {
+        return;
+    }
+
+    let failure = match timeout(limit, admin.find_hanging_transactions(&partitions)).await {
+        Ok(Ok(search)) => {
+            for open in search.hanging {
+                facts
+                    .hanging
+                    .entry(open.partition.partition)
+                    .or_default()
+                    .push(open.first_offset.0);
+            }
+            search.unchecked.into_values().next().map(|error| error.to_string())
+        }
+        Ok(Err(client::Error::UnsupportedVersion { .. })) => None,
+        Ok(Err(error)) => Some(error.to_string()),
+        Err(_elapsed) => Some("a leader or a coordinator did not respond".to_owned()),
+    };
+    let note = |cause| format!("The search for hanging transactions is incomplete: {cause}.");
+    facts.notes.extend(failure.map(note));
 }
 
 async fn from_metadata(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::BrokerId;
+use protocol::{BrokerId, PartitionIndex};
 use serde::Serialize;
 
 use super::{
@@ -76,10 +76,16 @@ pub(super) fn remedies(
             command: None,
         });
     }
-    // The other commands need a controller.
+    // Only the abort of a transaction needs no controller.
     match problem.condition {
+        Condition::HangingTransaction => {
+            remedies.extend(abort_transactions(facts, commands, problem, shown));
+        }
         _ if !facts.has_controller => {}
-        Condition::Offline => remedies.extend(unclean_election(commands, problem, shown)),
+        Condition::Offline => {
+            remedies.extend(new_replica(problem));
+            remedies.extend(unclean_election(commands, problem, shown));
+        }
         Condition::Unreadable => remedies.extend(discard_damage(commands, problem)),
         Condition::UnderMinIsr => remedies.extend(lower_min_isr(facts, commands, problem)),
         _ => {}
@@ -195,29 +201,68 @@ fn log_comparison(causes: &[Cause]) -> Remedy {
         AwaitingElection, Damaged, NoCopy, NotEligible, NotRegistered, UncleanShutdown,
     };
     let is_awaited = |cause: &&Cause| {
-        !matches!(
-            cause.cause,
-            UncleanShutdown | NotEligible | AwaitingElection | Damaged | NoCopy | NotRegistered
-        )
+        !matches!(cause.cause, UncleanShutdown | NotEligible | AwaitingElection | Damaged | NoCopy)
     };
     let awaited: Vec<_> = causes.iter().filter(is_awaited).map(|it| it.broker).collect();
     let mut text =
         "No replica is known to be complete, so the controller compares their logs and elects the \
          most complete one."
             .to_owned();
-    if !awaited.is_empty() {
-        let noun = if awaited.len() == 1 { "broker" } else { "brokers" };
-        text +=
-            &format!(" It waits for {noun} {}, which may have more records.", ids_cell(&awaited));
-        if let Some(last) = causes.iter().find(|it| it.last_known_leader) {
-            text += &format!(
-                " While the last known leader, broker {}, is up, it stops waiting after \
-                 ottla.unclean.recovery.timeout.ms. An unclean election stops the wait at once.",
-                last.broker
-            );
+    if awaited.is_empty() {
+        return safe(text);
+    }
+
+    let noun = if awaited.len() == 1 { "broker" } else { "brokers" };
+    text += &format!(" It waits for {noun} {}, which may have more records.", ids_cell(&awaited));
+
+    if let Some(last) = causes.iter().find(|it| it.last_known_leader && it.cause != NotRegistered) {
+        text += &format!(
+            " While the last known leader, broker {}, is up, it stops waiting for a broker that \
+             has been down for ottla.unclean.recovery.timeout.ms.",
+            last.broker
+        );
+    }
+    if causes.iter().any(|it| it.cause == NotRegistered) {
+        text += " The wait for an unregistered broker that had all committed records has no limit.";
+    }
+    text += " An unclean election stops the wait at once.";
+    safe(text)
+}
+
+/// The way out for a partition whose brokers are all unregistered: an election needs a candidate.
+fn new_replica(problem: &Problem) -> Option<Remedy> {
+    let are_all_gone = problem.causes.iter().all(|it| it.cause == CauseKind::NotRegistered);
+    are_all_gone.then(|| Remedy {
+        risk: Risk::LosesRecords,
+        description: "Only if those brokers cannot return: give each partition a replica on a \
+                      running broker with `ottla topic reassign`, and hold an unclean election. The \
+                      partition starts again without its records."
+            .to_owned(),
+        command: None,
+    })
+}
+
+/// One remedy for each hanging transaction of the first `shown` partitions.
+fn abort_transactions(
+    facts: &Facts,
+    commands: &Commands,
+    problem: &Problem,
+    shown: usize,
+) -> Vec<Remedy> {
+    let mut remedies = Vec::new();
+    for partition in problem.partitions.iter().take(shown).map(|report| report.partition) {
+        for &start_offset in facts.hanging.get(&PartitionIndex(partition)).into_iter().flatten() {
+            remedies.push(Remedy {
+                risk: Risk::LosesRecords,
+                description: format!(
+                    "Abort the transaction that starts at offset {start_offset} of partition \
+                     {partition}. Consumers with read_committed then skip its records."
+                ),
+                command: Some(commands.abort_transaction(partition, start_offset)),
+            });
         }
     }
-    safe(text)
+    remedies
 }
 
 fn discard_damage(commands: &Commands, problem: &Problem) -> Option<Remedy> {

@@ -41,6 +41,8 @@ pub(super) enum Condition {
     UnderMinIsr,
     /// An ISR member is unreachable, and no controller is active to remove it.
     IsrUnavailable,
+    /// A transaction is open, and no coordinator will end it.
+    HangingTransaction,
     UnderReplicated,
     /// An ISR member is not keeping up.
     Lagging,
@@ -93,7 +95,9 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
             let is_behind = partition.lag(BrokerId(it.broker)).is_some_and(|lag| lag > 0);
             (it.cause, it.role) != (CauseKind::FullLogDir, Role::Isr) || is_behind
         });
-        match condition(facts, partition, &causes) {
+        let is_hanging = facts.hanging.contains_key(index);
+        let conditions = condition(facts, partition, &causes).into_iter();
+        match conditions.chain(is_hanging.then_some(Condition::HangingTransaction)).min() {
             Some(condition) => {
                 let report = partition_report(facts, *index, partition, &causes);
                 groups.entry((condition, causes)).or_default().push(report);

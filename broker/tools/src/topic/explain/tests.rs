@@ -62,6 +62,7 @@ impl Case {
             brokers: state.replicas.iter().map(|id| (*id, Broker::default())).collect(),
             partitions: [(PartitionIndex(0), Partition { state, replicas, group_offsets: vec![] })]
                 .into(),
+            hanging: Default::default(),
             notes: Vec::new(),
         })
     }
@@ -458,4 +459,33 @@ fn unreachable_isr_member_stops_writes_while_no_controller_can_remove_it() {
             problem.remedies.iter().any(|it| it.description.contains("ottla recover"));
         assert_eq!(names_recovery, !has_controller);
     }
+}
+
+#[test]
+fn hanging_transaction_is_a_problem_with_the_command_that_aborts_it() {
+    let mut case = Case::with_isr(&[1, 2, 3]);
+    case.0.hanging.insert(PartitionIndex(0), vec![42]);
+
+    let report = diagnose(&case.0, &Commands::default(), 10);
+    assert_eq!(report.healthy_partitions, 0);
+    assert_eq!(report.problems[0].condition, Condition::HangingTransaction);
+    let command = report.problems[0].remedies[0].command.as_ref().unwrap();
+    assert!(command.contains("--partition 0 --start-offset 42"), "{command}");
+}
+
+#[test]
+fn unregistered_last_leader_is_awaited_without_a_limit() {
+    let mut case = Case::offline(&[]);
+    case.0.compares_logs = true;
+    case.0.brokers.remove(&BrokerId(1));
+    let remedies = |case: &Case| {
+        format!("{:?}", diagnose(&case.0, &Commands::default(), 10).problems[0].remedies)
+    };
+
+    let advice = remedies(&case);
+    assert!(advice.contains("It waits for broker 1,") && advice.contains("no limit"), "{advice}");
+    assert!(!advice.contains("timeout.ms") && !advice.contains("reassign"), "{advice}");
+
+    case.0.brokers.clear();
+    assert!(remedies(&case).contains("ottla topic reassign"));
 }

@@ -34,6 +34,7 @@ impl Condition {
             Self::LeaderDiskFull => "leader's disk full",
             Self::UnderMinIsr => "under min ISR",
             Self::IsrUnavailable => "ISR member unavailable",
+            Self::HangingTransaction => "hanging transaction",
             Self::UnderReplicated => "under-replicated",
             Self::Lagging => "lagging",
             Self::TieringProblem => "tiering problem",
@@ -52,6 +53,10 @@ impl Condition {
             Self::IsrUnavailable => {
                 "Writes with acks=all time out, and other new records are not committed, until the \
                  member returns or a controller removes it from the ISR."
+            }
+            Self::HangingTransaction => {
+                "A transaction is open, and no coordinator will end it. Consumers with \
+                 read_committed stop at its first record, and so do retention and compaction."
             }
             Self::UnderReplicated => "Writes and reads work, with fewer copies.",
             Self::Lagging => "Writes with acks=all wait for an ISR member until it leaves the ISR.",
@@ -113,7 +118,9 @@ fn write_problem(text: &mut String, problem: &Problem, limit: usize) {
     let name = condition.name().to_uppercase();
     _ = writeln!(text, "\n{name}: {noun} {}", list.abbreviated(RANGES_LISTED_MAX));
     wrap(text, "  ", condition.effect());
-    text.push_str("\n  Why:\n");
+    if !causes.is_empty() {
+        text.push_str("\n  Why:\n");
+    }
     for cause in causes {
         wrap(text, "  - ", &cause_line(cause));
     }
