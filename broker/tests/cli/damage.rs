@@ -62,7 +62,8 @@ fn scrub_finds_damage_and_only_records_without_a_copy_need_an_operator() {
         cluster.run("consume orders --from-beginning --max-messages 2", ""),
         "first\nsecond\n"
     );
-    assert!(cluster.run("topic discard-damage orders", "").contains("Nothing was changed"));
+    let dry_run = cluster.run("topic discard-damage orders", "");
+    assert!(dry_run.contains("up to 1 record.\nNothing was changed"), "{dry_run}");
 
     let explanation = cluster.run("topic explain orders", "");
     assert!(explanation.contains("UNREADABLE RECORDS"), "{explanation}");

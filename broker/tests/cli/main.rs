@@ -30,6 +30,7 @@ mod help;
 mod import;
 mod log_dirs;
 mod logging;
+mod losses;
 mod man_pages;
 mod metadata_tree;
 mod metrics;

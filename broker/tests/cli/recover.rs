@@ -70,7 +70,15 @@ fn backup_is_restored_and_a_later_topic_is_adopted() {
     };
     assert!((0..1000).any(|_| is_reported()), "{}", node.log());
     expect(&format!("topic create later {at}"), 1, "Adopt or discard");
-    expect(&format!("cluster recovery adopt later {at}"), 0, "suspended");
+    expect(
+        &format!("cluster recovery discard later --dry-run {at}"),
+        0,
+        "would lose up to 1 record",
+    );
+    expect(&format!("cluster recovery discard other --dry-run {at}"), 3, "no broker has reported");
+    let (code, adopted) = run(&format!("cluster recovery adopt later {at}"));
+    assert!(code == 0 && adopted.contains("suspended"), "{adopted}");
+    assert!(!adopted.contains("not a replica"), "{adopted}");
     expect(&format!("cluster recovery finish {at}"), 0, "finished");
     expect(&format!("consume later --from-beginning --exit {at}"), 0, "kept\n");
     expect(&format!("topic describe earlier {at}"), 0, "earlier");

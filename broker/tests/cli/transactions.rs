@@ -124,10 +124,15 @@ fn hanging_transaction_is_found_and_aborted() {
         .run(READ_COMMITTED)
         .run("cluster status --check")
         .run("txn find-hanging")
-        .run("txn find-hanging orders -o json")
-        .run("txn abort --topic orders --partition 0 --start-offset 0")
-        .run("txn find-hanging")
-        .run(READ_COMMITTED);
+        .run("txn find-hanging orders -o json");
+
+    let explained = session.output("topic explain orders --check --timeout 60", "");
+    let advice = "txn abort --topic orders --partition 0 --start-offset 0";
+    assert_eq!(explained.status.code(), Some(1), "{explained:?}");
+    assert!(String::from_utf8_lossy(&explained.stdout).contains(advice), "{explained:?}");
+
+    session.run(advice).run("txn find-hanging").run(READ_COMMITTED);
+    assert!(session.output("topic explain orders --check", "").status.success());
     assert_golden!(session, "hanging_transaction_is_found_and_aborted");
 }
 

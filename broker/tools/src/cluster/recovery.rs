@@ -171,8 +171,8 @@ impl Recovery {
         let (response, loss) = connect.within(step).await?;
 
         if let Some(Loss { records, place }) = &loss {
-            let verb = if is_dry_run { "would give up" } else { "gives up" };
-            context.warn(format!("this {verb} {records} {place}"));
+            let verb = if is_dry_run { "would lose" } else { "loses" };
+            context.warn(format!("the cluster {verb} {records} {place}"));
         }
         if is_dry_run {
             context.note("this is a dry run; nothing was changed");

@@ -262,13 +262,15 @@ async fn find_affected(
     let names = Vec::from_iter(topics.iter().map(|topic| topic.name.clone()));
     let mut described = describe_topics(&admin, &names).await?;
 
+    let change = Change { scope, changes, now: SystemClock.now() };
     let mut calls = Vec::new();
-    for broker in cluster.brokers() {
-        calls.push(describe_defaults(requests, broker.id));
+    if change.needs_defaults() {
+        for broker in cluster.brokers() {
+            calls.push(describe_defaults(requests, broker.id));
+        }
     }
     let defaults: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
 
-    let change = Change { scope, changes, now: SystemClock.now() };
     let mut affected = Affected::new();
     for topic in topics {
         // A topic may have been deleted meanwhile, or be hidden from this user.

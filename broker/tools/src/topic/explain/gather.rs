@@ -149,7 +149,7 @@ async fn add_hanging_transactions(
     for (index, partition) in &facts.partitions {
         let leader = partition.state.leader.and_then(|id| partition.replicas.get(&id));
         let is_serving = leader.is_some_and(|leader| {
-            leader.log.is_some() && !leader.remote_log.as_ref().is_some_and(|log| log.is_waiting)
+            leader.log.is_some() && leader.remote_log.as_ref().is_none_or(|log| !log.is_waiting)
         });
         if is_serving {
             partitions.insert(TopicPartition { topic: name.clone(), partition: *index });
