@@ -98,9 +98,9 @@ metadata::config_keys! {
     /// The duration of a small synced write, in milliseconds, below which a log directory never
     /// counts as slow.
     "ottla.slow.disk.latency.min.ms": Int = "10", at_least(1), cluster_wide;
-    /// How long an election without a complete replica waits for one that may have more records, in
-    /// milliseconds, once the last known leader is back. The most complete log so far then wins, and
-    /// records may be lost.
+    /// How long an election without a complete replica waits for a broker that is down and may have
+    /// more records, in milliseconds, once the last known leader is back. The most complete log so far
+    /// then wins, and records may be lost.
     "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
     /// How long a broker keeps the records that it has set aside before a truncation, in milliseconds. Beyond
     /// a tenth of the volume, the oldest go sooner. -1 keeps them all. Needs `metadata.version` 6.
