@@ -1,8 +1,10 @@
 //! The records that a change of the configuration gives up: by a lower retention, by compaction, by
-//! the end of tiering, or by unclean elections.
+//! the end of tiering, by unclean elections, or by a shorter stay in the trash.
 //!
 //! A partition's leader applies its retention. So each partition's configuration is resolved with the
 //! defaults of its leader, before and after the change, by the rules that the brokers use.
+
+mod trash;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -18,7 +20,7 @@ use protocol::{
     BrokerId, Timestamp, TopicName,
     api::describe_configs::{
         self as wire, DescribeConfigsRequest, DescribeConfigsResource,
-        DescribeConfigsResourceResult,
+        DescribeConfigsResourceResult, DescribeConfigsSynonym,
     },
 };
 use tokio::time::timeout;
@@ -69,6 +71,8 @@ enum Cause {
 pub(crate) struct ConfigLoss {
     /// Only the topics that may lose records.
     by_topic: BTreeMap<TopicName, TopicLoss>,
+    /// The records of deleted topics that leave the trash.
+    in_trash: RecordCount,
     /// Why nothing could be counted.
     failure: Option<String>,
 }
@@ -114,7 +118,14 @@ impl ConfigLoss {
             },
             _ => return Self::default(),
         };
-        Box::pin(Self::count(cluster, scope, changes, limit)).await
+
+        let mut loss = Box::pin(Self::count(cluster, scope, changes, limit)).await;
+        if let Some(change) = changes.iter().find(|change| change.key == trash::RETENTION_KEY) {
+            let requests = BestEffort::new(cluster.clone(), limit / 2);
+            let now = SystemClock.now();
+            loss.in_trash = Box::pin(trash::count(cluster, &requests, change, now)).await;
+        }
+        loss
     }
 
     async fn count(
@@ -186,6 +197,11 @@ impl ConfigLoss {
             let total: RecordCount = self.by_topic.values().map(|loss| loss.records).sum();
             let topics = counted(self.by_topic.len(), "topic");
             context.warn(format!("in all, the cluster {verb} {total} of {topics}"));
+        }
+
+        if !self.in_trash.is_zero() {
+            let records = self.in_trash;
+            context.warn(format!("the trash {verb} {records} of topics that were deleted earlier"));
         }
     }
 }
@@ -302,23 +318,33 @@ impl Sources {
     }
 }
 
-/// A broker's sources; `None` if it does not respond, or if this user may not describe it.
-async fn describe_defaults(requests: &BestEffort, id: BrokerId) -> Option<(BrokerId, Sources)> {
+/// The value of these keys at each source of a broker; `None` if it does not respond, or if this user
+/// may not describe it.
+async fn describe_broker_keys(
+    requests: &BestEffort,
+    id: BrokerId,
+    keys: Vec<String>,
+) -> Option<Vec<DescribeConfigsSynonym>> {
     let resource = DescribeConfigsResource {
         resource_type: wire::RESOURCE_BROKER,
         resource_name: id.to_string(),
-        configuration_keys: Some(broker_keys().map(str::to_owned).collect()),
+        configuration_keys: Some(keys),
     };
     let request = DescribeConfigsRequest {
         resources: vec![resource],
         include_synonyms: true,
         include_documentation: false,
     };
+
     let mut response = requests.call_briefly(id, &request).await?;
     let result = response.results.pop().filter(|result| result.error_code.is_none())?;
+    Some(result.configs.into_iter().flat_map(|config| config.synonyms).collect())
+}
 
+async fn describe_defaults(requests: &BestEffort, id: BrokerId) -> Option<(BrokerId, Sources)> {
+    let keys = broker_keys().map(str::to_owned).collect();
     let mut sources = Sources::default();
-    for synonym in result.configs.into_iter().flat_map(|config| config.synonyms) {
+    for synonym in describe_broker_keys(requests, id, keys).await? {
         let layer = match synonym.source {
             wire::SOURCE_DYNAMIC_BROKER => &mut sources.dynamic_broker,
             wire::SOURCE_DYNAMIC_DEFAULT_BROKER => &mut sources.dynamic_cluster,

@@ -1,0 +1,101 @@
+//! The records of deleted topics that a shorter stay in the trash gives up.
+
+use std::collections::BTreeMap;
+
+use client::{
+    Cluster,
+    admin::{ConfigChange, Operation},
+};
+use controller::join::join_all;
+use protocol::{
+    BrokerId, Timestamp,
+    api::{
+        describe_configs::{SOURCE_DEFAULT, SOURCE_STATIC_BROKER},
+        describe_trash::{DELETED_TOPIC, DescribeTrashRequest, TrashEntryDescription},
+    },
+};
+
+use super::describe_broker_keys;
+use crate::{best_effort::BestEffort, record_count::RecordCount};
+
+/// The broker key for how long a deleted topic stays in the trash.
+pub(super) const RETENTION_KEY: &str = "ottla.deleted.topic.retention.ms";
+
+/// Counts the records that `change` to [`RETENTION_KEY`] erases, on the brokers that respond.
+pub(super) async fn count(
+    cluster: &Cluster,
+    requests: &BestEffort,
+    change: &ConfigChange,
+    now: Timestamp,
+) -> RecordCount {
+    let brokers: Vec<_> = cluster.brokers().into_iter().map(|broker| broker.id).collect();
+    let value = match (&change.operation, brokers.first()) {
+        (Operation::Set(value), _) => Some(value.clone()),
+        (_, Some(id)) => value_without_override(requests, *id).await,
+        (_, None) => None,
+    };
+    let retention_ms = value.and_then(|text| text.trim().parse::<i64>().ok());
+    let Some(retention_ms) = retention_ms.filter(|ms| *ms >= 0) else {
+        return RecordCount::default();
+    };
+
+    let request = DescribeTrashRequest { topic_ids: None };
+    let mut calls = Vec::new();
+    for id in brokers {
+        calls.push(requests.call_briefly(id, &request));
+    }
+    let responses = join_all(calls).await.into_iter().flatten();
+
+    let directories = responses.flat_map(|response| response.directories);
+    let entries = directories.flat_map(|directory| directory.entries);
+    count_deleted_by(entries, Timestamp(now.0.saturating_sub(retention_ms)))
+}
+
+async fn value_without_override(requests: &BestEffort, id: BrokerId) -> Option<String> {
+    let synonyms = describe_broker_keys(requests, id, vec![RETENTION_KEY.to_owned()]).await?;
+    let mut synonyms = synonyms.into_iter();
+    synonyms.find(|synonym| matches!(synonym.source, SOURCE_STATIC_BROKER | SOURCE_DEFAULT))?.value
+}
+
+/// The records of the topics that were deleted by `time`. Each partition counts with its longest copy.
+fn count_deleted_by(
+    entries: impl IntoIterator<Item = TrashEntryDescription>,
+    time: Timestamp,
+) -> RecordCount {
+    let mut longest = BTreeMap::new();
+    for entry in entries {
+        if entry.class == DELETED_TOPIC && entry.trashed_at <= time {
+            let records = entry.log_end_offset.0.saturating_sub(entry.first_offset.0.max(0));
+            let known = longest.entry((entry.topic_id, entry.partition_index)).or_insert(records);
+            *known = records.max(*known);
+        }
+    }
+    longest.into_values().map(RecordCount::exact).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::{Offset, PartitionIndex, api::describe_trash::POSSIBLE_LAST_COPY};
+
+    use super::*;
+
+    #[test]
+    fn each_partition_of_an_old_deletion_counts_once() {
+        let entry = |partition, end, trashed_at| TrashEntryDescription {
+            class: DELETED_TOPIC,
+            partition_index: PartitionIndex(partition),
+            first_offset: Offset(10),
+            log_end_offset: Offset(end),
+            trashed_at: Timestamp(trashed_at),
+            ..Default::default()
+        };
+        let entries = [
+            entry(0, 30, 1),
+            entry(0, 25, 2),
+            entry(1, 15, 2),
+            entry(2, 99, 3),
+            TrashEntryDescription { class: POSSIBLE_LAST_COPY, ..entry(3, 99, 1) },
+        ];
+        assert_eq!(count_deleted_by(entries, Timestamp(2)), RecordCount::exact(25));
+    }
+}
