@@ -31,6 +31,7 @@ use serde::Serialize;
 pub use self::backup::read_backup;
 pub(crate) use self::{
     balancing::Rate,
+    current::describe_cluster,
     events::fetch_events,
     forget_store::manage_remote_logs,
     source::{MetadataSource, describe_metadata},

@@ -7,15 +7,17 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::{
     Context, Error, acl, cluster, config, consume, group, mirror, perf, probe, produce, profile,
-    quota, schema, token, topic, txn, user, verify,
+    quota, schema, token, topic, trash, txn, user, verify,
 };
 
 /// A parsed client command.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum Command {
-    /// Create, list, describe, alter and delete topics.
+    /// Create, list, describe, alter, delete and undelete topics.
     Topic(topic::Topic),
+    /// List, purge and restore deleted topics and other logs that have left service.
+    Trash(trash::Trash),
     /// Send lines of input, or whole files, as records.
     Produce(produce::Produce),
     /// Print new records, or a range of records.
@@ -62,6 +64,7 @@ impl Command {
     async fn dispatch(self, context: Context) -> Result<(), Error> {
         match self {
             Self::Topic(topic) => cancel_on_stop(context, |context| topic.run(context)).await,
+            Self::Trash(trash) => cancel_on_stop(context, |context| trash.run(context)).await,
             Self::Group(group) => cancel_on_stop(context, |context| group.run(context)).await,
             Self::Schema(schema) => cancel_on_stop(context, |context| schema.run(context)).await,
             Self::Txn(txn) => cancel_on_stop(context, |context| txn.run(context)).await,

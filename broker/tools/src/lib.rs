@@ -42,6 +42,7 @@ mod timeout;
 mod token;
 mod topic;
 mod topic_pattern;
+mod trash;
 mod txn;
 mod units;
 mod user;

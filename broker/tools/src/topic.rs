@@ -1,4 +1,5 @@
-//! `ottla topic`: creates, lists, describes, alters and deletes topics, and repairs their partitions.
+//! `ottla topic`: creates, lists, describes, alters, deletes and undeletes topics, and repairs their
+//! partitions.
 
 mod alter;
 pub(crate) mod bulk_alter;
@@ -13,6 +14,7 @@ mod list;
 pub(crate) mod partition_list;
 mod reassign;
 mod tiering;
+mod undelete;
 
 use clap::{Args, Subcommand};
 
@@ -36,6 +38,8 @@ enum Action {
     Alter(alter::Alter),
     /// Delete topics and all their records.
     Delete(delete::Delete),
+    /// Bring a deleted topic back from the trash.
+    Undelete(undelete::Undelete),
     /// Delete the records before an offset or a time, or all of them.
     DeleteRecords(delete_records::DeleteRecords),
     /// Say why partitions are offline, under min ISR or lagging, and how to repair them.
@@ -56,6 +60,7 @@ impl Topic {
             Action::Describe(describe) => describe.connect.clone(),
             Action::Alter(alter) => alter.connect.clone(),
             Action::Delete(delete) => delete.connect.clone(),
+            Action::Undelete(undelete) => undelete.connect.clone(),
             Action::DeleteRecords(delete) => delete.connect.clone(),
             Action::Explain(explain) => explain.connect.clone(),
             Action::Elect(elect) => elect.connect.clone(),
@@ -65,15 +70,16 @@ impl Topic {
         if !matches!(self.action, Action::List(_) | Action::Describe(_) | Action::Explain(_)) {
             connect.announce(&mut context);
         }
-        // `reassign --wait` may outlast the default limit, and bounds its own steps.
-        let bounds_itself = matches!(self.action, Action::Reassign(_));
+        // `reassign --wait` and `undelete` may outlast the default limit, and bound their own steps.
+        let bounds_itself = matches!(self.action, Action::Reassign(_) | Action::Undelete(_));
         let command = async {
             match self.action {
                 Action::Create(create) => create.run(context).await,
                 Action::List(list) => list.run(context).await,
                 Action::Describe(describe) => Box::pin(describe.run(context)).await,
                 Action::Alter(alter) => Box::pin(alter.run(context)).await,
-                Action::Delete(delete) => delete.run(context).await,
+                Action::Delete(delete) => Box::pin(delete.run(context)).await,
+                Action::Undelete(undelete) => Box::pin(undelete.run(context)).await,
                 Action::DeleteRecords(delete) => Box::pin(delete.run(context)).await,
                 Action::Explain(explain) => Box::pin(explain.run(context)).await,
                 Action::Elect(elect) => Box::pin(elect.run(context)).await,

@@ -97,7 +97,7 @@ impl Current {
 }
 
 /// All registered brokers, fenced ones included.
-pub(super) async fn describe_cluster(
+pub(crate) async fn describe_cluster(
     cluster: &Cluster,
     catch_up: bool,
 ) -> Result<DescribeClusterResponse, client::Error> {

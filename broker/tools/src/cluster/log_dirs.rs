@@ -1,4 +1,5 @@
-//! `ottla cluster log-dirs`: the brokers' log directories, and the replicas that move between them.
+//! `ottla cluster log-dirs`: the brokers' log directories, their trash, and the replicas that move
+//! between them.
 
 mod move_replicas;
 mod view;
@@ -13,6 +14,7 @@ use crate::{
     Context, Error,
     connect::Connect,
     output::{Output, ignore_broken_pipe},
+    trash::survey::Survey,
 };
 
 const EXAMPLES: &str = "\
@@ -58,16 +60,21 @@ impl LogDirs {
             Some(id) => vec![live_broker(&cluster, id)?],
             None => cluster.brokers().iter().map(|broker| broker.id).collect(),
         };
-        let admin = Admin::new(cluster);
+        let admin = Admin::new(cluster.clone());
         let described = join_all(ids.iter().map(|id| admin.describe_log_dirs(*id, None))).await;
+        // Apache Kafka and older brokers have no trash to describe.
+        let trash = Survey::fetch(&cluster, None, self.connect.timeout.limit() / 4).await;
+        let mut trash = trash.unwrap_or_default();
+        trash.restrict_to(self.broker);
+
         let (mut brokers, mut failures) = (Vec::new(), Vec::new());
         for (id, result) in ids.into_iter().zip(described) {
             match result {
-                Ok(dirs) => brokers.push(BrokerDirs::of(id, dirs)),
+                Ok(dirs) => brokers.push(BrokerDirs::of(id, dirs).with_trash(&trash.entries)),
                 Err(error) => failures.push(Error::Cluster(format!("broker {id}: {error}"))),
             }
         }
-        let text = |brokers: &[BrokerDirs]| view::text(brokers, self.replicas);
+        let text = |brokers: &[BrokerDirs]| view::text(brokers, &trash.entries, self.replicas);
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &brokers[..], text))?;
         context.report_failures(failures)
     }

@@ -18,7 +18,7 @@ use std::{
 use clap::Args;
 use client::{Admin, Cluster};
 use controller::join::join_all;
-use futures_util::future::{join, join5};
+use futures_util::future::{join3, join5};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
@@ -37,6 +37,10 @@ use super::{
         mirror,
         output::{Output, Table, ignore_broken_pipe, optional_cell},
         reassignments::Reassignments,
+        trash::{
+            summary::{self, TrashSummary},
+            survey::Survey,
+        },
         txn::find_hanging::Hanging,
     },
     FeatureView, api_versions,
@@ -94,6 +98,9 @@ struct StatusView {
     /// The ranges that replicas have lost. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     damage: Vec<Damage>,
+    /// What the responding brokers have in the trash, the largest first. Left out if they have nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    trash: Vec<TrashSummary>,
     /// `None` if the search failed, or the brokers do not support it.
     hanging_transactions: Option<Vec<Hanging>>,
     /// No broker reaches an active controller, so brokers and partitions are as last known.
@@ -216,9 +223,10 @@ impl Status {
             if stale { None } else { BalancerView::fetch(&cluster, limit).await }
         });
         let damage = Box::pin(timeout(limit, damage::list(&cluster, None)));
-        let (probes, min_isr_by_topic, hanging, versions, (balancer, damage)) =
-            join5(join_all(probes), min_isr_by_topic, hanging, versions, join(balancer, damage))
-                .await;
+        let trash = Box::pin(Survey::of(&cluster, &described.brokers, None, limit));
+        let extensions = join3(balancer, damage, trash);
+        let (probes, min_isr_by_topic, hanging, versions, (balancer, damage, trash)) =
+            join5(join_all(probes), min_isr_by_topic, hanging, versions, extensions).await;
         let hanging_transactions = hanging.unwrap_or_else(|cause| {
             context.warn(format!("the search for hanging transactions failed: {cause}"));
             None
@@ -239,6 +247,7 @@ impl Status {
             worst: health.worst(self.limit),
             // Apache Kafka does not describe its metadata.
             damage: damage.ok().and_then(Result::ok).unwrap_or_default(),
+            trash: summary::summarize(&trash.unwrap_or_default().entries),
             hanging_transactions,
             stale,
             problems: Vec::new(),
@@ -457,6 +466,9 @@ impl StatusView {
         }
         if let more @ 1.. = self.damage.len().saturating_sub(limit) {
             text.push_str(&format!("and {more} more: raise --limit to see them\n"));
+        }
+        if !self.trash.is_empty() {
+            text.push_str(&format!("\n{}", summary::text(&self.trash, limit)));
         }
         if !self.problems.is_empty() {
             text.push('\n');

@@ -1,12 +1,29 @@
 //! `ottla topic delete`.
 
-use clap::Args;
-use client::Admin;
-use protocol::ErrorCode;
+mod undo;
 
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use clap::Args;
+use client::{Admin, Cluster, metadata_cache::Topic};
+use protocol::{ErrorCode, TopicName, api::purge_trash::PurgeTrashRequest};
+use tokio::time::timeout;
+
+use self::undo::Undo;
 use crate::{
-    Context, Error, advice::explain_unknown_topic, connect::Connect, outcomes::Outcomes,
-    output::Output, topic_pattern::TopicSelection,
+    Context, Error,
+    advice::explain_unknown_topic,
+    best_effort::BestEffort,
+    connect::Connect,
+    outcomes::Outcomes,
+    output::Output,
+    record_count::{RecordCount, RecordCounts, count_all},
+    topic_pattern::TopicSelection,
+    trash::{
+        Support,
+        purge::{erase_entries, purge_topics},
+        survey::Survey,
+    },
 };
 
 const EXAMPLES: &str = "\
@@ -14,7 +31,12 @@ Examples:
   ottla topic delete orders
   ottla topic delete orders returns --if-exists
   ottla topic delete --pattern 'test-.*'             dry run
-  ottla topic delete --pattern 'test-.*' --execute   delete";
+  ottla topic delete --pattern 'test-.*' --execute   delete
+  ottla topic delete orders --purge                  erase at once
+
+A deleted topic stays in the trash, by default for a day. `ottla topic undelete` brings it back.";
+
+const UNDO_UNKNOWN: &str = "it is unknown whether this can be undone: see `ottla trash list`, with Describe on the cluster";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -27,6 +49,9 @@ pub(super) struct Delete {
     /// Skip topics that do not exist, and accept a pattern without a match.
     #[arg(long)]
     if_exists: bool,
+    /// Erase the records at once, instead of keeping them in the trash. Needs Alter on the cluster.
+    #[arg(long)]
+    purge: bool,
     #[command(flatten)]
     pub(super) connect: Connect,
     #[command(flatten)]
@@ -34,8 +59,9 @@ pub(super) struct Delete {
 }
 
 impl Delete {
-    pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let admin = Admin::new(self.connect.cluster(false).await?);
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        let cluster = self.connect.cluster(false).await?;
+        let admin = Admin::new(cluster.clone());
         let mut outcomes = Outcomes::new("topic");
         let names = match self.topics.names(&admin).await {
             Err(Error::Advised { error, .. })
@@ -46,28 +72,150 @@ impl Delete {
             }
             names => names?,
         };
-        if self.topics.pattern.is_given() && !self.execute {
+        let Some(first) = names.first() else { return outcomes.finish(context, &self.output) };
+
+        let support = Support::of(&cluster).await?;
+        let undo = match self.purge {
+            true => {
+                check_right_to_purge(&cluster, support).await?;
+                Undo::Impossible("--purge skips the trash".to_owned())
+            }
+            false => Undo::of(&cluster, support, first).await,
+        };
+
+        // An ordinary deletion destroys no records yet, and does not wait for a count.
+        let is_dry_run = self.topics.pattern.is_given() && !self.execute;
+        let (mut topics, mut counts) = (Vec::new(), RecordCounts::new());
+        let limit = self.connect.timeout.limit() / 3;
+        if is_dry_run || matches!(undo, Undo::Impossible(_)) {
+            topics.extend(admin.describe_topics(&names).await?.into_values().flatten());
+            counts = count_all(&BestEffort::new(cluster.clone(), limit), &topics).await;
+        }
+
+        if is_dry_run {
             for name in &names {
-                outcomes.success(name, format!("topic {name} would be deleted"), "planned");
+                let count = counts.get(name).copied();
+                let records = count.map(|count| format!(", with {count}")).unwrap_or_default();
+                outcomes.success(
+                    name,
+                    format!("topic {name} would be deleted{records}"),
+                    "planned",
+                );
+                outcomes.add_records(count);
+            }
+            if let Undo::Impossible(reason) = &undo {
+                context.warn(format_args!("the deletion could not be undone: {reason}"));
             }
             outcomes.note("no topics were deleted: add --execute to delete them");
             return outcomes.finish(context, &self.output);
         }
-        for (name, result) in admin.delete_topics(&names).await? {
+
+        let deleted = self.delete(&admin, &names, &counts, &mut outcomes).await?;
+        if deleted.is_empty() {
+            return outcomes.finish(context, &self.output);
+        }
+
+        match undo {
+            Undo::Possible => {
+                let report = undo::report(&mut context, &cluster, &deleted, limit / 2);
+                if !matches!(timeout(limit, Box::pin(report)).await, Ok(Ok(()))) {
+                    context.note(UNDO_UNKNOWN);
+                }
+            }
+            Undo::Unknown => context.note(UNDO_UNKNOWN),
+            Undo::Impossible(reason) => {
+                let uncounted = RecordCount::unknown(1);
+                let each =
+                    deleted.iter().map(|name| counts.get(name).copied().unwrap_or(uncounted));
+                let count: RecordCount = each.sum();
+                context.note(format_args!("this cannot be undone, and destroys {count}: {reason}"));
+            }
+        }
+
+        let mut purged = Ok(());
+        if self.purge && support != Support::Nothing {
+            let purge = purge(&mut context, &cluster, support, &deleted, &topics, limit);
+            purged = Box::pin(purge).await.map_err(|error| {
+                error.with_tip(
+                    "the topics are deleted; `ottla trash purge --topic TOPIC` erases them",
+                )
+            });
+        }
+        outcomes.finish(context, &self.output).and(purged)
+    }
+
+    /// Deletes the topics, and returns the names of those that it has deleted.
+    async fn delete(
+        &self,
+        admin: &Admin,
+        names: &[TopicName],
+        counts: &RecordCounts,
+        outcomes: &mut Outcomes,
+    ) -> Result<Vec<TopicName>, Error> {
+        let mut deleted = Vec::new();
+        for (name, result) in admin.delete_topics(names).await? {
             match result {
-                Ok(()) => outcomes.success(&name, format!("topic {name} deleted"), "deleted"),
+                Ok(()) => {
+                    outcomes.success(&name, format!("topic {name} deleted"), "deleted");
+                    outcomes.add_records(counts.get(&name).copied());
+                    deleted.push(name);
+                }
                 Err(error) if self.may_be_missing(&error) => {
                     outcomes.success(&name, format!("topic {name} does not exist"), "missing");
                 }
                 Err(error) => {
-                    outcomes.failure(&name, explain_unknown_topic(&admin, &name, error).await)
+                    outcomes.failure(&name, explain_unknown_topic(admin, &name, error).await)
                 }
             }
         }
-        outcomes.finish(context, &self.output)
+        Ok(deleted)
     }
 
     fn may_be_missing(&self, error: &client::Error) -> bool {
         self.if_exists && error.code() == Some(ErrorCode::UnknownTopicOrPartition)
     }
+}
+
+/// Fails before the deletion if the purge after it would be denied.
+async fn check_right_to_purge(cluster: &Cluster, support: Support) -> Result<(), Error> {
+    if support == Support::Nothing {
+        return Ok(());
+    }
+
+    let request = PurgeTrashRequest { entry_ids: Vec::new(), validate_only: true };
+    match cluster.any().await?.call(&request).await?.error_code {
+        ErrorCode::None => Ok(()),
+        code => Err(Error::from(client::Error::Answer {
+            subject: "--purge".into(),
+            code,
+            message: None,
+        })
+        .with_tip("nothing was deleted; --purge needs Alter on the cluster")),
+    }
+}
+
+/// Erases the topics that were just deleted, with their earlier entries, such as truncated tails.
+/// `described` has the ids that a cluster without deleted topics in its metadata cannot supply.
+async fn purge(
+    context: &mut Context,
+    cluster: &Cluster,
+    support: Support,
+    deleted: &[TopicName],
+    described: &[Arc<Topic>],
+    limit: Duration,
+) -> Result<(), Error> {
+    let names = BTreeSet::from_iter(deleted);
+    let described = described.iter().filter(|topic| names.contains(&topic.name));
+    let mut topic_ids: BTreeSet<_> = described.filter_map(|topic| topic.id).collect();
+    if support == Support::DeletedTopics {
+        let topics = undo::find_deleted(cluster, deleted).await?;
+        let in_trash: Vec<_> = topics.iter().map(|topic| topic.topic_id).collect();
+        purge_topics(cluster, &in_trash, false).await?;
+        topic_ids.extend(in_trash);
+    }
+
+    let mut survey = Survey::fetch(cluster, Some(Vec::from_iter(topic_ids)), limit).await?;
+    survey.warn_of_gaps(context);
+    let failures = erase_entries(cluster, &mut survey.entries, false).await?;
+    context.report_failures(failures)
 }

@@ -7,7 +7,14 @@ use serde::Serialize;
 use crate::{
     output::{Table, optional_cell},
     printable::printable,
+    trash::{
+        summary::{self, TrashSummary},
+        survey::Entry,
+    },
 };
+
+/// How many rows the table of the trash has.
+const TRASH_ROWS_MAX: usize = 20;
 
 #[derive(Debug, Serialize)]
 pub(super) struct BrokerDirs {
@@ -29,6 +36,8 @@ struct LogDir {
     replicas: Vec<Replica>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     set_aside: Vec<SetAside>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    trash: Vec<TrashSummary>,
 }
 
 /// Records that the broker has set aside before a truncation.
@@ -72,6 +81,7 @@ impl BrokerDirs {
                 free_bytes: result.usable_bytes.try_into().ok(),
                 total_bytes: result.total_bytes.try_into().ok(),
                 replicas: Vec::new(),
+                trash: Vec::new(),
                 set_aside: Vec::from_iter(result.set_aside.into_iter().map(|it| SetAside {
                     path: it.path,
                     bytes: it.bytes.try_into().unwrap_or(0),
@@ -108,6 +118,16 @@ impl BrokerDirs {
         view
     }
 
+    /// Gives each directory the summary of its own entries.
+    pub(super) fn with_trash(mut self, entries: &[Entry]) -> Self {
+        for dir in &mut self.log_dirs {
+            let is_here =
+                |entry: &&Entry| entry.broker.0 == self.broker && entry.log_dir == dir.path;
+            dir.trash = summary::summarize(entries.iter().filter(is_here));
+        }
+        self
+    }
+
     /// The path of the directory that holds a partition's current log.
     pub(super) fn directory_of(&self, partition: &str) -> Option<&str> {
         find(&self.log_dirs, partition).map(|(dir, _)| dir.path.as_str())
@@ -121,8 +141,8 @@ fn find<'a>(dirs: &'a [LogDir], partition: &str) -> Option<(&'a LogDir, &'a Repl
     })
 }
 
-/// The table of directories, then those of moves and, if requested, of replicas.
-pub(super) fn text(brokers: &[BrokerDirs], with_replicas: bool) -> String {
+/// The table of directories, then those of moves, of the trash and, if requested, of replicas.
+pub(super) fn text(brokers: &[BrokerDirs], trash: &[Entry], with_replicas: bool) -> String {
     let mut dirs = Table::new([
         "BROKER",
         "DIRECTORY",
@@ -150,7 +170,9 @@ pub(super) fn text(brokers: &[BrokerDirs], with_replicas: bool) -> String {
                 optional_cell(dir.free_bytes.map(size)),
                 optional_cell(dir.total_bytes.map(size)),
             ]);
-            for SetAside { path, bytes, expires_at_ms } in &dir.set_aside {
+            // A broker that describes its trash lists these there too.
+            let unlisted = dir.set_aside.iter().filter(|_| dir.trash.is_empty());
+            for SetAside { path, bytes, expires_at_ms } in unlisted {
                 let table = set_aside
                     .get_or_insert_with(|| Table::new(["BROKER", "SET ASIDE", "SIZE", "EXPIRES"]));
                 table.row([
@@ -177,9 +199,14 @@ pub(super) fn text(brokers: &[BrokerDirs], with_replicas: bool) -> String {
         }
     }
     let has_moves = brokers.iter().any(|broker| !broker.moves.is_empty());
-    let tables =
-        [Some(dirs), has_moves.then_some(moves), set_aside, with_replicas.then_some(replicas)];
-    tables.iter().flatten().map(Table::to_string).collect::<Vec<_>>().join("\n")
+    let tables = [
+        Some(dirs.to_string()),
+        has_moves.then(|| moves.to_string()),
+        (!trash.is_empty()).then(|| summary::text(&summary::summarize(trash), TRASH_ROWS_MAX)),
+        set_aside.map(|table| table.to_string()),
+        with_replicas.then(|| replicas.to_string()),
+    ];
+    tables.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -218,6 +245,6 @@ BROKER  DIRECTORY  STATE   CORDONED  REPLICAS  SIZE  FREE  TOTAL
 BROKER  MOVING  FROM  TO  COPIED  SIZE  LAG
 1       t-0     /a    /b  10 B    30 B  7
 ";
-        assert_eq!(text(&[view], false), expected);
+        assert_eq!(text(&[view], &[], false), expected);
     }
 }
