@@ -31,6 +31,7 @@ mod security;
 mod source;
 mod topics;
 mod transactions;
+mod trash;
 
 use std::{sync::Arc, time::Duration};
 
@@ -168,7 +169,7 @@ impl Console {
         source: &Source<'_>,
     ) -> Result<Value, ApiError> {
         let query = &Query::parse(request.head.uri.query().unwrap_or_default());
-        if matches!(route, "history" | "cluster" | "events" | "mirrors") {
+        if matches!(route, "history" | "cluster" | "events" | "mirrors" | "trash") {
             source.require(Operation::Describe, Resource::Cluster)?;
         }
         if matches!(route, "degraded" | "topics" | "topic") {
@@ -192,6 +193,7 @@ impl Console {
             "groups" => groups::list(source, query).await,
             "group" => groups::describe(source, query).await,
             "transactions" => transactions::list(source, query).await,
+            "trash" => trash::list(source, query).await,
             "subjects" => schemas::list(source, query).await,
             "subject" => schemas::describe(source, query).await,
             "samples" => schemas::samples(source, query).await,

@@ -263,3 +263,17 @@ fn open_and_aborted_transactions_are_shown_as_such() {
     kinds("", json!(["aborted", "abort-marker", "committed", "commit-marker"]));
     kinds("isolation=read_committed", json!(["committed"]));
 }
+
+#[test]
+fn deleted_topic_is_shown_in_the_trash() {
+    let console = Console::start(&["ottla.trash.volume.percent.max=100"]);
+    console.run("topic create orders returns --partitions 1", "");
+    console.run("produce orders", "one\ntwo\n");
+    console.run("topic delete orders returns", "");
+
+    let trash = console.wait_for("trash?q=ord", |trash| trash["total"] == 1);
+    let entry = &trash["rows"][0];
+    assert_eq!([&entry["topic"], &entry["class"]], ["orders", "deleted-topic"]);
+    assert_eq!(entry["end_offset"], "2");
+    assert!(entry["expires_at"].as_i64() > entry["trashed_at"].as_i64(), "{entry}");
+}

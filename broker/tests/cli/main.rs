@@ -49,6 +49,7 @@ mod restore;
 mod share_groups;
 mod topics;
 mod transactions;
+mod trash;
 mod users;
 mod verify;
 mod versions;

@@ -43,6 +43,7 @@ const FILES: &[(&str, &str)] = embed![
     "pages/security.js",
     "pages/topics.js",
     "pages/transactions.js",
+    "pages/trash.js",
     "reader.js",
     "rights.js",
     "route.js",

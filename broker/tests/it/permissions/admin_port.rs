@@ -124,8 +124,14 @@ async fn admin_port_shows_only_the_names_that_its_user_may_see() {
         let (status, some) = get_as(port, path, "bob").await;
         assert!(status == 200 && !some.contains(TOPIC), "{path}: {some}");
     }
-    for path in ["/api/cluster", "/api/history", "/api/events", "/api/mirrors", "/metrics/clients"]
-    {
+    for path in [
+        "/api/cluster",
+        "/api/history",
+        "/api/events",
+        "/api/mirrors",
+        "/api/trash",
+        "/metrics/clients",
+    ] {
         assert_eq!(get_as(port, path, "carol").await.0, 403, "{path}");
         assert_eq!(get_as(port, path, "bob").await.0, 200, "{path}");
     }

@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, time::Duration};
 use clap::Args;
 use client::{Admin, Cluster, admin::TransactionFilter};
 use protocol::{
-    ErrorCode, PartitionIndex, TopicId, TopicName,
+    PartitionIndex, TopicId, TopicName,
     api::manage_trash::{DESCRIBE, DeletedTopicDescription, ManageTrashRequest, UNDELETE},
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -161,7 +161,7 @@ impl Undelete {
             replace: self.replace,
             ..Default::default()
         };
-        let mut response = manage(cluster, &request).await.map_err(explain)?;
+        let mut response = manage(cluster, &request).await?;
 
         let admin = Admin::new(cluster.clone());
         let access_gains = access_gain::fetch(&admin, &[self.topic.name()], name).await?;
@@ -172,7 +172,7 @@ impl Undelete {
         let executed = !self.dry_run && (lossless || self.accept_loss);
         if executed {
             request.validate_only = false;
-            response = manage(cluster, &request).await.map_err(explain)?;
+            response = manage(cluster, &request).await?;
         }
 
         let replaced = Some(response.replaced_topic_id).filter(|id| *id != TopicId::ZERO);
@@ -250,15 +250,6 @@ async fn running_transactions(
 fn not_in_trash(topic: &str) -> Error {
     Error::NotFound(format!("no deleted topic {topic} is in the trash"))
         .with_tip("`ottla trash list` shows the topics that can be undeleted")
-}
-
-fn explain(error: client::Error) -> Error {
-    match error.code() {
-        Some(ErrorCode::TopicAlreadyExists) => Error::from(error).with_tip(
-            "--as NAME uses another name, and --replace moves the present topic to the trash",
-        ),
-        _ => error.into(),
-    }
 }
 
 /// The error of an undelete that needs `--accept-loss`.

@@ -17,6 +17,7 @@ import { subjectPage, subjectsPage } from './pages/schemas.js'
 import { securityPage } from './pages/security.js'
 import { topicPage, topicsPage } from './pages/topics.js'
 import { transactionsPage } from './pages/transactions.js'
+import { trashPage } from './pages/trash.js'
 import { mayOpen } from './rights.js'
 import { href, route } from './route.js'
 import { badge, empty, heading, notice } from './widgets.js'
@@ -34,6 +35,7 @@ const SECTIONS = [
   ['Transactions', 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5', ['transactions']],
   ['Mirrors', 'M5.5 5.5v-3h8v8h-3m-8-5h8v8h-8z', ['mirrors']],
   ['Reassignments', 'M2.5 3v10M6 8h7.5m-3-3 3 3-3 3', ['reassignments']],
+  ['Trash', 'M2.5 4.5h11M6 4.5v-2h4v2M4 4.5l.5 9h7l.5-9', ['trash']],
   ['Events', 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2m0 3v3l2 1.5', ['events']],
   ['Configuration', 'M2.5 5h11M2.5 11h11M6 3v4m4 2v4', ['configuration']],
   ['Security', 'M3.5 7h9v6.5h-9zm2 0V5a2.5 2.5 0 0 1 5 0v2', ['acls', 'users', 'quotas']],
@@ -69,6 +71,7 @@ function openPage() {
     case 'transactions': return transactionsPage()
     case 'mirrors': return mirrorsPage(params.name)
     case 'reassignments': return reassignmentsPage()
+    case 'trash': return trashPage()
     case 'events': return eventsPage()
     case 'configuration': return configurationPage()
     case 'acls': case 'users': case 'quotas': return securityPage(path, node)

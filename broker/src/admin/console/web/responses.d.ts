@@ -321,6 +321,22 @@ export interface Transaction {
   partitions: PartitionSet
 }
 
+export interface TrashEntry {
+  id: string
+  broker: number
+  path: string
+  /** Empty if the broker does not know it. */
+  topic: string
+  partition: number
+  reason: string
+  class: 'deleted-topic' | 'possible-last-copy' | 'until-command'
+  start_offset: Long | null
+  end_offset: Long | null
+  bytes: number
+  trashed_at: number
+  expires_at: number | null
+}
+
 export interface MirrorProgress {
   is_paused: boolean
   /** The number of failed partitions. */

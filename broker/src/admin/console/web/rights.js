@@ -7,7 +7,7 @@ export function mayOpen(path, own) {
   switch (path) {
     case 'schemas': return own?.has_schemas ?? false
     case 'mirrors': return own?.has_mirrors ?? false
-    case 'events': case 'reassignments': case 'acls': case 'users': return own?.sees_cluster ?? false
+    case 'events': case 'reassignments': case 'trash': case 'acls': case 'users': return own?.sees_cluster ?? false
     case 'configuration': case 'quotas': return own?.sees_configs ?? false
   }
   return true

@@ -110,7 +110,7 @@ pub(super) async fn report(
             _ => "TOPIC".to_owned(),
         };
         context.note(format_args!(
-            "`ottla topic undelete {name}` undoes this until {}, while the disks have space",
+            "`ottla topic undelete {name}` undoes this until {} unless the disks fill up",
             rfc3339(until)
         ));
     }

@@ -156,10 +156,14 @@ impl PartitionForecast {
         let committed_end = logs.iter().map(|entry| entry.log.high_watermark.0).max().unwrap_or(0);
         let missing_records = end_offset.map_or(0, |end| committed_end.saturating_sub(end).max(0));
 
+        // Without an ISR and an ELR, the deletion has lost nothing if no log is gone.
+        let has_every_log = partition.replicas.iter().all(|replica| {
+            logs.iter().any(|entry| entry.broker == *replica && entry.log.log_end_offset.0 >= 0)
+        });
         let state = match best {
             None => Completeness::NoLog,
             Some(_) if missing_records > 0 => Completeness::Incomplete,
-            Some(best) if is_proven(partition, best) => Completeness::Complete,
+            Some(best) if has_every_log || is_proven(partition, best) => Completeness::Complete,
             Some(_) => Completeness::Uncertain,
         };
 
@@ -285,6 +289,21 @@ mod tests {
 
         assert_eq!((found.state, found.end_offset), (Completeness::Uncertain, Some(50)));
         assert_eq!(found.unknown_replicas, [1]);
+    }
+
+    #[test]
+    fn partition_without_isr_and_elr_needs_every_log() {
+        let mut topic = topic(Vec::new());
+        topic.partitions[0].isr.clear();
+        topic.partitions[0].elr.clear();
+        let is_lossless = |brokers: i32| {
+            let entries = (1..=brokers).map(|broker| log(broker, 4, 9, 9)).collect();
+            let survey = Survey { entries, gaps: Vec::new() };
+            Forecast::of(&topic, &survey, &RunningTransactions::new()).is_lossless()
+        };
+
+        assert!(is_lossless(3));
+        assert!(!is_lossless(2));
     }
 
     #[test]

@@ -114,7 +114,10 @@ export function deleteTopic({ topic, topic_id }) {
   }
   openDialog(['Delete ', name(topic.name)], {
     content: [
-      notice('warning', "This deletes the topic with its records and its groups' offsets, and cannot be undone."),
+      notice('warning', [
+        "This deletes the topic with its records and its groups' offsets. ",
+        h('code', {}, 'ottla topic undelete'), ' undoes it only if the trash keeps the topic, and only until it expires.',
+      ]),
       confirmed.element,
     ],
     submit: { label: 'Delete the topic', isDestructive: true, run },

@@ -1,0 +1,251 @@
+//! `ottla trash`, `topic undelete` and `topic delete --purge`.
+
+use std::{
+    io::Write as _,
+    process::{Child, Stdio},
+    time::Duration,
+};
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+use testkit::wait;
+
+use crate::{
+    explain::Cluster,
+    node::{Node, ottla},
+    session::Session,
+};
+
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// One node, with the topic `orders` and its records `one` and `two`.
+struct Shop {
+    node: Node,
+    session: Session,
+}
+
+impl Shop {
+    fn start(settings: &[&str]) -> Self {
+        let defaults = [
+            "offsets.topic.num.partitions=1",
+            "transaction.state.log.num.partitions=1",
+            "group.initial.rebalance.delay.ms=0",
+            // The machine's own disk may be nearly full.
+            "ottla.trash.volume.percent.max=100",
+        ];
+        let node = Node::start_with(&[&defaults, settings].concat());
+        let shop = Self { session: Session::with(&node), node };
+        shop.run("topic create orders --partitions 1 --config retention.ms=86400000");
+        shop.produce("orders", "one\ntwo\n");
+        shop
+    }
+
+    /// Runs a command that must exit with `code`. Returns its output, and then its messages.
+    #[track_caller]
+    fn expect(&self, code: i32, line: &str) -> String {
+        let output = self.session.output(line, "");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "`{line}`: {text}");
+        text
+    }
+
+    #[track_caller]
+    fn run(&self, line: &str) -> String {
+        self.expect(0, line)
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        let output = self.session.output(&format!("{line} -o json"), "");
+        assert!(output.status.success(), "`{line}`: {output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    #[track_caller]
+    fn produce(&self, arguments: &str, input: &str) {
+        let output = self.session.output(&format!("produce {arguments}"), input);
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    /// Waits until a command's standard output is `expected`.
+    #[track_caller]
+    fn wait_for_output(&self, line: &str, expected: &str) {
+        let attempt = || {
+            let output = self.session.output(line, "");
+            ensure!(output.status.success() && output.stdout == expected.as_bytes(), "{output:?}");
+            Ok(())
+        };
+        wait::retry(format_args!("`{line}` prints {expected:?}"), WAIT_MAX, attempt).unwrap();
+    }
+
+    #[track_caller]
+    fn wait_for_records(&self, topic: &str, expected: &str) {
+        let line = format!("consume {topic} --from-beginning --exit --read-committed");
+        self.wait_for_output(&line, expected);
+    }
+
+    /// Writes one record to `orders`, in a transaction that commits when the input ends.
+    fn open_transaction(&self, id: &str, offset: usize) -> Child {
+        let mut child = ottla()
+            .args(["produce", "orders", "--transactional-id", id, "-b", self.node.address()])
+            .args(["--transaction-timeout", "10m"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        writeln!(child.stdin.as_mut().unwrap(), "{id}").unwrap();
+        self.run(&format!("consume orders --from-beginning --timeout-ms 60000 -n {}", offset + 1));
+        child
+    }
+
+    /// The values of one field of the deleted topics.
+    fn deleted(&self, field: &str) -> Value {
+        column(&self.json("trash list")["deleted_topics"], field)
+    }
+}
+
+fn column(rows: &Value, field: &str) -> Value {
+    rows.as_array().unwrap().iter().map(|row| row[field].clone()).collect()
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "no `{part}` in:\n{text}");
+}
+
+#[test]
+fn undelete_brings_back_records_configs_offsets_and_transactions() {
+    let shop = Shop::start(&[]);
+    shop.run("consume orders --group billing --from-beginning --max-messages 1");
+    let mut committed = shop.open_transaction("committed", 2);
+    let mut aborted = shop.open_transaction("aborted", 3);
+
+    assert_contains(&shop.run("topic delete orders"), "`ottla topic undelete orders` undoes this");
+    shop.expect(3, "topic describe orders");
+    for command in ["trash list", "cluster status", "cluster log-dirs"] {
+        assert_contains(&shop.run(command), "orders");
+    }
+
+    // One transaction ends while the topic is deleted, and the other one holds up the undelete.
+    drop(committed.stdin.take());
+    assert!(committed.wait().unwrap().success());
+    let refusal = shop.expect(1, "topic undelete orders");
+    assert_contains(&refusal, "STILL RUNNING");
+    assert_contains(&refusal, "--accept-loss");
+    shop.run("txn abort --transactional-id aborted");
+    aborted.kill().unwrap();
+    aborted.wait().unwrap();
+
+    let dry_run = shop.json("topic undelete orders --dry-run");
+    let mut outcomes = column(&dry_run["transactions"], "outcome").as_array().unwrap().clone();
+    outcomes.sort_by_key(Value::to_string);
+    assert_eq!(outcomes, ["aborted", "committed"]);
+    assert_eq!(shop.deleted("topic"), json!(["orders"]));
+
+    let report = shop.json("topic undelete orders");
+    assert_eq!(report["verification"]["verified"], true, "{report:#}");
+    shop.wait_for_records("orders", "one\ntwo\ncommitted\n");
+    assert_contains(&shop.run("topic describe orders"), "86400000");
+    shop.wait_for_output("consume orders --group billing --max-messages 1", "two\n");
+    shop.wait_for_output("trash list", "nothing in the trash\n");
+}
+
+#[test]
+fn reused_name_needs_as_or_replace() {
+    let shop = Shop::start(&[]);
+    shop.run("topic delete orders");
+    shop.run("topic create orders --partitions 1");
+    shop.produce("orders", "new\n");
+    assert_contains(&shop.expect(1, "topic undelete orders"), "--replace");
+
+    let replaced = shop.json("topic undelete orders --replace")["replaced_topic_id"].clone();
+    shop.wait_for_records("orders", "one\ntwo\n");
+    assert_eq!(shop.deleted("topic_id"), json!([replaced]));
+
+    shop.run(&format!("topic undelete orders --id {} --as later", replaced.as_str().unwrap()));
+    shop.wait_for_records("later", "new\n");
+    shop.expect(3, "topic undelete orders");
+}
+
+#[test]
+fn purge_erases_and_a_lost_log_needs_consent() {
+    let shop = Shop::start(&[]);
+    for topic in ["returns", "refunds", "secrets"] {
+        shop.run(&format!("topic create {topic} --partitions 1"));
+        shop.produce(topic, "record\n");
+    }
+    assert_contains(&shop.run("topic delete secrets --purge"), "destroys 1 record");
+    shop.run("topic delete orders returns");
+
+    shop.expect(3, "trash purge --topic orders --topic missing --execute");
+    assert_eq!(shop.json("trash purge --topic orders")["records"], 2);
+    assert_eq!(shop.deleted("topic").as_array().unwrap().len(), 2);
+    shop.run("trash purge --topic orders --execute");
+    assert_eq!(shop.deleted("topic"), json!(["returns"]));
+    shop.expect(3, "topic undelete orders");
+
+    // The broker erases its log, as on a full volume, and the metadata keeps the topic.
+    shop.run("trash purge --deleted-topics --broker 1 --execute");
+    assert_contains(&shop.expect(1, "topic undelete returns"), "ALL MISSING");
+    shop.run("topic undelete returns --accept-loss");
+    shop.wait_for_records("returns", "");
+
+    shop.run("config set cluster ottla.deleted.topic.retention.ms=0");
+    assert_contains(&shop.run("topic delete refunds"), "cannot be undone");
+    shop.wait_for_output("trash list", "nothing in the trash\n");
+}
+
+#[test]
+fn changes_need_alter_on_the_cluster_and_are_audited() {
+    let shop = Shop::start(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    shop.run("acl add --allow bob --operation read --topic public");
+    shop.run("acl add --allow ANONYMOUS --operation all --topic public --topic orders --cluster");
+    shop.run("topic delete orders");
+
+    let report = shop.json("topic undelete orders --as public");
+    assert_eq!(column(&report["access_gains"], "principal"), json!(["User:bob"]));
+    shop.node.wait_for_log(&["audit", "undelete", "User:ANONYMOUS"]);
+
+    shop.run("acl add --deny ANONYMOUS --operation alter --cluster");
+    assert_contains(&shop.expect(1, "topic delete public --purge"), "nothing was deleted");
+    shop.run("topic delete public");
+    let entry = shop.json("trash list")["entries"][0]["id"].clone();
+    for command in [
+        "topic undelete public",
+        "trash purge --all --execute",
+        "trash purge --all --broker 1 --execute",
+        &format!("trash restore {} --as copy", entry.as_str().unwrap()),
+    ] {
+        assert_contains(&shop.expect(1, command), "CLUSTER_AUTHORIZATION_FAILED");
+    }
+    assert_eq!(shop.deleted("partitions_with_logs"), json!([1]));
+}
+
+#[test]
+fn truncated_tail_is_restored_as_a_topic() {
+    let mut cluster = Cluster::start();
+    cluster.run("topic create orders --replica-assignment 2:3", "");
+    cluster.run("produce orders", "shared\n");
+    cluster.kill(3);
+    cluster.run("produce orders", "lost\n");
+    cluster.kill(2);
+    cluster.start_broker(3);
+    cluster.wait("cluster metadata /brokers/3/fenced", |fenced| fenced == false);
+    cluster.run("topic elect orders --unclean --execute", "");
+    assert_eq!(column(&cluster.json("trash list")["left_out"], "broker"), json!([2]));
+
+    cluster.start_broker(2);
+    let listing = cluster.wait("trash list", |listing| listing["entries"][0]["broker"] == 2);
+    let entry = &listing["entries"][0];
+    assert_eq!(entry["class"], "possible-last-copy");
+
+    let restored =
+        cluster.json(&format!("trash restore {} --as lost", entry["id"].as_str().unwrap()));
+    assert_eq!(restored["verification"]["verified"], true, "{restored:#}");
+    assert_eq!(cluster.run("consume lost --from-beginning --exit", ""), "lost\n");
+    assert_eq!(cluster.run("consume orders --from-beginning --exit", ""), "shared\n");
+}
