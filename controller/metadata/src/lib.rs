@@ -42,8 +42,8 @@ pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
-    FeatureUpdate, FullLogDirs, MirrorAclPlan, NewToken, Purge, REGISTRY_FEATURE, Refusal,
-    SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes, UpgradeType,
+    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, NewToken, Purge, REGISTRY_FEATURE,
+    Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes, UpgradeType,
     scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
@@ -52,8 +52,9 @@ pub use event::Event;
 pub use feature::Feature;
 pub use history::HistoryPosition;
 pub use image::{
-    BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Mirrors,
-    Partition, RemoteLogs, ResourceType, Topic, Topics,
+    BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, DeletedTopic,
+    DeletedTopics, Features, Mirrors, Partition, RemoteLogs, ResourceType, Restorations, Topic,
+    TopicState, Topics,
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};
