@@ -119,7 +119,7 @@ fn undelete_brings_back_records_configs_offsets_and_transactions() {
     let shop = Shop::start(&[]);
     shop.run("consume orders --group billing --from-beginning --max-messages 1");
     let mut committed = shop.open_transaction("committed", 2);
-    let mut aborted = shop.open_transaction("aborted", 3);
+    let mut running = shop.open_transaction("running", 3);
 
     assert_contains(&shop.run("topic delete orders"), "`ottla topic undelete orders` undoes this");
     shop.expect(3, "topic describe orders");
@@ -127,25 +127,25 @@ fn undelete_brings_back_records_configs_offsets_and_transactions() {
         assert_contains(&shop.run(command), "orders");
     }
 
-    // One transaction ends while the topic is deleted, and the other one holds up the undelete.
+    // One transaction ends while the topic is deleted, and the other one after the undelete.
     drop(committed.stdin.take());
     assert!(committed.wait().unwrap().success());
-    let refusal = shop.expect(1, "topic undelete orders");
-    assert_contains(&refusal, "STILL RUNNING");
-    assert_contains(&refusal, "--accept-loss");
-    shop.run("txn abort --transactional-id aborted");
-    aborted.kill().unwrap();
-    aborted.wait().unwrap();
-
-    let dry_run = shop.json("topic undelete orders --dry-run");
-    let mut outcomes = column(&dry_run["transactions"], "outcome").as_array().unwrap().clone();
-    outcomes.sort_by_key(Value::to_string);
-    assert_eq!(outcomes, ["aborted", "committed"]);
+    let has_outcomes = || {
+        let dry_run = shop.json("topic undelete orders --dry-run");
+        let mut outcomes = column(&dry_run["transactions"], "outcome").as_array().unwrap().clone();
+        outcomes.sort_by_key(Value::to_string);
+        ensure!(outcomes == ["committed", "running"], "{dry_run:#}");
+        Ok(())
+    };
+    wait::retry(format_args!("the commit is recorded"), WAIT_MAX, has_outcomes).unwrap();
     assert_eq!(shop.deleted("topic"), json!(["orders"]));
 
     let report = shop.json("topic undelete orders");
     assert_eq!(report["verification"]["verified"], true, "{report:#}");
     shop.wait_for_records("orders", "one\ntwo\ncommitted\n");
+    drop(running.stdin.take());
+    assert!(running.wait().unwrap().success());
+    shop.wait_for_records("orders", "one\ntwo\ncommitted\nrunning\n");
     assert_contains(&shop.run("topic describe orders"), "86400000");
     shop.wait_for_output("consume orders --group billing --max-messages 1", "two\n");
     shop.wait_for_output("trash list", "nothing in the trash\n");
@@ -208,7 +208,7 @@ fn changes_need_alter_on_the_cluster_and_are_audited() {
 
     let report = shop.json("topic undelete orders --as public");
     assert_eq!(column(&report["access_gains"], "principal"), json!(["User:bob"]));
-    shop.node.wait_for_log(&["audit", "undelete", "User:ANONYMOUS"]);
+    shop.node.wait_for_log(&["topic undeleted", "User:ANONYMOUS", "public"]);
 
     shop.run("acl add --deny ANONYMOUS --operation alter --cluster");
     assert_contains(&shop.expect(1, "topic delete public --purge"), "nothing was deleted");

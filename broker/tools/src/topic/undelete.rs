@@ -17,7 +17,7 @@ use protocol::{
 use tokio::time::{Instant, sleep, timeout};
 
 use self::{
-    comparison::{Forecast, Outcome, RunningTransactions},
+    comparison::{Forecast, RunningTransactions},
     report::Report,
 };
 use crate::{
@@ -45,7 +45,7 @@ The topic returns with its records, configuration and groups' offsets. `ottla tr
 the topics that can be undeleted.";
 
 /// How long a possible loss may take to pass: brokers are still moving the logs of a fresh deletion
-/// to the trash, or a transaction is about to end.
+/// to the trash.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// How many other deleted topics of the same name a note lists.
@@ -254,11 +254,9 @@ fn not_in_trash(topic: &str) -> Error {
 
 /// The error of an undelete that needs `--accept-loss`.
 fn refusal(forecast: &Forecast) -> Error {
-    let (running, unknown) = (forecast.count(Outcome::Running), forecast.count(Outcome::Unknown));
     let risks = [
         (forecast.partitions_at_risk(), "partition", "that may lack records"),
-        (unknown, "transaction", "with an unknown outcome"),
-        (running, "transaction", "still running"),
+        (forecast.unknown_outcomes(), "transaction", "with an unknown outcome"),
     ];
     let risks: Vec<_> = (risks.into_iter())
         .filter(|(count, ..)| *count > 0)
@@ -268,9 +266,6 @@ fn refusal(forecast: &Forecast) -> Error {
     let has_unknown_replicas = forecast.partitions.iter().any(|it| !it.unknown_replicas.is_empty());
     let tip = if has_unknown_replicas && forecast.partitions_at_risk() > 0 {
         "start the brokers that are down and try again, or add --accept-loss"
-    } else if running > 0 {
-        "try again when they have ended, end them with `ottla txn abort --transactional-id ID`, or \
-         add --accept-loss"
     } else {
         "--accept-loss brings back what is left"
     };

@@ -27,6 +27,9 @@ const CHECKED_TOPICS_MAX: usize = 20;
 /// How long the brokers may take to move those logs to the trash.
 const TRASH_TIME_MAX: Duration = Duration::from_secs(2);
 
+/// How long a broker with a full volume takes to evict a log that has just entered its trash.
+const EVICTION_TIME: Duration = Duration::from_millis(200);
+
 /// How many topics a message names.
 const NAMED_MAX: usize = 5;
 
@@ -136,6 +139,7 @@ async fn without_logs(
         partition.state == Completeness::NoLog && partition.unknown_replicas.is_empty()
     };
     let deadline = Instant::now() + TRASH_TIME_MAX.min(limit);
+    sleep(EVICTION_TIME).await;
     loop {
         let survey = Survey::fetch(cluster, Some(topic_ids.clone()), limit).await?;
         let erased = topics.iter().filter(|topic| {

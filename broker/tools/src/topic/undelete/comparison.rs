@@ -70,9 +70,9 @@ pub(super) struct OpenTransaction {
 pub(super) enum Outcome {
     Committed,
     Aborted,
-    /// It has not ended. An undelete now may abort its records here, although it commits later.
+    /// It has not ended, and gets its marker when it does.
     Running,
-    /// It has ended without a recorded outcome, so an undelete aborts it.
+    /// Its outcome is not recorded, so an undelete aborts it.
     Unknown,
 }
 
@@ -97,7 +97,12 @@ impl Forecast {
 
             let Some(best) = best else { continue };
             for open in &best.log.open_transactions {
-                forecast.transactions.push(OpenTransaction::of(open, partition, best, running));
+                let mut open = OpenTransaction::of(open, partition, best, running);
+                // Then the producer's running transaction may be a later one, or end unrecorded.
+                if topic.lacks_outcomes && open.outcome == Outcome::Running {
+                    open.outcome = Outcome::Unknown;
+                }
+                forecast.transactions.push(open);
             }
         }
         forecast
@@ -108,13 +113,13 @@ impl Forecast {
         self.partitions.iter().filter(|it| it.state != Completeness::Complete).count()
     }
 
-    pub(super) fn count(&self, outcome: Outcome) -> usize {
-        self.transactions.iter().filter(|open| open.outcome == outcome).count()
+    pub(super) fn unknown_outcomes(&self) -> usize {
+        self.transactions.iter().filter(|open| open.outcome == Outcome::Unknown).count()
     }
 
     /// Whether every committed record returns, and every transaction gets its true outcome.
     pub(super) fn is_lossless(&self) -> bool {
-        self.partitions_at_risk() + self.count(Outcome::Running) + self.count(Outcome::Unknown) == 0
+        self.partitions_at_risk() == 0 && self.unknown_outcomes() == 0
     }
 }
 
@@ -191,16 +196,19 @@ impl OpenTransaction {
     ) -> Self {
         // An outcome from an earlier deletion is void once the log has been written again.
         let recorded = partition.outcomes.iter().filter(|recorded| {
-            recorded.producer_id == open.producer_id
-                && recorded.producer_epoch >= open.producer_epoch
-                && recorded.leader_epoch >= best.log.last_epoch
+            recorded.producer_id == open.producer_id && recorded.leader_epoch >= best.log.last_epoch
         });
         let recorded = recorded.min_by_key(|recorded| recorded.leader_epoch);
+        let recorded = recorded.filter(|recorded| recorded.producer_epoch >= open.producer_epoch);
 
         // With a recorded outcome, a running transaction of this producer is a later one.
         let transactional_id = running.get(&(partition.partition_index, open.producer_id));
         let transactional_id = transactional_id.filter(|_| recorded.is_none()).cloned();
+
+        // A transaction's own marker has its producer epoch, or the next one.
+        let own_epoch_max = open.producer_epoch.0.saturating_add(1);
         let outcome = match recorded {
+            Some(recorded) if recorded.producer_epoch.0 > own_epoch_max => Outcome::Unknown,
             Some(recorded) if recorded.is_committed => Outcome::Committed,
             Some(_) => Outcome::Aborted,
             None if transactional_id.is_some() => Outcome::Running,
@@ -339,28 +347,33 @@ mod tests {
             leader_epoch: LeaderEpoch(leader_epoch),
             is_committed,
         };
-        let topic = topic(vec![
+        let mut topic = topic(vec![
             recorded(1, 3, 5, true),
             recorded(2, 2, 5, false),
-            // For an earlier producer epoch, and from an earlier deletion.
+            // Of an earlier transaction, from an earlier deletion, and of a later transaction.
             recorded(4, 1, 5, true),
             recorded(5, 2, 3, true),
+            recorded(6, 4, 5, true),
         ]);
         let mut entry = log(1, 4, 10, 10);
-        entry.log.open_transactions = Vec::from_iter((1..=5).map(|producer| TrashedTransaction {
+        entry.log.open_transactions = Vec::from_iter((1..=6).map(|producer| TrashedTransaction {
             producer_id: ProducerId(producer),
             producer_epoch: ProducerEpoch(2),
             first_offset: Offset(producer),
         }));
         let running = [1, 3].map(|id| ((PartitionIndex(0), ProducerId(id)), format!("txn-{id}")));
 
+        let running = RunningTransactions::from(running);
         let survey = Survey { entries: vec![entry], gaps: Vec::new() };
-        let forecast = Forecast::of(&topic, &survey, &running.into());
+        let forecast = Forecast::of(&topic, &survey, &running);
 
         let outcomes: Vec<_> = forecast.transactions.iter().map(|open| open.outcome).collect();
-        let (ended, unknown) = ([Outcome::Committed, Outcome::Aborted], [Outcome::Unknown; 2]);
+        let (ended, unknown) = ([Outcome::Committed, Outcome::Aborted], [Outcome::Unknown; 3]);
         assert_eq!(outcomes, [&ended[..], &[Outcome::Running], &unknown].concat());
         assert_eq!(forecast.transactions[2].transactional_id.as_deref(), Some("txn-3"));
         assert!(!forecast.is_lossless());
+
+        topic.lacks_outcomes = true;
+        assert_eq!(Forecast::of(&topic, &survey, &running).unknown_outcomes(), 4);
     }
 }

@@ -128,7 +128,7 @@ fn transactions_text(transactions: &[OpenTransaction]) -> String {
     }
 
     let mut transactions: Vec<_> = transactions.iter().collect();
-    transactions.sort_by_key(|open| matches!(open.outcome, Outcome::Committed | Outcome::Aborted));
+    transactions.sort_by_key(|open| open.outcome != Outcome::Unknown);
 
     let mut table = Table::new(["PARTITION", "OPEN TRANSACTION OF", "FIRST OFFSET", "OUTCOME"]);
     for open in transactions.iter().take(ROWS_MAX) {
@@ -136,7 +136,7 @@ fn transactions_text(transactions: &[OpenTransaction]) -> String {
         let outcome = match open.outcome {
             Outcome::Committed => "committed",
             Outcome::Aborted => "aborted",
-            Outcome::Running => "STILL RUNNING: may be aborted here, even if it commits",
+            Outcome::Running => "still running",
             Outcome::Unknown => "UNKNOWN: is aborted",
         };
         table.row([
