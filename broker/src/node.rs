@@ -340,6 +340,20 @@ impl Node {
             quorum.adopt(&controller.quorum_identity());
         }
 
+        // A node that was recovered belongs to its own controller's generation, even where it can reach
+        // the former quorum. As the only voter, that controller is active by now.
+        if let Some(controller) = self.controller.as_ref().filter(|own| own.is_active()) {
+            broker.cluster.generation.accept(controller.image().generation()).await;
+        }
+
+        let registration = RegistrationInfo {
+            incarnation_id,
+            previous_epoch: broker.replicas.log_dirs.previous_broker_epoch(),
+            listeners: lifecycle::advertised(&broker.config, &self.addresses),
+            log_dirs: broker.replicas.log_dirs.ids(),
+        };
+        broker.cluster.generation.describe_as(registration.joined_broker(broker.id()));
+
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
             broker.controller.clone(),
@@ -358,12 +372,6 @@ impl Node {
         let supervisor = supervisor(&broker.config, &broker.shutdown);
         self.background_tasks.extend(background_tasks::start(broker, publisher, &supervisor));
 
-        let registration = RegistrationInfo {
-            incarnation_id,
-            previous_epoch: broker.replicas.log_dirs.previous_broker_epoch(),
-            listeners: lifecycle::advertised(&broker.config, &self.addresses),
-            log_dirs: broker.replicas.log_dirs.ids(),
-        };
         let mut lifecycle = Lifecycle::new(
             Arc::clone(&broker.config),
             Arc::clone(&broker.cluster),

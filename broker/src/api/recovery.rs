@@ -30,8 +30,11 @@ pub(super) async fn generation(
     request: QuorumGenerationRequest,
 ) -> QuorumGenerationResponse {
     let result = match context.connection.kind {
-        ListenerKind::Controller => controller_for_cluster_action(&broker, &context)
-            .and_then(|controller| controller.exchange_generations(&request)),
+        ListenerKind::Controller => {
+            controller_for_cluster_action(&broker, &context).and_then(|controller| {
+                controller.exchange_generations(&request, context.connection.peer.ip())
+            })
+        }
         ListenerKind::Broker if !is_cluster_action_allowed(&broker, &context) => {
             Err(ErrorCode::ClusterAuthorizationFailed)
         }
@@ -49,6 +52,13 @@ pub(super) async fn generation(
         response.cluster_id.clone_from(&broker.cluster.cluster_id);
         response.initial_voters =
             broker.controller.iter().flat_map(|it| it.quorum_identity()).collect();
+    }
+
+    if response.generation.supersedes(request.sender_generation()) {
+        response.joined = match (context.connection.kind, &broker.controller) {
+            (ListenerKind::Controller, Some(controller)) => controller.image().joined_brokers(),
+            _ => broker.cluster.generation.joined(),
+        };
     }
     response
 }

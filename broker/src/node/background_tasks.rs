@@ -7,7 +7,7 @@ use base::config::Share;
 use std::{sync::Arc, time::Duration};
 
 use base::{
-    cluster::ControllerSearch,
+    cluster::{ControllerSearch, GenerationOffers},
     runtime::{Supervisor, blocking},
 };
 use futures_util::future::BoxFuture;
@@ -69,6 +69,14 @@ pub(super) fn start(
         let search = ControllerSearch { cluster, net, controllers: config.controllers() };
         tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
     }
+    let offers = GenerationOffers {
+        cluster: Arc::clone(&broker.cluster),
+        controller: broker.controller.clone(),
+        net: Arc::clone(&broker.peers.controllers),
+        controllers: config.controllers(),
+        session_timeout: config.broker_session_timeout,
+    };
+    tasks.push(supervisor.spawn("quorum generation offers", move || offers.clone().run()));
     tasks.push(supervisor.spawn("log reporter", move || Arc::clone(&reporter).report_logs()));
     let measured = Arc::clone(broker);
     tasks.push(

@@ -12,9 +12,9 @@ use base::{
     runtime::Shutdown,
 };
 use client::warnings::Warnings;
-use metadata::Feature;
+use metadata::{Feature, generation::JoinedBroker, record::BrokerEndpoint};
 use protocol::{
-    BrokerEpoch, ErrorCode, Offset, Uuid,
+    BrokerEpoch, BrokerId, ErrorCode, Offset, Uuid,
     api::{
         broker_heartbeat::BrokerHeartbeatRequest,
         broker_registration::{BrokerRegistrationRequest, Listener},
@@ -62,6 +62,20 @@ pub(crate) struct RegistrationInfo {
     pub(crate) previous_epoch: BrokerEpoch,
     pub(crate) listeners: Vec<Listener>,
     pub(crate) log_dirs: Vec<Uuid>,
+}
+
+impl RegistrationInfo {
+    /// The details by which a quorum from before a disaster recovery recognises this broker.
+    pub(crate) fn joined_broker(&self, broker_id: BrokerId) -> JoinedBroker {
+        let endpoint = |listener: &Listener| BrokerEndpoint {
+            name: listener.name.clone(),
+            host: listener.host.clone(),
+            port: listener.port,
+            security_protocol: listener.security_protocol,
+        };
+        let endpoints = self.listeners.iter().map(endpoint).collect();
+        JoinedBroker { broker_id, log_dirs: self.log_dirs.clone(), endpoints }
+    }
 }
 
 /// Registers, then sends heartbeats until the broker has shut down.

@@ -3,12 +3,14 @@
 //! Nothing in a recovered image is trusted to describe the logs. `advance` moves every counter past
 //! the lost history, and leaves every partition without a leader and an ISR. The brokers then
 //! report their logs, `reports` elects the replicas that `log_choice` selects, and `actions` has the
-//! operator's decisions about the rest.
+//! operator's decisions about the rest. `takeover` decides when nodes leave the former generation.
 
 mod actions;
 pub(crate) mod advance;
+mod drill;
 pub(crate) mod log_choice;
 pub(crate) mod reports;
+mod takeover;
 
 use protocol::{ErrorCode, TopicName};
 
@@ -17,6 +19,7 @@ pub use self::{
     advance::{AdvanceError, BROKER_EPOCH_MARGIN, EPOCH_MARGIN, NewGeneration, PRODUCER_ID_MARGIN},
     log_choice::{LogPosition, LogRank},
     reports::{LogReports, ReportedLog},
+    takeover::{ControllerState, JoinedBroker, OfferVerdict, Rivals, judge_offer},
 };
 use crate::{ClusterImage, Partition, Refusal, record::QuorumGeneration};
 

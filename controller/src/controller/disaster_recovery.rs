@@ -1,5 +1,7 @@
 //! The APIs of disaster recovery: generations, the operator's actions and backups.
 
+use std::net::IpAddr;
+
 use metadata::{Refusal, record::QuorumGeneration};
 use protocol::{ErrorCode, Timestamp};
 
@@ -16,19 +18,28 @@ use crate::{
 };
 
 impl Controller {
-    /// Handles QuorumGeneration. If the sender's generation is newer, this controller stops.
+    /// Handles QuorumGeneration. If the sender's generation is newer, this controller checks whether its
+    /// brokers have joined it.
     ///
     /// # Errors
     /// INCONSISTENT_CLUSTER_ID.
     pub fn exchange_generations(
         &self,
         request: &QuorumGenerationRequest,
+        sender: IpAddr,
     ) -> Result<QuorumGeneration, ErrorCode> {
         if *request.cluster_id != *self.cluster_id {
             return Err(ErrorCode::InconsistentClusterId);
         }
-        self.generation_guard.admits(request.generation);
+
+        self.generation_guard.hear(&sender, request.sender_generation(), &request.joined);
         Ok(self.quorum.generation().unwrap_or_default())
+    }
+
+    /// Reports the generation that the broker in this process has accepted. If it is newer than this
+    /// controller's, the controller stops.
+    pub fn own_broker_accepted(&self, generation: QuorumGeneration) {
+        self.generation_guard.yield_to(generation);
     }
 
     /// The initial voters, which identify this controller's quorum. Empty while it has no log.
@@ -44,9 +55,12 @@ impl Controller {
         cluster_id: &str,
         generation: QuorumGeneration,
     ) -> Result<(), ErrorCode> {
-        let is_admitted =
-            *cluster_id != *self.cluster_id || self.generation_guard.admits(generation);
-        if is_admitted { Ok(()) } else { Err(ErrorCode::InconsistentVoterSet) }
+        if *cluster_id != *self.cluster_id || self.generation_guard.admits(generation) {
+            return Ok(());
+        }
+
+        self.generation_guard.hear(&"the sender of a Raft request", generation, &[]);
+        Err(ErrorCode::InconsistentVoterSet)
     }
 
     /// Handles ManageRecovery.

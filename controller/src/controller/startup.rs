@@ -83,7 +83,7 @@ impl Controller {
                 broker_reports: Arc::new(
                     BrokerReports::new(key, config.bootstrap_brokers.clone()).into(),
                 ),
-                generation_guard: Arc::new(GenerationGuard::new(quorum.clone())),
+                generation_guard: Arc::new(GenerationGuard::new(quorum.clone(), published.clone())),
                 sessions: Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout))),
                 settings: Arc::new(config.settings.clone()),
                 initial_voters: format.voters.keys().copied().collect(),
@@ -203,7 +203,7 @@ impl Controller {
         self.spawn(Downgrades { quorum: quorum.clone(), published: published.clone() }.run());
         let generation_watch = GenerationWatch {
             guard: self.generation_guard.clone(),
-            published: published.clone(),
+            sessions: self.sessions.clone(),
             store: store.clone(),
             net: env.net.clone(),
             brokers: env.brokers.clone(),

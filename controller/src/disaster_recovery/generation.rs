@@ -8,7 +8,7 @@ pub use self::{exchange::*, manage::*, report::*};
 /// QuorumGeneration: the first request on a broker's connection to a controller. Controllers also
 /// send it, to find out whether they were superseded.
 mod exchange {
-    use metadata::record::QuorumGeneration;
+    use metadata::{generation::JoinedBroker, record::QuorumGeneration};
     use protocol::ErrorCode;
 
     use crate::VoterKey;
@@ -16,10 +16,17 @@ mod exchange {
     protocol::api! {
         key QuorumGeneration, versions 0..=0, flexible 0..;
 
-        /// Announces the sender's generation. A controller of an older one stops.
+        /// Announces the sender's generation. A controller of an older one then checks whether its
+        /// brokers have joined it.
         request QuorumGenerationRequest {
             cluster_id: String { 0.. },
+            /// The generation of a sender before 0.4.0. Later ones leave it at 0, because a controller
+            /// of such a release stops for any newer generation, even that of a drill.
             generation: QuorumGeneration { 0.. },
+            /// The generation of a later sender.
+            announced: QuorumGeneration { 0.., tag 0 },
+            /// The brokers that have joined it: those of a controller, or a broker itself.
+            joined: Vec<JoinedBroker> { 0.., tag 1 },
         }
 
         /// The generation of the controller's log, or the one that the broker has accepted.
@@ -31,6 +38,16 @@ mod exchange {
             cluster_id: String { 0.., tag 0 },
             /// The initial voters, which identify the controller's quorum; empty if it has no log.
             initial_voters: Vec<VoterKey> { 0.., tag 1 },
+            /// As in the request, if the responder's generation is the newer one.
+            joined: Vec<JoinedBroker> { 0.., tag 2 },
+        }
+    }
+
+    impl QuorumGenerationRequest {
+        /// The sender's generation, whatever its release.
+        #[must_use]
+        pub fn sender_generation(&self) -> QuorumGeneration {
+            if self.announced.is_recovered() { self.announced } else { self.generation }
         }
     }
 }

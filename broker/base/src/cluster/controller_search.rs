@@ -71,8 +71,11 @@ impl ControllerSearch {
         while !self.is_current()
             && let Ok(response) = connection.call(&request).await
         {
+            let gate = &self.cluster.generation;
             let voters = directories(&response.voters);
-            if self.cluster.generation.check_quorum(response.generation, &voters).is_err() {
+            if response.generation.supersedes(gate.accepted())
+                || gate.check_quorum(response.generation, &voters).is_err()
+            {
                 return;
             }
             if response.error_code.is_none() && response.is_active {

@@ -131,7 +131,7 @@ impl MetadataFollower {
             if response.generation != generation {
                 // The generation has changed since the request was built, or since the controller
                 // connected without a log.
-                if self.cluster.generation.accept(response.generation).await.is_err() {
+                if response.generation != self.cluster.generation.accepted() {
                     sleep(RETRY_BACKOFF).await;
                 }
                 if !bug!(BrokerAcceptsOlderGeneration) || response.generation.supersedes(generation)
@@ -198,6 +198,9 @@ impl MetadataFollower {
         // The controller may have had no log when the connection was opened, or be an older build.
         let gate = &self.cluster.generation;
         let checked = match response.error_code {
+            ErrorCode::None if response.generation.supersedes(gate.accepted()) => {
+                gate.check_generation(response.generation)
+            }
             ErrorCode::None => {
                 gate.check_quorum(response.generation, &directories(&response.voters))
             }

@@ -1,25 +1,26 @@
 //! The quorum generation that this broker has accepted.
 //!
-//! Every connection to a controller starts with an exchange of generations. A newer one is stored in
-//! the log directories before anything else is sent, and from then on no request goes to, and no
-//! response is taken from, a controller of another one. Controllers from before a disaster recovery
-//! therefore have no effect on this broker, even if they form a majority. The same exchange refuses a
-//! controller of another cluster or quorum: see [`OwnQuorum`].
+//! Every connection to a controller starts with an exchange of generations. No request goes to, and no
+//! response is taken from, a controller of another one. A newer generation is only an offer, on which
+//! [`GenerationOffers`](super::GenerationOffers) decides. Once it is stored in the log directories,
+//! controllers from before that disaster recovery have no effect on this broker, even if they form a
+//! majority. The same exchange refuses a controller of another cluster or quorum: see [`OwnQuorum`].
 
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use client::{Connection, warnings::Warnings};
 use controller::disaster_recovery::generation::QuorumGenerationRequest;
-use metadata::record::QuorumGeneration;
+use metadata::{generation::JoinedBroker, record::QuorumGeneration};
 use protocol::{DirectoryId, ErrorCode, bug, sync::Mutex};
 use storage::{
     disk::{Disk, read_file, replace_file},
     properties,
 };
+use tokio::sync::Notify;
 
 use super::own_quorum::{OwnQuorum, directories};
 use crate::{
@@ -84,6 +85,11 @@ pub struct GenerationGate {
     cluster_id: String,
     pub quorum: OwnQuorum,
     accepted: Mutex<QuorumGeneration>,
+    /// A newer generation that a controller has presented, and that is yet to be decided on.
+    offer: Mutex<Option<QuorumGeneration>>,
+    offered: Notify,
+    /// Unset on a node without the broker role.
+    description: OnceLock<JoinedBroker>,
     /// Held while the files are written. `None` on a node without the broker role.
     dirs: Mutex<Option<Dirs>>,
     refusals: Mutex<Warnings>,
@@ -102,6 +108,17 @@ impl GenerationGate {
 
     pub fn accepted(&self) -> QuorumGeneration {
         *self.accepted.lock()
+    }
+
+    /// Sets the id, disks and addresses by which a former quorum recognises this broker.
+    pub fn describe_as(&self, broker: JoinedBroker) {
+        self.description.get_or_init(|| broker);
+    }
+
+    /// This broker, if it has joined the generation of a disaster recovery.
+    pub fn joined(&self) -> Vec<JoinedBroker> {
+        let description = self.description.get().filter(|_| self.accepted().is_recovered());
+        description.cloned().into_iter().collect()
     }
 
     /// Takes the newest generation of the log directories, and stores it in the others.
@@ -135,7 +152,7 @@ impl GenerationGate {
     /// # Errors
     /// The request failed, or the controller must not be used.
     pub(super) async fn exchange(
-        self: &Arc<Self>,
+        &self,
         connection: &Connection,
     ) -> Result<Admission, client::Error> {
         let (cluster_id, own) = (self.cluster_id.clone(), self.accepted());
@@ -146,7 +163,12 @@ impl GenerationGate {
                 Ok(Admission { generation: own, ..Admission::default() })
             }
             Ok(_) => {
-                let request = QuorumGenerationRequest { cluster_id, generation: own };
+                let request = QuorumGenerationRequest {
+                    cluster_id,
+                    announced: own,
+                    joined: self.joined(),
+                    ..QuorumGenerationRequest::default()
+                };
                 let response = connection.call(&request).await?;
                 let is_other_cluster = response.error_code == ErrorCode::InconsistentClusterId;
                 let refusal = is_other_cluster.then(|| self.other_cluster(&response.cluster_id));
@@ -160,12 +182,13 @@ impl GenerationGate {
                 }
             }
         };
-        let admitted = async {
-            let theirs = theirs?;
-            self.accept(theirs.generation).await?;
-            self.check_quorum(theirs.generation, &theirs.initial_voters).map(|()| theirs)
-        };
-        admitted.await.map_err(|reason| {
+
+        let admitted = theirs.and_then(|theirs| {
+            self.check_generation(theirs.generation)?;
+            self.check_quorum(theirs.generation, &theirs.initial_voters)?;
+            Ok(theirs)
+        });
+        admitted.map_err(|reason| {
             self.report_refusal(connection.address(), &reason);
             let source = Arc::new(io::Error::other(reason));
             client::Error::Connect { address: connection.address().into(), source }
@@ -206,35 +229,61 @@ impl GenerationGate {
             && self.check_quorum(admission.generation, &admission.initial_voters).is_ok()
     }
 
-    /// Checks a controller's generation, and stores it if it is newer.
+    /// Checks a controller's generation. A newer one is noted as an offer.
     ///
     /// # Errors
     /// The reason why the controller must not be used.
-    pub(super) async fn accept(
-        self: &Arc<Self>,
-        theirs: QuorumGeneration,
-    ) -> Result<QuorumGeneration, String> {
-        if theirs.supersedes(self.accepted()) {
-            let gate = Arc::clone(self);
-            let stored = blocking::spawn(move || gate.store(theirs)).await;
-            stored.expect("writing a file doesn't panic");
-        }
+    pub(super) fn check_generation(&self, theirs: QuorumGeneration) -> Result<(), String> {
         match self.accepted() {
-            own if own == theirs => Ok(own),
+            own if own == theirs => Ok(()),
             own if theirs.supersedes(own) => {
-                Err(format!("no log directory could store its quorum generation {theirs}"))
+                self.note_offer(theirs);
+                Err(format!(
+                    "it has quorum generation {theirs}, which this broker joins only while \
+                     generation {own} has no active controller"
+                ))
             }
             own if own.supersedes(theirs) => Err(format!(
                 "it has no metadata of quorum generation {own}, which this broker has accepted"
             )),
             own => Err(format!(
                 "its quorum generation {theirs} and this broker's, {own}, come from different \
-                 recoveries; run `ottla recover` once more, on the only controller"
+                 recoveries. If it was recovered for a drill, stop it. Otherwise run `ottla \
+                 recover` once more, on the only controller"
             )),
         }
     }
 
-    /// Accepts a newer generation, if at least one directory stores it. Blocks.
+    /// Of several offers the oldest is kept, so that a drill's does not hide that of its original.
+    fn note_offer(&self, generation: QuorumGeneration) {
+        let mut offer = self.offer.lock();
+        if offer.is_none_or(|pending| !generation.supersedes(pending)) {
+            *offer = Some(generation);
+        }
+        self.offered.notify_one();
+    }
+
+    /// Waits until a controller presents a newer generation. Supports only one waiter.
+    pub(super) async fn next_offer(&self) -> QuorumGeneration {
+        loop {
+            let offer = self.offer.lock().take();
+            match offer {
+                Some(generation) if generation.supersedes(self.accepted()) => return generation,
+                _ => self.offered.notified().await,
+            }
+        }
+    }
+
+    /// Accepts a generation for good, if it is newer and at least one log directory stores it.
+    pub async fn accept(self: &Arc<Self>, generation: QuorumGeneration) {
+        if generation.supersedes(self.accepted()) {
+            let gate = Arc::clone(self);
+            let stored = blocking::spawn(move || gate.store(generation)).await;
+            stored.expect("writing a file doesn't panic");
+        }
+    }
+
+    /// The blocking part of [`Self::accept`].
     fn store(&self, generation: QuorumGeneration) {
         let dirs = self.dirs.lock();
         let before = self.accepted();
@@ -273,22 +322,36 @@ mod tests {
     #[tokio::test]
     async fn older_and_rival_generations_are_refused_after_a_restart() {
         let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        start(&[old.path()]).await.accept(generation(2, 1)).await.unwrap();
+        start(&[old.path()]).await.accept(generation(2, 1)).await;
         // The first directory is replaced after the second one was added.
         drop(start(&[old.path(), new.path()]).await);
         let gate = start(&[new.path()]).await;
         for refused in [QuorumGeneration::default(), generation(1, 1), generation(2, 9)] {
-            assert!(gate.accept(refused).await.is_err(), "{refused}");
+            gate.accept(refused).await;
+            assert!(gate.check_generation(refused).is_err(), "{refused}");
         }
-        assert_eq!(gate.accept(generation(2, 1)).await, Ok(generation(2, 1)));
-        assert_eq!(gate.accept(generation(3, 9)).await, Ok(generation(3, 9)));
+        assert_eq!(gate.check_generation(generation(2, 1)), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn newer_generation_is_only_an_offer_until_it_is_accepted() {
+        let dir = tempfile::tempdir().unwrap();
+        let gate = start(&[dir.path()]).await;
+        for newer in [generation(2, 1), generation(1, 1), generation(3, 1)] {
+            assert!(gate.check_generation(newer).is_err(), "{newer}");
+        }
+        assert_eq!(gate.next_offer().await, generation(1, 1));
+        assert_eq!(start(&[dir.path()]).await.accepted(), QuorumGeneration::default());
+
+        gate.accept(generation(1, 1)).await;
+        assert_eq!(gate.check_generation(generation(1, 1)), Ok(()));
     }
 
     #[tokio::test]
     async fn generation_that_cannot_be_stored_is_not_accepted() {
         let dir = tempfile::tempdir().unwrap();
         let gate = start(&[&dir.path().join("missing")]).await;
-        assert!(gate.accept(generation(1, 1)).await.is_err());
+        gate.accept(generation(1, 1)).await;
         assert_eq!(gate.accepted(), QuorumGeneration::default());
     }
 

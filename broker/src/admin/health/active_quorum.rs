@@ -41,7 +41,11 @@ impl ActiveQuorum {
             _ => ErrorCode::NotController,
         };
         loop {
-            // A controller-only node has no metadata follower that would pass this on.
+            // A controller-only node has no metadata follower that would pass these on.
+            if let Some(local) = broker.controller.as_ref().filter(|_| !broker.config.roles.broker)
+            {
+                broker.cluster.generation.accept(local.image().generation()).await;
+            }
             let leader = broker.controller.as_ref().and_then(|local| local.leader_info());
             if let Some((term, id, VoterEndpoint { host, port })) = leader {
                 broker.cluster.active_controller.hint(term, id, &(host, port));
