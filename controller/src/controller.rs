@@ -505,6 +505,7 @@ impl Controller {
             voters,
             founded,
             is_newcomer: self.quorum.is_catching_up(),
+            endpoint: self.voter_changes.endpoint.clone(),
             ..VoterIdentityResponse::default()
         })
     }

@@ -78,6 +78,8 @@ protocol::api! {
         initial_voters: Vec<VoterKey> { 0.., tag 10140 },
         /// The voters and observers in the responder's log, once they have changed.
         members: Vec<Member> { 0.., tag 10141 },
+        /// The address that the responder advertises; null before 0.4.0.
+        endpoint: Option<VoterEndpoint> { 0.., tag 10142 },
     }
 }
 

@@ -14,7 +14,7 @@ use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 use client::net::Net;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use metadata::Refusal;
-use protocol::{BrokerId, ErrorCode, api::add_raft_voter::AddRaftVoterRequest};
+use protocol::{BrokerId, ErrorCode, api::add_raft_voter::AddRaftVoterRequest, bug};
 use tokio::{
     sync::{Mutex, MutexGuard},
     time::{Instant, sleep, timeout},
@@ -46,6 +46,8 @@ pub(crate) struct VoterChanges {
     pub net: Arc<dyn Net>,
     pub cluster_id: Arc<str>,
     pub key: VoterKey,
+    /// The address that this node advertises.
+    pub endpoint: Option<VoterEndpoint>,
     /// The name of this node's controller listener.
     pub listener_name: String,
     /// Held for the whole of an AddRaftVoter or RemoveRaftVoter request, so the voters do not change
@@ -124,7 +126,36 @@ impl VoterChanges {
                 || !changes_listener
                     && member.silent_for.is_some_and(|silence| silence < OBSERVER_SILENCE_MAX)
         });
-        if is_reached { Ok(()) } else { self.set_endpoint(key, endpoint).await }
+        if is_reached { Ok(()) } else { self.move_member(key, endpoint, changes_listener).await }
+    }
+
+    /// Records the endpoint that a controller has announced, unless another process with its key
+    /// responds at the one in the log. A copy of a member's disk has that member's key.
+    async fn move_member(
+        &self,
+        key: VoterKey,
+        to: &VoterEndpoint,
+        changes_listener: bool,
+    ) -> Result<(), Refusal> {
+        let in_log = self.quorum.info().member(&key).map(|member| member.endpoint.clone());
+        if let Some(from) = in_log.filter(|from| from != to && !bug!(CloneTakesVotersAddress)) {
+            let holder = self.holder_of(key, &from).await;
+            rules::check_move(key, &from, to, holder.as_ref(), changes_listener)
+                .inspect_err(|_| self.quorum.forget_move(key))?;
+        }
+
+        self.set_endpoint(key, to).await
+    }
+
+    /// The identity of the controller `key`, if it responds at `at`, or is this one.
+    async fn holder_of(&self, key: VoterKey, at: &VoterEndpoint) -> Option<VoterIdentityResponse> {
+        // This node runs, also if its own address in the log is out of date.
+        if key == self.key {
+            let endpoint = self.endpoint.clone();
+            return Some(VoterIdentityResponse { endpoint, ..VoterIdentityResponse::default() });
+        }
+
+        timeout(OBSERVER_SILENCE_MAX, self.identify(key, at)).await.ok()?.ok()
     }
 
     /// Uses a voter's new address before the log has it, because electing a leader that could
@@ -135,8 +166,7 @@ impl VoterChanges {
         if current == *endpoint || self.identify(key, endpoint).await.is_err() {
             return;
         }
-        let at_current = timeout(OBSERVER_SILENCE_MAX, self.identify(key, &current)).await;
-        if !matches!(at_current, Ok(Ok(_))) {
+        if self.holder_of(key, &current).await.is_none() {
             self.quorum.record_move(key, voter.endpoint, endpoint.clone());
         }
     }

@@ -316,6 +316,12 @@ bugs! {
     RecoveringBrokerCountsAsAway,
     /// The elections of a disaster recovery are not recorded as lossy.
     RecoveryElectionNotLossy,
+    /// The active controller records a member's new address without a request to the old one.
+    CloneTakesVotersAddress,
+    /// A controller stops for any newer quorum generation, although none of its brokers has joined it.
+    ControllerYieldsToDrill,
+    /// A broker joins any newer quorum generation, although its own quorum works.
+    BrokerJoinsDrill,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

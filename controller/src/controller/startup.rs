@@ -86,6 +86,7 @@ impl Controller {
                     net: env.net.clone(),
                     cluster_id: cluster_id.clone(),
                     key,
+                    endpoint: config.endpoint.clone(),
                     listener_name: config.listener_name.clone(),
                     changing_voters: Default::default(),
                     writing: Default::default(),

@@ -90,6 +90,11 @@ impl Quorum {
         self.network.moved.lock().insert(key, Moved { from, to });
     }
 
+    /// Contacts a member at its address in the log again.
+    pub(crate) fn forget_move(&self, key: VoterKey) {
+        self.network.moved.lock().remove(&key);
+    }
+
     /// The recorded moves that the log still lacks. Forgets the others.
     pub(crate) fn pending_moves(&self) -> Vec<(VoterKey, VoterEndpoint)> {
         let info = self.info();

@@ -94,7 +94,7 @@ impl Registration {
                 }
                 for (key, endpoint) in changes.quorum.pending_moves() {
                     // A failed write is repeated in the next round.
-                    let _ = changes.set_endpoint(key, &endpoint).await;
+                    let _ = changes.move_member(key, &endpoint, false).await;
                 }
                 self.forget_superseded_observers(&mut superseded).await;
                 Ok(())

@@ -127,6 +127,31 @@ pub(super) fn check_identity(
     Err(refusal(error, message))
 }
 
+/// Checks that the member `key` has moved, and has not been cloned. `holder` is the identity of the
+/// controller that still responds with that key at `from`.
+pub(super) fn check_move(
+    key: VoterKey,
+    from: &VoterEndpoint,
+    to: &VoterEndpoint,
+    holder: Option<&VoterIdentityResponse>,
+    changes_listener: bool,
+) -> Result<(), Refusal> {
+    // One process responds at both addresses if the old one is an alias, or its former listener.
+    let has_moved = holder.is_none_or(|holder| {
+        holder.endpoint.as_ref().map_or(changes_listener, |advertised| advertised == to)
+    });
+    if has_moved {
+        return Ok(());
+    }
+
+    let message = format!(
+        "Controller {} with directory id {} still runs at {from}, so the node at {to} has a copy of \
+         its disk. Stop the copy. To use that machine, empty it, and give it another node.id.",
+        key.node_id, key.directory_id
+    );
+    Err(refusal(ErrorCode::DuplicateVoter, message))
+}
+
 /// The voters after adding `key`.
 pub(super) fn voters_with(info: &QuorumInfo, key: VoterKey) -> Result<BTreeSet<VoterKey>, Refusal> {
     let id = key.node_id;

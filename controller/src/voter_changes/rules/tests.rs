@@ -88,6 +88,26 @@ fn target_must_be_the_named_controller_of_this_quorum() {
 }
 
 #[test]
+fn member_keeps_its_address_while_another_process_responds_there() {
+    let new = VoterEndpoint { host: "new".into(), port: 9093 };
+    let holder = |endpoint| Some(VoterIdentityResponse { endpoint, ..Default::default() });
+    let check = |holder: Option<VoterIdentityResponse>, changes_listener| {
+        check_move(key(1, 1), &at(), &new, holder.as_ref(), changes_listener)
+    };
+
+    for changes_listener in [false, true] {
+        check(None, changes_listener).unwrap();
+        check(holder(Some(new.clone())), changes_listener).unwrap();
+        let cloned = check(holder(Some(at())), changes_listener);
+        assert_refused(cloned, ErrorCode::DuplicateVoter, "still runs at host:9093");
+    }
+
+    // An older release does not say which address it advertises.
+    check(holder(None), true).unwrap();
+    assert_refused(check(holder(None), false), ErrorCode::DuplicateVoter, "copy of its disk");
+}
+
+#[test]
 fn request_needs_a_key_and_a_usable_listener() {
     let requested = |id, disk, listeners: &[(&str, &str, u16)]| {
         let listener = |&(name, host, port): &(&str, &str, u16)| AddRaftVoterListener {
