@@ -25,6 +25,7 @@ Examples:
   ottla recover --config server.properties --survivor /mnt/controller-2
   ottla recover --config server.properties --backup metadata.backup --execute
   ottla recover --config server.properties --rejoin --execute
+  ottla recover --config spare.properties --backup metadata.backup --drill --execute
 
 The node must be stopped. Without --execute, nothing is changed.";
 
@@ -39,6 +40,9 @@ pub(super) struct Recover {
     /// Restore this file of `ottla cluster backup`, on a controller without metadata.
     #[arg(long, value_name = "FILE", conflicts_with = "use_own_store")]
     backup: Option<PathBuf>,
+    /// Rehearse on an empty node: restore the backup as a separate cluster, with a new id.
+    #[arg(long, requires = "backup", conflicts_with_all = ["bootstrap", "use_own_store"])]
+    drill: bool,
     /// Also compare a stopped controller's metadata.log.dir, or a backup. May be repeated.
     #[arg(long, value_name = "PATH")]
     survivor: Vec<PathBuf>,
@@ -62,7 +66,7 @@ pub(super) struct Recover {
     upgrade: bool,
     /// Empty or format this controller's store, so that it can join the recovered quorum.
     #[arg(long, conflicts_with_all = [
-        "backup", "survivor", "bootstrap", "use_own_store", "lost_brokers",
+        "backup", "drill", "survivor", "bootstrap", "use_own_store", "lost_brokers",
         "new_brokers", "upgrade", "output",
     ])]
     rejoin: bool,
@@ -102,7 +106,7 @@ impl Recover {
             () = &mut process.stop => return Err(Error::Interrupted),
             plan = Box::pin(planning) => plan?,
         };
-        let mut report = Report::of(&plan);
+        let mut report = Report::of(&plan, &config);
         if self.execute {
             report.executed(Box::pin(plan.execute()).await.map_err(refusal)?);
         }
@@ -127,6 +131,7 @@ impl Recover {
             expected_brokers: ids(&self.new_brokers),
             lost_brokers: ids(&self.lost_brokers),
             may_upgrade: self.upgrade,
+            is_drill: self.drill,
             ..RecoverOptions::default()
         };
         if let Some(path) = &self.backup {
@@ -173,12 +178,17 @@ async fn read(path: &Path) -> Result<(String, Backup), Error> {
 
 fn refusal(error: RecoverError) -> Error {
     use RecoverError::{
-        Foreign, NeedsUpgrade, NotController, NotEmpty, UnknownBroker, UnknownCluster,
+        DrillOnFormattedNode, DrillWithBucket, Foreign, NeedsUpgrade, NotController, NotEmpty,
+        UnknownBroker, UnknownCluster,
     };
     match error {
-        NotController | Foreign { .. } | UnknownCluster | NotEmpty(_) | NeedsUpgrade(_) => {
-            Error::Usage(error.to_string())
-        }
+        NotController
+        | Foreign { .. }
+        | UnknownCluster
+        | NotEmpty(_)
+        | NeedsUpgrade(_)
+        | DrillOnFormattedNode(_)
+        | DrillWithBucket => Error::Usage(error.to_string()),
         UnknownBroker(_) => Error::NotFound(error.to_string()),
         _ => Error::Ended(error.to_string()),
     }

@@ -4,6 +4,9 @@
 //! [`plan`] changes nothing. It compares the copies of the metadata that it is given or can reach,
 //! and returns a [`Plan`], whose [`execute`](Plan::execute) rewrites the store. All I/O goes through
 //! [`Env`].
+//!
+//! A drill makes the same choices from the given copies, but builds a cluster with a new id on an
+//! unformatted node. It contacts no node, so the original cluster may be running.
 
 mod error;
 mod sources;
@@ -51,6 +54,9 @@ pub struct RecoverOptions {
     pub lost_brokers: Vec<BrokerId>,
     /// Whether `metadata.version` may rise to the level that records generations.
     pub may_upgrade: bool,
+    /// Whether to build a separate cluster, with a new id, that has no access to the original's
+    /// nodes, bucket or mirror sources.
+    pub is_drill: bool,
 }
 
 /// A recovery that is ready to run. It holds the locks of the node's directories.
@@ -78,6 +84,9 @@ pub async fn plan(
     options: RecoverOptions,
 ) -> Result<Plan, RecoverError> {
     let target = Target::open(config, env).await?;
+    if options.is_drill {
+        check_drill(config, &target)?;
+    }
     if options.restore.is_some() && target.backup.is_some() {
         return Err(RecoverError::NotEmpty(target.store_path()));
     }
@@ -90,8 +99,11 @@ pub async fn plan(
         sources::cluster_id(target.cluster_id.as_deref(), options.cluster_id, &sources)?;
 
     let voters: Vec<_> = target.voters.values().cloned().collect();
-    let unreachable =
-        survey::collect(config, env, &cluster_id, &voters, &options.brokers, &mut sources).await?;
+    let unreachable = if options.is_drill {
+        Vec::new()
+    } else {
+        survey::collect(config, env, &cluster_id, &voters, &options.brokers, &mut sources).await?
+    };
     let sources = sources::newest_first(sources);
     check_no_majority(&target, &sources)?;
     let is_required = |source: &Source| match source.origin {
@@ -125,7 +137,13 @@ pub async fn plan(
     if let Some(id) = new.lost_brokers.iter().find(|id| !is_known(id)) {
         return Err(RecoverError::UnknownBroker(*id));
     }
-    let image = Arc::new(image.start_generation(&new)?);
+
+    let (cluster_id, image) = if options.is_drill {
+        (env.entropy.uuid().to_string(), image.for_drill().start_generation(&new)?)
+    } else {
+        (cluster_id, image.start_generation(&new)?)
+    };
+    let image = Arc::new(image);
     let (term, index) = first_position(&sources, new.generation)?;
     let (key, endpoint) = (target.key, target.endpoint.clone());
     let quorum = RebuiltQuorum { cluster_id, key, endpoint, term, index, image };
@@ -133,6 +151,13 @@ pub async fn plan(
 }
 
 impl Plan {
+    /// The id of the original cluster, if this is a drill.
+    #[must_use]
+    pub fn drill_of(&self) -> Option<&str> {
+        let original = self.sources[self.chosen].backup.cluster_id.as_str();
+        (original != self.quorum.cluster_id).then_some(original)
+    }
+
     /// Rewrites the store, and formats the node if it is new. Returns the directory that has the
     /// previous store, if that had metadata. After a crash, the recovery can simply be run again.
     ///
@@ -184,6 +209,19 @@ impl Rejoin {
     pub async fn execute(self) -> Result<Option<PathBuf>, RecoverError> {
         self.target.write_newcomer(self.cluster_id).await
     }
+}
+
+/// Refuses a drill that could change a node or the bucket of the original cluster.
+fn check_drill(config: &BrokerConfig, target: &Target) -> Result<(), RecoverError> {
+    if let Some(cluster_id) = &target.cluster_id {
+        return Err(RecoverError::DrillOnFormattedNode(cluster_id.clone()));
+    }
+
+    // A backup does not name its bucket, and a copied configuration has the original's.
+    if config.remote_storage.is_some() {
+        return Err(RecoverError::DrillWithBucket);
+    }
+    Ok(())
 }
 
 /// Refuses if this node and the running voters could elect a leader, and so have every committed

@@ -75,3 +75,43 @@ fn backup_is_restored_and_a_later_topic_is_adopted() {
     expect(&format!("consume later --from-beginning --exit {at}"), 0, "kept\n");
     expect(&format!("topic describe earlier {at}"), 0, "earlier");
 }
+
+#[test]
+fn drill_runs_beside_its_original_under_a_new_id() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name).display().to_string();
+    let cluster_id = |dir: &str| {
+        let meta = fs::read_to_string(root.path().join(dir).join("meta.properties")).unwrap();
+        meta.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap().to_owned()
+    };
+    let original = Node::start_with(&[&format!("log.dirs={}", path("original"))]);
+    let at_original = format!("-b {}", original.address());
+    expect(&format!("topic create orders {at_original}"), 0, "orders");
+    expect(&format!("cluster backup {} {at_original}", path("backup")), 0, "topics: 1");
+
+    // The original is reachable, which rules a real recovery out.
+    let spare = format!("log.dirs={}", path("spare"));
+    let listeners = "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:1";
+    let recover = format!("recover --set {listeners} --set {spare} --backup {}", path("backup"));
+    expect(&format!("{recover} --execute {at_original} --set node.id=7"), 1, "needs no recovery");
+
+    let bucket = format!(
+        "--set remote.log.storage.system.enable=true --set ottla.remote.storage.url=file://{}",
+        path("bucket")
+    );
+    expect(&format!("{recover} --drill --execute {bucket}"), 2, "original cluster's bucket");
+    expect(&format!("{recover} --drill"), 0, "would be a separate cluster");
+    assert!(fs::metadata(path("spare")).is_err(), "a refusal or a dry run has written something");
+
+    let (code, report) = run(&format!("{recover} --drill --execute"));
+    assert_eq!(code, 0, "{report}");
+    assert!(report.contains(&format!("with the id {}.", cluster_id("spare"))), "{report}");
+    assert_ne!(cluster_id("spare"), cluster_id("original"));
+    expect(&format!("{recover} --drill --execute"), 2, "a drill replaces nothing");
+
+    let drill = Node::start_with(&[&spare]);
+    let at_drill = format!("-b {}", drill.address());
+    expect(&format!("topic delete orders --yes {at_drill}"), 0, "orders");
+    expect(&format!("topic describe orders {at_original}"), 0, "orders");
+    expect(&format!("cluster recovery {at_original}"), 0, "never recovered");
+}

@@ -3,7 +3,8 @@
 //! Nothing in a recovered image is trusted to describe the logs. `advance` moves every counter past
 //! the lost history, and leaves every partition without a leader and an ISR. The brokers then
 //! report their logs, `reports` elects the replicas that `log_choice` selects, and `actions` has the
-//! operator's decisions about the rest. `takeover` decides when nodes leave the former generation.
+//! operator's decisions about the rest. `takeover` decides when nodes leave the former generation,
+//! and `drill` detaches an image from its cluster.
 
 mod actions;
 pub(crate) mod advance;

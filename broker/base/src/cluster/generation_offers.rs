@@ -11,6 +11,7 @@ use metadata::{
     generation::{ControllerState, OfferVerdict, judge_offer},
     record::QuorumGeneration,
 };
+use protocol::bug;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{ClusterView, active_controller::Address, own_quorum::directories};
@@ -47,13 +48,13 @@ impl GenerationOffers {
             let offered = gate.next_offer().await;
             match self.find_working_quorum(offered).await {
                 None => gate.accept(offered).await,
-                Some(active) if last_refused != Some(offered) => {
+                Some(running) if last_refused != Some(offered) => {
                     last_refused = Some(offered);
                     warn!(
                         %offered,
-                        %active,
-                        "refused a newer quorum generation, because another one has an active \
-                         controller. If the newer one was recovered for a drill, stop its node. \
+                        %running,
+                        "refused a newer quorum generation, because the quorum of another one is \
+                         running. If the newer one was recovered for a drill, stop its node. \
                          After a real recovery, stop the former controllers"
                     );
                 }
@@ -66,8 +67,12 @@ impl GenerationOffers {
         }
     }
 
-    /// The generation whose active controller rules the offer out. `None` if the broker is to join.
+    /// The generation whose quorum rules the offer out. `None` if the broker is to join.
     async fn find_working_quorum(&self, offered: QuorumGeneration) -> Option<QuorumGeneration> {
+        if bug!(BrokerJoinsDrill) {
+            return None;
+        }
+
         let active = &self.cluster.active_controller;
         let own = self.cluster.generation.accepted();
         let started_at = Instant::now();
@@ -113,7 +118,8 @@ impl GenerationOffers {
         let generation = response.generation;
         let checked =
             self.cluster.generation.check_quorum(generation, &directories(&response.voters));
-        let state = ControllerState { generation, is_active: response.is_active };
+        let has_metadata = response.controller_index >= 0;
+        let state = ControllerState { generation, is_active: response.is_active, has_metadata };
         (response.error_code.is_none() && checked.is_ok()).then_some(state)
     }
 }

@@ -240,7 +240,7 @@ impl GenerationGate {
                 self.note_offer(theirs);
                 Err(format!(
                     "it has quorum generation {theirs}, which this broker joins only while \
-                     generation {own} has no active controller"
+                     the quorum of generation {own} is down"
                 ))
             }
             own if own.supersedes(theirs) => Err(format!(

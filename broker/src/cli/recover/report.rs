@@ -2,6 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
+use base::config::BrokerConfig;
 use metadata::{ClusterImage, TopicDelta};
 use serde::Serialize;
 
@@ -13,6 +14,8 @@ const NAMES_MAX: usize = 10;
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     cluster_id: String,
+    /// The cluster that a drill has copied its metadata from.
+    drill_of: Option<String>,
     node_id: i32,
     generation: i32,
     generation_id: String,
@@ -78,7 +81,7 @@ impl Changes {
 }
 
 impl Report {
-    pub(super) fn of(plan: &Plan) -> Self {
+    pub(super) fn of(plan: &Plan, config: &BrokerConfig) -> Self {
         let image = &plan.quorum.image;
         let source = |(at, source): (usize, &Source)| SourceView {
             source: source.to_string(),
@@ -98,6 +101,7 @@ impl Report {
         let (chosen, newest) = (&plan.sources[plan.chosen].backup, &plan.sources[0].backup);
         Self {
             cluster_id: plan.quorum.cluster_id.clone(),
+            drill_of: plan.drill_of().map(str::to_owned),
             node_id: plan.quorum.key.node_id.0,
             generation: image.generation().number,
             generation_id: image.generation().id.to_string(),
@@ -105,7 +109,7 @@ impl Report {
             unreachable: unreachable.collect(),
             dropped: Changes::between(&chosen.image, &newest.image),
             awaited_brokers: awaited.iter().map(|id| id.0).collect(),
-            warnings: warnings(plan),
+            warnings: [warnings(plan), drill_warnings(plan, config)].concat(),
             executed: false,
             previous_store: None,
         }
@@ -131,7 +135,8 @@ fn warnings(plan: &Plan) -> Vec<String> {
             chosen.committed_index
         ));
     }
-    if !plan.sources.iter().any(|source| matches!(source.origin, Origin::Broker(_))) {
+    let has_broker = plan.sources.iter().any(|source| matches!(source.origin, Origin::Broker(_)));
+    if !has_broker && plan.drill_of().is_none() {
         warnings.push(
             "No broker was reached, so the changes that brokers have seen beyond this copy are \
              unknown. Name brokers that joined later with --new-brokers."
@@ -175,6 +180,34 @@ fn warnings(plan: &Plan) -> Vec<String> {
     warnings
 }
 
+/// The ways in which a drill differs from its original.
+fn drill_warnings(plan: &Plan, config: &BrokerConfig) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if plan.drill_of().is_none() {
+        return warnings;
+    }
+
+    let original = &plan.sources[plan.chosen].backup.image;
+    if original.remote_logs().all_active().next().is_some() {
+        warnings.push("The drill has no bucket, so its tiered topics are local ones.".to_owned());
+    }
+    if !original.mirrors().is_empty() {
+        warnings.push("The drill has no mirrors, and their topics are writable.".to_owned());
+    }
+
+    let own = config.own_controller_address();
+    let others = config.controllers().into_iter().filter(|address| Some(address) != own.as_ref());
+    let others: Vec<_> = others.map(|(host, port)| format!("{host}:{port}")).collect();
+    if !others.is_empty() {
+        warnings.push(format!(
+            "This node's configuration names the controllers at {}. Those of the original cluster \
+             refuse the drill's brokers: name only the drill's own controllers.",
+            list(&others)
+        ));
+    }
+    warnings
+}
+
 fn list(items: &[impl fmt::Display]) -> String {
     let names: Vec<_> = items.iter().take(NAMES_MAX).map(ToString::to_string).collect();
     match items.len().saturating_sub(NAMES_MAX) {
@@ -187,8 +220,9 @@ fn list(items: &[impl fmt::Display]) -> String {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { node_id, generation, dropped, .. } = self;
+        let original = self.drill_of.as_ref().unwrap_or(&self.cluster_id);
         let mut lines = vec![
-            format!("Copies of the metadata of cluster {}, the newest first:", self.cluster_id),
+            format!("Copies of the metadata of cluster {original}, the newest first:"),
             "  USE  GENERATION  TERM        INDEX         UNCOMMITTED  TOPICS  SOURCE".to_owned(),
         ];
         for it in &self.sources {
@@ -219,6 +253,14 @@ impl fmt::Display for Report {
             "Controller {node_id} {} the only voter of quorum generation {generation}.",
             if self.executed { "is now" } else { "would become" }
         ));
+        if self.drill_of.is_some() {
+            lines.push(match self.executed {
+                true => {
+                    format!("This drill is a separate cluster, with the id {}.", self.cluster_id)
+                }
+                false => "This drill would be a separate cluster, with a new id.".to_owned(),
+            });
+        }
         let awaited = list(&self.awaited_brokers);
         lines.push(format!(
             "Brokers that must report their logs before leaders are elected: {awaited}."

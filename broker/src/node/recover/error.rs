@@ -47,6 +47,18 @@ pub enum RecoverError {
         .0.display()
     )]
     NotEmpty(PathBuf),
+    /// A drill is to run on a node that belongs to a cluster. Holds that cluster's id.
+    #[error(
+        "this node is formatted for cluster {0}, and a drill replaces nothing: set log.dirs and \
+         metadata.log.dir to empty directories"
+    )]
+    DrillOnFormattedNode(String),
+    /// A drill is to run on a node with an object store.
+    #[error(
+        "this node has tiered storage, and a drill must not write to the original cluster's bucket: \
+         set remote.log.storage.system.enable=false in the drill's configuration"
+    )]
+    DrillWithBucket,
     /// The quorum still works.
     #[error(
         "the quorum still has an active controller, according to {0}, so it needs no recovery: \

@@ -5,7 +5,8 @@ use crate::{ClusterImage, MetadataRecord, config::REMOTE_STORAGE_ENABLE};
 impl ClusterImage {
     /// This image without its ties to anything outside the cluster, which the original still uses.
     /// Tiered topics become local ones, and no object is left to purge. Mirrors are gone, and their
-    /// topics are writable, as after a failover.
+    /// topics are writable, as after a failover. Brokers have no address until they register, so that
+    /// neither the controller nor a client can reach the original's.
     #[must_use]
     pub fn for_drill(&self) -> Self {
         let mut image = Self::default();
@@ -15,6 +16,7 @@ impl ClusterImage {
                 | MetadataRecord::Mirror(_)
                 | MetadataRecord::MirrorAcl(_) => continue,
                 MetadataRecord::Config(config) if config.name == REMOTE_STORAGE_ENABLE => continue,
+                MetadataRecord::RegisterBroker(broker) => broker.endpoints.clear(),
                 MetadataRecord::Partition(partition) => partition.manifest = None,
                 MetadataRecord::MirrorTopic(topic) => topic.is_stopped = true,
                 _ => {}
@@ -54,6 +56,17 @@ mod tests {
         let topic = ConfigResource::topic("tiered");
         assert!(drill.configs().get(&topic, REMOTE_STORAGE_ENABLE).is_none());
         assert!(drill.configs().get(&topic, "retention.ms").is_some());
+    }
+
+    #[test]
+    fn drill_has_the_brokers_without_their_addresses() {
+        let cluster = TestCluster::with_brokers(2);
+        let addresses = |image: &ClusterImage| -> Vec<usize> {
+            image.brokers().iter().map(|broker| broker.endpoints.len()).collect()
+        };
+
+        assert_eq!(addresses(&cluster.image), [1, 1]);
+        assert_eq!(addresses(&cluster.image.for_drill()), [0, 0]);
     }
 
     #[test]

@@ -3,7 +3,8 @@
 //! A generation's number proves only that somebody has run `ottla recover`, perhaps on a spare machine
 //! while the quorum was healthy. So the brokers decide, and the controllers follow their decision:
 //!
-//! - A broker joins a newer generation only while its own has no active controller: [`judge_offer`].
+//! - A broker joins a newer generation only while its own has neither an active controller nor a running
+//!   majority: [`judge_offer`].
 //! - A controller yields only once one of its own brokers has joined one: [`ClusterImage::confirms_move`],
 //!   or [`Rivals::majority_has_left`] where it cannot ask them.
 //!
@@ -173,6 +174,8 @@ pub struct ControllerState {
     pub generation: QuorumGeneration,
     /// Whether it is the active controller of that generation.
     pub is_active: bool,
+    /// Whether it has applied any metadata. An empty controller reports generation 0.
+    pub has_metadata: bool,
 }
 
 /// A broker's decision about a newer generation.
@@ -209,6 +212,12 @@ pub fn judge_offer(
         return OfferVerdict::Join;
     }
 
+    // These can elect a leader, or have one whose address leads this broker to the wrong node.
+    let in_own = states().filter(|state| state.generation == own && state.has_metadata).count();
+    if in_own > controllers.len() / 2 {
+        return OfferVerdict::Refuse(own);
+    }
+
     // A new broker has generation 0, although its cluster may have been recovered before the drill.
     let is_alternative = |generation: &QuorumGeneration| {
         *generation != offered && generation.supersedes(own) && !generation.supersedes(offered)
@@ -232,6 +241,11 @@ mod tests {
 
     fn generation(number: i32, id: u8) -> QuorumGeneration {
         QuorumGeneration { number, id: Uuid([id; 16]) }
+    }
+
+    #[expect(clippy::unnecessary_wraps, reason = "`None` is a controller without a response")]
+    fn state(generation: QuorumGeneration, is_active: bool) -> Option<ControllerState> {
+        Some(ControllerState { generation, is_active, has_metadata: true })
     }
 
     /// The image of three brokers, and those of them that have registered after a recovery.
@@ -325,7 +339,6 @@ mod tests {
     fn broker_joins_only_while_its_own_generation_has_no_active_controller() {
         let own = QuorumGeneration::default();
         let offered = generation(1, 1);
-        let state = |generation, is_active| Some(ControllerState { generation, is_active });
 
         let healthy = [state(own, true), state(own, false), state(offered, true)];
         assert_eq!(judge_offer(own, offered, &healthy, true), OfferVerdict::Refuse(own));
@@ -340,10 +353,23 @@ mod tests {
     }
 
     #[test]
+    fn running_majority_rules_an_offer_out_unless_it_is_empty() {
+        let own = QuorumGeneration::default();
+        let offered = generation(1, 1);
+
+        let standbys = [state(offered, true), state(own, false), state(own, false)];
+        assert_eq!(judge_offer(own, offered, &standbys, true), OfferVerdict::Refuse(own));
+
+        let empty =
+            Some(ControllerState { generation: own, is_active: false, has_metadata: false });
+        let wiped = [state(offered, true), empty, empty];
+        assert_eq!(judge_offer(own, offered, &wiped, true), OfferVerdict::Join);
+    }
+
+    #[test]
     fn new_broker_of_a_recovered_cluster_refuses_a_drill() {
         let own = QuorumGeneration::default();
         let production = generation(1, 1);
-        let state = |generation, is_active| Some(ControllerState { generation, is_active });
 
         for drill in [generation(1, 2), generation(2, 2)] {
             let controllers =

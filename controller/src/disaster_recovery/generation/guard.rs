@@ -21,7 +21,7 @@ use metadata::{
     generation::{JoinedBroker, Rivals},
     record::QuorumGeneration,
 };
-use protocol::{BrokerId, Stored, sync::Mutex};
+use protocol::{BrokerId, Stored, bug, sync::Mutex};
 use store::{Batch, Durability, Store};
 use tokio::{
     sync::Notify,
@@ -106,6 +106,9 @@ impl GenerationGuard {
             return;
         }
 
+        if bug!(ControllerYieldsToDrill) {
+            self.yield_to(theirs);
+        }
         if theirs.supersedes(own) {
             let image = Arc::clone(&self.published.current().image);
             self.rivals.lock().record(&image, theirs, joined, self.started_at.elapsed());
