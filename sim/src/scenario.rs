@@ -9,6 +9,7 @@ mod clocks;
 mod compaction;
 mod conformance;
 mod coordinators;
+mod copies;
 mod credentials;
 mod damage;
 mod damaged_epochs;
@@ -146,6 +147,11 @@ scenarios! {
         awaited_brokers::unclean_election_gives_up_an_unregistered_broker,
         awaited_brokers::election_waits_for_brokers_that_recover_their_logs,
         awaited_brokers::time_limit_starts_when_a_hung_broker_is_stopped,
+    }
+    COPIES on (copies::three_introduced_controllers) {
+        copies::cloned_voter_takes_no_address,
+        copies::drill_stops_no_controller,
+        copies::brokers_refuse_a_drill_at_a_controllers_address,
     }
     STRANGERS on (strangers::three_controllers) {
         strangers::stranger_at_a_controllers_address_stops_no_node,

@@ -1,5 +1,5 @@
-//! A second cluster on the simulated network: one node that is its own quorum, and that the nodes of
-//! the tested cluster reach through a wrong address.
+//! A node on the simulated network that does not belong to the tested cluster: a second cluster, which
+//! its nodes reach through a wrong address, or a spare machine that was set up from a copy of it.
 
 use std::{
     fs,
@@ -13,8 +13,10 @@ use broker::{
     config::{BrokerConfig, Sources},
     format_node,
     observer::NoopObserver,
+    recover::{self, RecoverOptions},
 };
 use client::{Connection, ConnectionOptions};
+use controller::disaster_recovery::backup::{Backup, MetadataBackupRequest};
 use madsim::{rand::RngCore, runtime::Handle};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterRequest};
 use simdisk::SimDisk;
@@ -26,6 +28,8 @@ use crate::{
     entity::Stream,
     env::{SeededEntropy, SkewedClock},
     format::{CLUSTER_ID, OTHER_CLUSTER_ID},
+    logs::expect_damage,
+    net::NetworkPartition,
     property::{PUBLISHED_PREFIX, Violation},
     store::SimStores,
     world::World,
@@ -38,17 +42,25 @@ pub(crate) enum Stranger {
     OtherCluster,
     /// It has the same cluster id, like a controller that was formatted again with `--standalone`.
     OtherQuorum,
+    /// It was recovered from a backup while it had no network, so it has a newer generation.
+    Recovered,
+    /// It was recovered from a backup with `--drill`.
+    Drill,
+    /// It has the node id and the directory id of a controller, whose initial voters were set at
+    /// format time.
+    ClonedVoter,
 }
 
 /// A stranger that serves.
 #[derive(Debug)]
 pub(crate) struct RunningStranger {
+    kind: Stranger,
     id: BrokerId,
-    address: IpAddr,
     exit_error: oneshot::Receiver<String>,
 }
 
 impl Stranger {
+    /// The strangers to which faults misdirect connections.
     pub(crate) const ALL: [Self; 2] = [Self::OtherCluster, Self::OtherQuorum];
 
     /// Its address, which refuses connections until it starts.
@@ -59,34 +71,82 @@ impl Stranger {
     /// Starts it under a node id that the tested cluster may use too, and waits until it serves.
     pub(crate) async fn start(self, world: &World, id: BrokerId) -> Result<RunningStranger> {
         world.trace.note(format_args!("a stranger starts as node {id}: {self:?}"));
-        let (config, env) = (self.config(id)?, self.env(world)?);
-        let cluster_id = match self {
-            Self::OtherCluster => OTHER_CLUSTER_ID,
-            Self::OtherQuorum => CLUSTER_ID,
-        };
+        let (config, env) = (self.config(world, id)?, self.env(world)?);
         let node = Handle::current().create_node().name(self.address().to_string()).build();
+
+        let format = match self {
+            Self::OtherCluster => Some((OTHER_CLUSTER_ID, InitialControllers::Configured)),
+            Self::OtherQuorum => Some((CLUSTER_ID, InitialControllers::Configured)),
+            Self::ClonedVoter => {
+                let directory = world.machine(id).spec().controllers_directory();
+                Some((CLUSTER_ID, InitialControllers::Replaced(directory)))
+            }
+            Self::Recovered | Self::Drill => {
+                // Its metadata may assign it logs that it does not have.
+                expect_damage(node.id());
+                Box::pin(self.restore_backup(world, &config, &env)).await?;
+                None
+            }
+        };
+
         let starting = node.spawn(async move {
             let env = Env { quorum_runtime: tokio::runtime::Handle::current(), ..env };
-            let initial = InitialControllers::Configured;
-            format_node(&config, &env, cluster_id, &initial, FormatMode::MissingOnly)?;
+            if let Some((cluster_id, initial)) = format {
+                format_node(&config, &env, cluster_id, &initial, FormatMode::MissingOnly)?;
+            }
             Node::start(config, env).await
         });
         let started = starting.await?.context("starting a stranger")?;
         let (failure, exit_error) = oneshot::channel();
         node.spawn(async move { failure.send(started.failed().await.to_string()) });
-        Ok(RunningStranger { id, address: self.address(), exit_error })
+        Ok(RunningStranger { kind: self, id, exit_error })
     }
 
-    fn config(self, id: BrokerId) -> Result<BrokerConfig> {
+    /// Runs `ottla recover --backup` with a new backup of the tested cluster.
+    async fn restore_backup(self, world: &World, config: &BrokerConfig, env: &Env) -> Result<()> {
+        let request = MetadataBackupRequest { catch_up: true };
+        let response = world.client().await?.any().await?.call(&request).await?;
+        let mut options = RecoverOptions::default();
+        options.restore = Some(("backup".to_owned(), Backup::decode(&response.file)?));
+        options.is_drill = matches!(self, Self::Drill);
+
+        // Only a drill is not refused while the quorum is reachable.
+        let blocked = world.machines().iter().filter(|_| !options.is_drill);
+        let links = blocked.map(|machine| (self.address(), machine.address())).collect();
+        let _isolation = NetworkPartition::of_links(&world.network, links);
+
+        let plan = Box::pin(recover::plan(config, env, options)).await?;
+        Box::pin(plan.execute()).await?;
+        Ok(())
+    }
+
+    fn config(self, world: &World, id: BrokerId) -> Result<BrokerConfig> {
         let host = self.address().to_string();
+        let own = format!("{host}:{CONTROLLER_PORT}");
+        let (roles, listeners) = match self {
+            Self::ClonedVoter => ("controller", format!("CONTROLLER://{own}")),
+            _ => (
+                "broker,controller",
+                format!("PLAINTEXT://{host}:{BROKER_PORT},CONTROLLER://{own}"),
+            ),
+        };
+
+        // A copied configuration names the controllers of the tested cluster.
+        let copied =
+            world.controllers().map(|node| format!("{}:{CONTROLLER_PORT}", node.address()));
+        let copied = copied.collect::<Vec<_>>().join(",");
+        let quorum = match self {
+            Self::OtherCluster | Self::OtherQuorum => format!("voters={id}@{own}"),
+            Self::Recovered | Self::Drill => format!("bootstrap.servers={own},{copied}"),
+            Self::ClonedVoter => format!("bootstrap.servers={copied}"),
+        };
+
         let sets = vec![
             format!("node.id={id}"),
-            "process.roles=broker,controller".to_owned(),
-            format!(
-                "listeners=PLAINTEXT://{host}:{BROKER_PORT},CONTROLLER://{host}:{CONTROLLER_PORT}"
-            ),
+            format!("process.roles={roles}"),
+            format!("listeners={listeners}"),
             "controller.listener.names=CONTROLLER".to_owned(),
-            format!("controller.quorum.voters={id}@{host}:{CONTROLLER_PORT}"),
+            format!("controller.quorum.{quorum}"),
             format!("log.dirs={LOG_DIR}"),
         ];
         Ok(BrokerConfig::load(&Sources { sets, hostname: host, ..Sources::default() })?.config)
@@ -115,10 +175,15 @@ impl RunningStranger {
         if let Ok(error) = self.exit_error.try_recv() {
             bail!("the second cluster has stopped: {error}");
         }
-        let (net, host) = (world.network.for_machine(self.address), self.address.to_string());
+
+        let address = self.kind.address();
+        let (net, host) = (world.network.for_machine(address), address.to_string());
         let options = ConnectionOptions::default();
         let connection = Connection::open(&*net, &host, BROKER_PORT, &options).await?;
-        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+
+        // The brokers of a backup are registered, and fenced.
+        let include_fenced_brokers = !matches!(self.kind, Stranger::Recovered | Stranger::Drill);
+        let request = DescribeClusterRequest { include_fenced_brokers, ..Default::default() };
         let brokers = connection.call(&request).await?.brokers;
         if let Some(joined) = brokers.iter().find(|broker| broker.broker_id != self.id) {
             let details = format!("broker {} follows another quorum", joined.broker_id);

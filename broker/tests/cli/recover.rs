@@ -4,6 +4,7 @@
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use serde_json::Value;
+use testkit::Port;
 
 use crate::node::{Node, ottla};
 
@@ -91,9 +92,10 @@ fn drill_runs_beside_its_original_under_a_new_id() {
 
     // The original is reachable, which rules a real recovery out.
     let spare = format!("log.dirs={}", path("spare"));
-    let listeners = "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:1";
+    let port = Port::reserve().unwrap();
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
     let recover = format!("recover --set {listeners} --set {spare} --backup {}", path("backup"));
-    expect(&format!("{recover} --execute {at_original} --set node.id=7"), 1, "needs no recovery");
+    expect(&format!("{recover} --execute {at_original}"), 1, "needs no recovery");
 
     let bucket = format!(
         "--set remote.log.storage.system.enable=true --set ottla.remote.storage.url=file://{}",
@@ -111,7 +113,7 @@ fn drill_runs_beside_its_original_under_a_new_id() {
 
     let drill = Node::start_with(&[&spare]);
     let at_drill = format!("-b {}", drill.address());
-    expect(&format!("topic delete orders --yes {at_drill}"), 0, "orders");
+    expect(&format!("topic delete orders {at_drill}"), 0, "orders");
     expect(&format!("topic describe orders {at_original}"), 0, "orders");
     expect(&format!("cluster recovery {at_original}"), 0, "never recovered");
 }

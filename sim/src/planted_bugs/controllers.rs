@@ -256,6 +256,31 @@ pub(super) const BUGS: &[Definition] = &[
         scenario: "stranger_at_a_controllers_address_stops_no_node",
         properties: &[PUBLISHED_PREFIX],
     },
+    // The active controller gets no responses from itself, so it takes its own clone for itself after
+    // a move. The other nodes then send their requests to the clone.
+    Definition {
+        bug: Bug::CloneTakesVotersAddress,
+        title: "A clone takes the address of a running voter",
+        tier: Tier::A,
+        scenario: "cloned_voter_takes_no_address",
+        properties: &[ELECTION_SAFETY],
+    },
+    // A spare node that was recovered from a backup then stops every healthy controller, for good.
+    Definition {
+        bug: Bug::ControllerYieldsToDrill,
+        title: "A controller stops for a generation that no broker has joined",
+        tier: Tier::A,
+        scenario: "drill_stops_no_controller",
+        properties: &[CONTROLLER_ELECTED],
+    },
+    // One connection to a spare node is then enough to leave a healthy quorum, which stops in turn.
+    Definition {
+        bug: Bug::BrokerJoinsDrill,
+        title: "A broker joins a newer generation while its own quorum works",
+        tier: Tier::A,
+        scenario: "brokers_refuse_a_drill_at_a_controllers_address",
+        properties: &[PUBLISHED_PREFIX, CONTROLLER_ELECTED],
+    },
     // A controller keeps its connection to a node that refuses to be the voter at that address.
     // The connection is healthy, so the name is never resolved again, and no leader is elected.
     Definition {
