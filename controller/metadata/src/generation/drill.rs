@@ -6,7 +6,8 @@ impl ClusterImage {
     /// This image without its ties to anything outside the cluster, which the original still uses.
     /// Tiered topics become local ones, and no object is left to purge. Mirrors are gone, and their
     /// topics are writable, as after a failover. Brokers have no address until they register, so that
-    /// neither the controller nor a client can reach the original's.
+    /// neither the controller nor a client can reach the original's. The trash is empty, since its logs
+    /// are on those brokers.
     #[must_use]
     pub fn for_drill(&self) -> Self {
         let mut image = Self::default();
@@ -14,7 +15,11 @@ impl ClusterImage {
             match &mut record {
                 MetadataRecord::RemoteLog(_)
                 | MetadataRecord::Mirror(_)
-                | MetadataRecord::MirrorAcl(_) => continue,
+                | MetadataRecord::MirrorAcl(_)
+                | MetadataRecord::DeletedTopic(_)
+                | MetadataRecord::PurgedTopic(_)
+                | MetadataRecord::RestoredTopic(_)
+                | MetadataRecord::TxnOutcomes(_) => continue,
                 MetadataRecord::Config(config) if config.name == REMOTE_STORAGE_ENABLE => continue,
                 MetadataRecord::RegisterBroker(broker) => broker.endpoints.clear(),
                 MetadataRecord::Partition(partition) => partition.manifest = None,
@@ -52,6 +57,7 @@ mod tests {
         let drill = cluster.image.for_drill();
 
         assert_eq!(drill.remote_logs().iter().len(), 0);
+        assert!(drill.deleted_topics().by_id(deleted).is_none());
         assert!(drill.remote_log_purges(CLUSTER_ID).is_empty());
         let topic = ConfigResource::topic("tiered");
         assert!(drill.configs().get(&topic, REMOTE_STORAGE_ENABLE).is_none());
