@@ -39,7 +39,10 @@ mod tests {
     use super::*;
     use crate::{
         ConfigResource,
-        record::{MirrorRecord, MirrorTopicRecord},
+        record::{
+            MirrorRecord, MirrorTopicRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord,
+            TrashTopicRecord,
+        },
         test_cluster::{CLUSTER_ID, TestCluster},
     };
 
@@ -50,8 +53,16 @@ mod tests {
         let configs = [(REMOTE_STORAGE_ENABLE, "true"), ("retention.ms", "5000")];
         cluster.create_with("tiered", &[&[1]], &configs);
         let deleted = cluster.create_with("deleted", &[&[1]], &configs);
-        let removal = cluster.image.topic_removal(deleted);
-        cluster.commit(removal);
+        let active = RemoteLogRecord::clone(cluster.image.remote_logs().active(deleted).unwrap());
+        let deletion: [MetadataRecord; 3] = [
+            TrashTopicRecord { topic_id: deleted, ..Default::default() }.into(),
+            RemoteLogRecord { state: RemoteLogState::Trashed, ..active }.into(),
+            RemoveTopicRecord { topic_id: deleted }.into(),
+        ];
+        for record in &deletion {
+            cluster.image.replay(record);
+        }
+        assert!(cluster.image.deleted_topics().is_restorable(deleted));
         assert_eq!(cluster.image.remote_logs().iter().len(), 2);
 
         let drill = cluster.image.for_drill();
