@@ -237,6 +237,8 @@ pub struct BrokerConfig {
     pub scrub: Option<ScrubConfig>,
     /// `ottla.set.aside.retention.ms`; `None` for ever.
     pub set_aside_retention: Option<Duration>,
+    /// `ottla.trash.volume.percent.max`.
+    pub trash_volume_percent_max: u64,
     /// `ottla.lost.log.dirs`.
     pub lost_log_dirs: Vec<String>,
     /// The replication factor of each internal topic once there are enough brokers.
@@ -501,6 +503,7 @@ impl BrokerConfig {
                 .try_into()
                 .ok()
                 .map(Duration::from_millis),
+            trash_volume_percent_max: non_negative(settings, "ottla.trash.volume.percent.max"),
             lost_log_dirs: settings
                 .list("ottla.lost.log.dirs")
                 .iter()

@@ -179,6 +179,15 @@ groups:
             It refuses produce requests. Lower the retention of a topic, delete records or enlarge the disk.
           runbook: docs/operate/disks.md#a-full-disk
 
+      - alert: OttlaLastCopyEvicted
+        expr: increase(ottla_trash_evictions_total{job="ottla", class="possible_last_copy"}[1h]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Broker {{ $labels.instance }} has evicted a possible last copy of records from its trash"
+          description: "Its log names the records. Save what you need from `ottla trash list`, and free space."
+          runbook: docs/operate/disks.md#a-possible-last-copy-was-evicted
+
       - alert: OttlaUnreadableRecords
         expr: ottla_damaged_replicas{job="ottla", copy="none"} > 0
         for: 1m

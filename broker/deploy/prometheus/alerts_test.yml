@@ -228,6 +228,26 @@ tests:
           - { labels: '{alertname="OttlaHangingTransactions"}', value: 1 }
           - { labels: '{alertname="OttlaTransactionStuck"}', value: 1 }
 
+  - name: an evicted possible last copy is critical for an hour, and an evicted deleted topic is not
+    interval: 1m
+    input_series:
+      - series: 'ottla_trash_evictions_total{job="ottla", cluster="c", instance="n1", class="possible_last_copy"}'
+        values: 0x4 1x80
+      - series: 'ottla_trash_evictions_total{job="ottla", cluster="c", instance="n2", class="deleted_topic"}'
+        values: 0+1x85
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: OttlaLastCopyEvicted
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ottla, cluster: c, instance: n1, class: possible_last_copy }
+            exp_annotations:
+              summary: Broker n1 has evicted a possible last copy of records from its trash
+              description: Its log names the records. Save what you need from `ottla trash list`, and free space.
+              runbook: docs/operate/disks.md#a-possible-last-copy-was-evicted
+      - eval_time: 70m
+        alertname: OttlaLastCopyEvicted
+        exp_alerts: []
+
   - name: an old record warns although its coordinator moves, and only lasting dead-letter failures warn
     interval: 15s
     input_series:

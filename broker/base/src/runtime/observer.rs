@@ -4,7 +4,7 @@
 //! observer cannot influence the node, and must not block, since it is called under the partition
 //! lock.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 pub use controller::NoopObserver;
 use metadata::ClusterImage;
@@ -127,6 +127,42 @@ pub enum Event<'a> {
     },
 }
 
+/// A change to a broker's trash. A path is that of an entry's directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TrashEvent<'a> {
+    /// An entry is about to be erased.
+    Erasing {
+        /// The entry.
+        path: &'a Path,
+        /// Why it leaves.
+        cause: EraseCause,
+    },
+    /// An entry has become the replica's log. [`Event::Opened`] follows.
+    Restored {
+        /// Where the entry was.
+        path: &'a Path,
+    },
+}
+
+/// Why an entry leaves the trash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EraseCause {
+    /// Its retention has passed, by the majority's clock.
+    Expired,
+    /// The metadata says that its deleted topic has expired or was purged.
+    TopicPurged,
+    /// An operator has purged or discarded it.
+    Command,
+    /// It is a deleted topic's, and the volume has reached `ottla.trash.volume.percent.max`.
+    VolumeLimit,
+    /// The disk would otherwise stop writes.
+    DiskFull,
+    /// The trash has too many entries.
+    EntryLimit,
+}
+
 /// Receives the events of brokers and controllers.
 pub trait Observer: controller::Observer {
     /// Called for each event of a replica.
@@ -138,6 +174,11 @@ pub trait Observer: controller::Observer {
     /// durable. Their segment is synced later, so an [`Event::Synced`] may report a lower offset.
     fn journaled(&self, replica: ReplicaId, synced_end: Offset) {
         self.saw(replica, &Event::Synced { synced_end });
+    }
+
+    /// Called for each change to a broker's trash. The topic id is zero if an entry records none.
+    fn saw_trash(&self, replica: ReplicaId, event: &TrashEvent<'_>) {
+        let _ = (replica, event);
     }
 
     /// Called when a broker has applied an image, and is about to serve requests from it.

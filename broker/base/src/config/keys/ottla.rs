@@ -102,9 +102,13 @@ metadata::config_keys! {
     /// milliseconds, once the last known leader is back. The most complete log so far then wins, and
     /// records may be lost.
     "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
-    /// How long a broker keeps the records that it has set aside before a truncation, in milliseconds. Beyond
-    /// a tenth of the volume, the oldest go sooner. -1 keeps them all. Needs `metadata.version` 6.
+    /// How long the trash keeps a possible last copy, such as the records that a lossy election has truncated,
+    /// in milliseconds. -1 is no limit. They go sooner only if the disk would stop writes. Needs
+    /// `metadata.version` 6.
     "ottla.set.aside.retention.ms": Long = "604800000", at_least(-1);
+    /// The trash keeps deleted topics only while their volume is less full than this, in percent, as `df`
+    /// measures it. The oldest go first.
+    "ottla.trash.volume.percent.max": Int = "67", between(0, 100);
     /// The ids of directories that are gone from `log.dirs` for good. Their replicas start empty, even if no
     /// other replica has their records. The broker logs the id of such a directory.
     "ottla.lost.log.dirs": List = "";
