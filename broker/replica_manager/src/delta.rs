@@ -1,9 +1,9 @@
-//! Applies a metadata delta to the replicas: opens and deletes logs, makes replicas leaders or
+//! Applies a metadata delta to the replicas: opens and removes logs, makes replicas leaders or
 //! followers, and updates their configuration.
 //!
 //! The caller runs one `apply_delta`, retry or `finish_pending_opens` at a time.
 
-use std::{cell::LazyCell, collections::BTreeMap, ops::Bound, sync::Arc};
+use std::{cell::LazyCell, collections::{BTreeMap, BTreeSet}, ops::Bound, sync::Arc};
 
 use base::{
     config::{BrokerConfig, topic_config},
@@ -12,11 +12,11 @@ use base::{
 use futures_util::future::BoxFuture;
 use metadata::{ClusterImage, ConfigResource, Delta, ResourceType, config::TopicConfig};
 use protocol::{BrokerId, DirectoryId, TopicId, TopicPartition, bug, limit, variation::Limit};
-use replica::{ActiveBrokers, DropReason};
+use replica::ActiveBrokers;
 
 use super::{
     Key, ReplicaManager, assignment_log,
-    log_dirs::{OpenAttempt, OpenRequest, Retry},
+    log_dirs::{Assignments, OpenAttempt, OpenRequest, Retry},
     partition::Partition,
     partitions::MissingLog,
     replica_fetcher::{FetchAssignment, LeaderAndEpoch},
@@ -29,16 +29,13 @@ impl ReplicaManager {
     /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
     pub fn apply_delta<'a>(&'a self, newer: &'a Arc<ClusterImage>) -> BoxFuture<'a, Delta> {
         Box::pin(async move {
-            // The first image reveals the replicas and topics that were removed while this broker
-            // was down.
+            self.log_dirs.set_image(newer);
+
+            // The first image reveals the replicas and topics that were removed or renamed while this
+            // broker was down.
             let is_first_image = self.cluster.metadata.index() < 0;
             if is_first_image {
-                self.log_dirs.delete_removed_replicas(newer).await;
-
-                let log_dirs = Arc::clone(&self.log_dirs);
-                let image = Arc::clone(newer);
-                let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
-                strays.await.expect("renaming stray logs does not panic");
+                self.log_dirs.remove_logs_at_startup(newer).await;
             }
 
             let delta = self.cluster.metadata.image().delta(newer);
@@ -59,11 +56,11 @@ impl ReplicaManager {
         })
     }
 
-    /// Deletes the replicas of deleted topics, and those that a reassignment removed from this
+    /// Removes the replicas of deleted topics, and those that a reassignment removed from this
     /// broker.
     async fn remove_partitions(
         &self,
-        image: &ClusterImage,
+        image: &Arc<ClusterImage>,
         delta: &Delta,
         hosted: &mut Arc<BTreeMap<Key, Arc<Partition>>>,
     ) {
@@ -72,24 +69,38 @@ impl ReplicaManager {
             keys.extend(topic.partitions().map(|(index, _)| (topic.id, index)));
         }
 
+        let assignments = Assignments { image, broker: self.cluster.node_id };
         let mut removed = Vec::new();
         let mut unopened = Vec::new();
         for key in keys {
             removed.extend(Arc::make_mut(hosted).remove(&key));
             self.fetchers.remove_partition(key);
+
+            // A log that failed to open may still have files.
             let missing = self.partitions.missing().remove(&key);
-            unopened.extend(missing.map(|missing| missing.request));
+            if let Some(MissingLog { request: OpenRequest { name, topic_id, .. }, .. }) = missing {
+                self.log_dirs.set_leaving(&name, topic_id, &assignments.drop_reason(&name, topic_id));
+                unopened.push(name);
+            }
         }
 
-        // A log that failed to open may still have files.
-        self.log_dirs.delete_unopened(unopened).await;
-        if removed.is_empty() {
-            return;
+        if !removed.is_empty() {
+            // Unpublish the partitions first, so that no request finds one that is being removed.
+            self.partitions.hosted.store(Arc::clone(hosted));
         }
+        self.log_dirs.remove_unassigned_logs(image, unopened).await;
+        self.remove_open_logs(image, removed).await;
+    }
 
-        // Unpublish the partitions first, so that no request finds one that is being deleted.
-        self.partitions.hosted.store(Arc::clone(hosted));
-        self.log_dirs.delete_all(removed, DropReason::Unassigned).await;
+    async fn remove_open_logs(&self, image: &ClusterImage, partitions: Vec<Arc<Partition>>) {
+        let assignments = Assignments { image, broker: self.cluster.node_id };
+        let with_reason = |partition: Arc<Partition>| {
+            let (topic_id, _) = partition.key();
+            let reason = assignments.drop_reason(partition.name(), topic_id);
+            (partition, reason)
+        };
+        let partitions = partitions.into_iter().map(with_reason).collect();
+        self.log_dirs.remove_open_logs(partitions).await;
     }
 
     /// Finds the replicas that a reassignment removed from this broker, and ends their leaderships.
@@ -241,13 +252,21 @@ impl ReplicaManager {
         }
     }
 
-    /// Retries the deletion of removed replicas, which may have failed on a full disk.
+    /// Retries the removal of logs, which may have failed on a full disk.
     pub fn retry_failed_deletions(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            // The search visits every log but deletes no open one, so skip it if all are open.
-            if self.log_dirs.log_count() != self.partitions.hosted.load().len() {
-                self.log_dirs.delete_removed_replicas(&self.cluster.metadata.owned_image()).await;
+            // Without an image, every log would count as unassigned.
+            let hosted = self.partitions.hosted.load_full();
+            if self.cluster.metadata.index() < 0 || self.log_dirs.log_count() == hosted.len() {
+                return;
             }
+
+            let open: BTreeSet<_> = hosted.values().map(|partition| partition.name()).collect();
+            let mut closed = self.log_dirs.log_names();
+            closed.retain(|name| !open.contains(name));
+
+            let image = self.cluster.metadata.owned_image();
+            self.log_dirs.remove_unassigned_logs(&image, closed).await;
         })
     }
 
@@ -287,7 +306,7 @@ impl ReplicaManager {
         })
     }
 
-    /// Hosts the logs that a stalled directory has opened meanwhile, and deletes those that the
+    /// Hosts the logs that a stalled directory has opened meanwhile, and removes those that the
     /// metadata has removed since. Returns whether it hosted any.
     pub fn finish_pending_opens(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
@@ -298,13 +317,13 @@ impl ReplicaManager {
                 self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
 
             let removed = removed.into_iter().filter_map(|attempt| attempt.result.ok()).collect();
-            self.log_dirs.delete_all(removed, DropReason::Unassigned).await;
+            let image = self.cluster.metadata.owned_image();
+            self.remove_open_logs(&image, removed).await;
             if opened.is_empty() {
                 return false;
             }
 
             let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
-            let image = self.cluster.metadata.owned_image();
             for partition in opened.iter().flat_map(|attempt| &attempt.result) {
                 // The configuration may have changed since the open began.
                 let config =

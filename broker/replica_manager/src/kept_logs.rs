@@ -2,8 +2,8 @@
 //! recovery.
 //!
 //! Normally such a log belongs to a deleted topic or a moved replica, and is removed. In the first
-//! image of a new quorum generation it may instead be newer than the metadata. It is then set aside
-//! and reported, until the controller assigns it to this broker or the operator discards it. Later
+//! image of a new quorum generation it may instead be newer than the metadata. It then goes to the
+//! trash and is reported, until the controller assigns it to this broker or the operator discards it. Later
 //! images of that generation remove logs as usual.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -35,6 +35,7 @@ impl ReplicaManager {
         let is_first =
             std::mem::replace(&mut kept.generation, image.generation()) != image.generation();
         let node_id = self.cluster.node_id;
+        self.log_dirs.set_image(image);
         if is_first && !bug!(RecoveryDeletesUnknownLogs) {
             let is_unknown = |key: Key| !is_assigned(image, key, node_id);
             self.partitions.missing().retain(|key, _| !is_unknown(*key));
@@ -51,20 +52,25 @@ impl ReplicaManager {
         }
         let before = self.cluster.metadata.owned_image();
         let is_deleted = |id: TopicId| {
-            !is_first && before.topics().by_id(id).is_some() && image.topics().by_id(id).is_none()
+            let was_alive = !is_first && before.topics().by_id(id).is_some();
+            (was_alive && image.topics().by_id(id).is_none())
+                || image.deleted_topics().by_id(id).is_some()
         };
         for log in std::mem::take(&mut kept.logs) {
             let id = log.log.topic_id;
             let is_gone = if log.dir.is_offline() {
                 false
+            } else if log.is_gone() {
+                true
             } else if is_adopted(image, &log, node_id) && !self.hosts(key(&log)) {
                 self.restore(log.clone()).await
-            } else if is_deleted(id) || image.recovery().discarded_topics.contains(&id) {
+            } else if image.recovery().discarded_topics.contains(&id) {
                 let (log_dirs, log) = (Arc::clone(&self.log_dirs), log.clone());
                 let deleted = blocking::spawn(move || log_dirs.delete_kept_log(&log)).await;
                 deleted.expect("deleting a log does not panic")
             } else {
-                false
+                // No recovery is left to decide about it. It stays in the trash until a purge.
+                is_deleted(id)
             };
             kept.logs.extend((!is_gone).then_some(log));
         }
@@ -74,7 +80,8 @@ impl ReplicaManager {
         // The adopted topic may replace another one of the same name.
         if self.log_dirs.has_log(&kept.log.partition) {
             let replaced = self.unhost(|partition| *partition.name() == kept.log.partition);
-            self.log_dirs.delete_all(replaced, DropReason::Replaced).await;
+            let replaced = replaced.into_iter().map(|partition| (partition, DropReason::Replaced));
+            self.log_dirs.remove_open_logs(replaced.collect()).await;
         }
         let log_dirs = Arc::clone(&self.log_dirs);
         let restored = blocking::spawn(move || log_dirs.restore_kept_log(&kept)).await;
@@ -101,7 +108,8 @@ impl ReplicaManager {
 impl KeptLogs {
     /// The kept logs for a ReportLogs request.
     pub(crate) fn report(&self) -> impl Iterator<Item = ReportedLog> {
-        let identified = self.logs.iter().filter(|kept| kept.log.topic_id != TopicId::ZERO);
+        let identified =
+            self.logs.iter().filter(|kept| kept.log.topic_id != TopicId::ZERO && !kept.is_gone());
         identified.map(|Kept { dir, log }| ReportedLog {
             topic: log.partition.topic.clone(),
             topic_id: log.topic_id,

@@ -92,7 +92,6 @@ impl ReplicaManager {
             config: Arc::clone(&config),
             cluster: Arc::clone(&cluster),
             net: Arc::clone(&env.net),
-            clock: Arc::clone(&env.clock),
             throttles: Arc::clone(&throttles),
         };
         let partitions = Arc::<Partitions>::default();
@@ -125,7 +124,7 @@ impl ReplicaManager {
             remote,
             partitions,
             repairer: Arc::new(repairer),
-            log_dirs: Arc::new(log_dirs),
+            log_dirs: Arc::new(log_dirs.with_clock(Arc::clone(&cluster.clock))),
             alter_partition: Arc::clone(&alter_partition),
             cut_off: Arc::default(),
             batch_validator: BatchValidator::new(
@@ -142,7 +141,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Starts the log cleaners and the mover, which end with `shutdown`, and the other tasks,
+    /// Starts the log cleaners, the mover and the trash's tasks, which end with `shutdown`, and the other tasks,
     /// which the supervisor ends. The logs may be closed once all returned handles have completed.
     pub fn start(
         &self,
@@ -160,6 +159,11 @@ impl ReplicaManager {
             self.directory_assignments.start(supervisor, cluster),
             tokio::spawn(log_dirs::LogMover::new(self, shutdown).run()),
         ]);
+        for dir in self.log_dirs.all() {
+            let (dir, partitions) = (Arc::clone(dir), Arc::clone(partitions));
+            let trash = Arc::clone(&self.log_dirs).run_trash(dir, partitions, shutdown.clone());
+            tasks.push(tokio::spawn(trash));
+        }
         if let Some(remote) = self.remote.clone() {
             tasks.push(
                 supervisor
@@ -186,14 +190,6 @@ impl ReplicaManager {
             tasks.push(supervisor.spawn("scrubber", move || scrubber.clone().run()));
         }
         tasks
-    }
-
-    /// How long records that were set aside are kept; `None` for ever.
-    pub fn set_aside_retention(&self) -> Option<std::time::Duration> {
-        let level = self.cluster.metadata.image().metadata_version();
-        self.config
-            .set_aside_retention
-            .filter(|_| level >= metadata::MetadataVersion::PROTECTED_RECORDS)
     }
 
     pub fn fetch_sessions(&self) -> MutexGuard<'_, FetchSessionCache> {

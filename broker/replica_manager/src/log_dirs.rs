@@ -1,4 +1,4 @@
-//! The log manager: places partitions in this broker's log directories, and opens, moves, deletes
+//! The log manager: places partitions in this broker's log directories, and opens, moves, removes
 //! and closes their logs. Kafka's `LogManager`.
 
 mod append_watch;
@@ -8,7 +8,9 @@ mod cordons;
 mod current;
 mod delayed_deletes;
 mod disk_space;
+mod fate;
 mod handle;
+mod identity;
 mod journal;
 mod keeping;
 mod latency;
@@ -19,8 +21,8 @@ mod move_requests;
 mod mover;
 mod moves;
 mod opening;
-mod removed_replicas;
-mod set_aside;
+mod removal;
+mod trash;
 
 use std::{
     collections::BTreeSet,
@@ -31,14 +33,16 @@ use std::{
     },
 };
 
+use arc_swap::ArcSwapOption;
 use base::{
     config::BrokerConfig,
     metrics::Metrics,
     runtime::{
         Env, blocking,
-        log::{error, warn},
+        log::{error, info, warn},
     },
 };
+use controller::cluster_clock::ClusterClock;
 use futures_util::{StreamExt as _, stream};
 use metadata::{ClusterImage, config::TopicConfig};
 use protocol::{
@@ -47,8 +51,8 @@ use protocol::{
     sync::Mutex,
     variation::Limit,
 };
-use replica::{DropReason, ProducerStates};
-use storage::{AbortedTxn, FoundLogs, LogDir, MoveDir, Removal, Replay};
+use replica::ProducerStates;
+use storage::{AbortedTxn, FoundLogs, LogDir, MoveDir, Replay};
 use tokio::task::JoinHandle;
 
 use super::ReplicaSignals;
@@ -60,11 +64,13 @@ use crate::{
 pub use append_watch::AppendWatch;
 pub(crate) use current::CurrentLogDir;
 pub use disk_space::DiskSpaceState;
+pub(crate) use fate::Assignments;
 pub use handle::LogDirHandle;
 pub(crate) use keeping::Kept;
 use locations::Locations;
 pub(crate) use mover::LogMover;
 pub(crate) use opening::OpenAttempt;
+pub use trash::{ListedEntry, PurgeError, SetAside, Standing, TrashState, TrashTotal};
 
 /// How many threads create, sync, delete or close logs. They mostly wait for the device, and concurrent
 /// syncs share that wait.
@@ -99,6 +105,10 @@ pub(crate) enum Retry {
 pub struct LogManager {
     config: Arc<BrokerConfig>,
     env: Env,
+    /// Stamps and expires the entries of the trash.
+    clock: Arc<ClusterClock>,
+    /// The image that is being applied, or else the last one.
+    image: ArcSwapOption<ClusterImage>,
     pub(crate) metrics: Arc<Metrics>,
     pub signals: Arc<ReplicaSignals>,
     dirs: Vec<Arc<LogDirHandle>>,
@@ -146,6 +156,16 @@ impl LogManager {
         let (mut locations, mut duplicates) = (Locations::default(), Vec::new());
         let left_out = left_out::find(&*env.disk, &dirs, &config);
         let opened: Vec<_> = dirs.iter().map(|(dir, _)| Arc::clone(dir)).collect();
+        for (dir_index, dir) in opened.iter().enumerate() {
+            if identity::ignores_case(&*env.disk, dir) {
+                info!(
+                    path = %dir.path().display(),
+                    "log directory ignores case: it cannot hold topics whose names differ only in case"
+                );
+                locations.set_ignores_case(dir_index);
+            }
+        }
+
         let found = FoundLogs::recover(&opened, !has_unopened_dirs, &|| env.entropy.uuid())?;
         for (dir_index, partition) in found.logs {
             match locations.contains_key(&partition) {
@@ -156,7 +176,7 @@ impl LogManager {
         for path in &found.orphaned {
             warn!(
                 path = %path.display(),
-                "a moved log is missing from its new directory; kept its former copy as stray"
+                "a moved log is missing from its new directory; moved its former copy to the trash"
             );
         }
         let (mut handles, signals) = (Vec::new(), Arc::<ReplicaSignals>::default());
@@ -164,6 +184,8 @@ impl LogManager {
             for error in dir.checkpoint_errors() {
                 warn!(error = %error, "ignoring an unreadable checkpoint file");
             }
+            // Later lookups of an entry then need no I/O.
+            dir.list_trash()?;
             let handle = LogDirHandle::new(dir, id, &config, Arc::clone(&signals));
             handle.check_disk_space();
             handles.push(Arc::new(handle));
@@ -171,6 +193,8 @@ impl LogManager {
         Ok(Self {
             recovery_threads: config.recovery_threads_per_data_dir.into(),
             config,
+            clock: Arc::new(ClusterClock::new(Arc::clone(&env.clock))),
+            image: ArcSwapOption::empty(),
             env,
             metrics,
             signals,
@@ -189,6 +213,11 @@ impl LogManager {
             removals: Mutex::default(),
             removal_lock: Arc::default(),
         })
+    }
+
+    /// Replaces the local clock with the node's, which follows the cluster's majority.
+    pub(crate) fn with_clock(self, clock: Arc<ClusterClock>) -> Self {
+        Self { clock, ..self }
     }
 
     pub fn all(&self) -> &[Arc<LogDirHandle>] {
@@ -226,6 +255,21 @@ impl LogManager {
         self.locations.lock().contains_key(partition)
     }
 
+    /// The number of partitions with a log, whether or not it is open.
+    pub(crate) fn log_count(&self) -> usize {
+        self.locations.lock().len()
+    }
+
+    /// The names of all logs, whether or not they are open.
+    pub(crate) fn log_names(&self) -> Vec<TopicPartition> {
+        self.locations.lock().keys().cloned().collect()
+    }
+
+    fn index_of(&self, dir: &Arc<LogDirHandle>) -> usize {
+        let index = self.dirs.iter().position(|own| Arc::ptr_eq(own, dir));
+        index.expect("the directory is one of this broker's")
+    }
+
     /// The broker epoch of the last clean shutdown, or -1 unless every directory has its marker.
     pub fn previous_broker_epoch(&self) -> BrokerEpoch {
         if self.has_lost_moved_log {
@@ -239,152 +283,6 @@ impl LogManager {
             Some([first, rest @ ..]) if rest.iter().all(|epoch| epoch == first) => *first,
             _ => BrokerEpoch(-1),
         }
-    }
-
-    /// Renames as stray the logs that the image does not assign to this broker, because their
-    /// topics were deleted while it was down. Also drops the checkpoint entries of logs that have
-    /// left a directory. Blocks.
-    pub(crate) fn mark_stray_logs(&self, image: &ClusterImage) {
-        self.resolve_duplicate_logs(image);
-        let belongs = |partition: &TopicPartition| {
-            let topic = image.topics().get(partition.topic.as_str());
-            let found = topic.and_then(|topic| topic.partition(partition.partition));
-            found.is_some_and(|found| found.replicas.contains(&self.config.node_id))
-        };
-        for (index, handle) in self.dirs.iter().enumerate() {
-            handle.dir.forget_former_logs(|partition| match self.locations.lock().get(partition) {
-                Some(location) => *location != index,
-                None => !belongs(partition),
-            });
-        }
-        let strays: Vec<_> =
-            self.locations.lock().keys().filter(|it| !belongs(it)).cloned().collect();
-        for partition in strays {
-            let Some(dir_index) = self.locations.lock().remove(&partition) else { continue };
-            let renamed = self.dirs[dir_index].mark_stray(&partition, self.env.entropy.uuid());
-            if let Err(error) = renamed {
-                error!(%partition, error = %error, "failed to rename a stray log");
-            }
-        }
-    }
-
-    /// Keeps one log per partition and renames the other as stray. It prefers the log with the
-    /// current topic id, then the one in the directory that the image names. Blocks.
-    fn resolve_duplicate_logs(&self, image: &ClusterImage) {
-        let duplicates = mem::take(&mut *self.duplicates.lock());
-        for (partition, duplicate) in duplicates {
-            let topic = image.topics().get(partition.topic.as_str());
-            let known = topic.and_then(|topic| topic.partition(partition.partition));
-            let rank = |dir_index: usize| {
-                let LogDirHandle { dir, id, .. } = &*self.dirs[dir_index];
-                let own_id = dir.topic_id(&partition).ok().flatten();
-                let has_topic_id = own_id.is_some() && own_id == topic.map(|topic| topic.id);
-                (
-                    has_topic_id,
-                    known.and_then(|known| known.directory(self.config.node_id)) == Some(*id),
-                )
-            };
-            let mut locations = self.locations.lock();
-            let first = *locations.get(&partition).expect("a duplicate log has a first location");
-            let (kept, other) =
-                if rank(duplicate) > rank(first) { (duplicate, first) } else { (first, duplicate) };
-            locations.insert(partition.clone(), kept);
-            drop(locations);
-            if let Err(error) = self.dirs[other].mark_stray(&partition, self.env.entropy.uuid()) {
-                error!(%partition, error = %error, "failed to rename a duplicate log as stray");
-            }
-        }
-    }
-
-    /// Deletes the logs of partitions in parallel. Their files are removed in the background.
-    pub(crate) async fn delete_all(
-        self: &Arc<Self>,
-        partitions: Vec<Arc<Partition>>,
-        reason: DropReason,
-    ) {
-        self.busy.lock().extend(partitions.iter().map(|partition| partition.name().clone()));
-        let mut by_dir: Vec<_> = self.dirs.iter().map(|dir| (dir, Vec::new())).collect();
-        for partition in partitions {
-            self.signals.forget(partition.key());
-            let dir = partition.log_dir().id();
-            by_dir
-                .iter_mut()
-                .filter(|(it, _)| it.id() == dir)
-                .for_each(|(_, logs)| logs.push(Arc::clone(&partition)));
-        }
-        let start = |(dir, partitions): (_, Vec<_>)| {
-            let (manager, reason) = (Arc::clone(self), reason.clone());
-            (dir, tokio::spawn(async move { manager.delete_in_dir(partitions, &reason).await }))
-        };
-        let tasks: Vec<_> =
-            by_dir.into_iter().filter(|(_, logs)| !logs.is_empty()).map(start).collect();
-        for (dir, task) in tasks {
-            // The deletions on a stalled directory go on by themselves.
-            let _stalled = dir.unless_stalled(task).await;
-        }
-    }
-
-    async fn delete_in_dir(&self, partitions: Vec<Arc<Partition>>, reason: &DropReason) {
-        let deletions = partitions.into_iter().map(|partition| async move {
-            self.moves.redirect(partition.key(), None);
-            partition.log_dir().cancel_sync(partition.name());
-            let removal = partition.delete(reason.clone(), self.env.entropy.uuid()).await;
-            (partition, removal)
-        });
-        let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS.get());
-        while let Some((partition, removal)) = deletions.next().await {
-            // A log that could not be deleted keeps its location, so that the next topic with that
-            // name finds it there, unless the directory is offline.
-            if removal.is_some() || partition.log_dir().is_offline() {
-                self.locations.lock().remove(partition.name());
-            }
-            self.busy.lock().remove(partition.name());
-            if let Some(removal) = removal {
-                self.remove_files(removal);
-            }
-        }
-    }
-
-    /// Deletes the unopened logs of deleted topics. The open may have failed on a full disk, and
-    /// the deletion frees space.
-    pub(crate) async fn delete_unopened(&self, logs: Vec<OpenRequest>) {
-        for OpenRequest { name, topic_id, .. } in logs {
-            let Some(dir_index) = self.locations.lock().get(&name).copied() else { continue };
-            if self.busy.lock().contains(&name) || self.dirs[dir_index].is_stalled() {
-                continue;
-            }
-            let (dir, suffix) = (Arc::clone(&self.dirs[dir_index]), self.env.entropy.uuid());
-            let partition = name.clone();
-            let deleted =
-                blocking::spawn(move || dir.delete_unopened(&partition, topic_id, suffix)).await;
-            match deleted.expect("deleting a log does not panic") {
-                Ok(Some(removal)) => {
-                    self.locations.lock().remove(&name);
-                    self.remove_files(removal);
-                }
-                Ok(None) => {}
-                Err(error) => {
-                    error!(partition = %name, error = %error, "failed to delete the log");
-                    if self.dirs[dir_index].is_offline() {
-                        self.locations.lock().remove(&name);
-                    }
-                }
-            }
-        }
-    }
-
-    /// Removes a deleted log's files in the background, one log at a time.
-    fn remove_files(&self, removal: Removal) {
-        let lock = Arc::clone(&self.removal_lock);
-        let mut removals = self.removals.lock();
-        removals.retain(|removal| !removal.is_finished());
-        removals.push(tokio::spawn(async move {
-            let _guard = lock.lock().await;
-            let removed = blocking::spawn(move || removal.run()).await;
-            if let Err(error) = removed.expect("removing files does not panic") {
-                error!(error = %error, "failed to remove the files of a deleted log");
-            }
-        }));
     }
 
     /// Closes all logs in parallel, then writes the checkpoints, and the clean shutdown marker of each directory that

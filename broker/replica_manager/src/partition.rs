@@ -38,6 +38,7 @@ pub use fetch::{
     read::{FetchOrigin, LogReadInfo, ReadSpec},
     records::{LocatedRecords, ReadShortcuts, Records},
 };
+pub(crate) use dropping::RemovedLog;
 pub(crate) use follower::{FetchBlocked, FetchOutcome, changed_partitions::ChangedPartitions};
 pub use follower::{FollowerFetch, stall::Stall};
 pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, repair::Compaction};
@@ -272,6 +273,7 @@ impl StateGuard<'_> {
         let partition = self.partition;
         let now = self.age();
         let code = self.handle_storage_error(error);
+        partition.log_dir.trash.write_failed(error);
 
         // An offline replica is reported separately, and so is a full disk, in the heartbeats.
         if !self.replica.is_online()

@@ -13,7 +13,7 @@ use std::{
 };
 
 use base::{cluster::ClusterView, config::BrokerConfig, runtime::Supervisor};
-use client::{env::Clock, net::Net};
+use client::net::Net;
 use metadata::{ClusterImage, Delta};
 use protocol::{BrokerId, LeaderEpoch, sync::Mutex};
 use tokio::task::JoinHandle;
@@ -37,7 +37,6 @@ pub(crate) struct FetcherContext {
     pub(crate) config: Arc<BrokerConfig>,
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) net: Arc<dyn Net>,
-    pub(crate) clock: Arc<dyn Clock>,
     pub(crate) throttles: Arc<Throttles>,
 }
 

@@ -43,6 +43,10 @@ impl Delayed {
 }
 
 impl DelayedDeletes {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.lock().is_empty()
+    }
+
     /// Queues files for removal, or removes them now if the queue is full.
     pub(super) async fn add(&self, files: DeletedFiles, delay: Duration) {
         if files.is_empty() {
@@ -63,7 +67,7 @@ impl DelayedDeletes {
     /// is skipped while `needs_space` returns true.
     pub(super) async fn run(&self, shutdown: &Shutdown, needs_space: impl Fn() -> bool) {
         loop {
-            let is_idle = self.queue.lock().is_empty();
+            let is_idle = self.is_empty();
             tokio::select! {
                 biased;
                 () = shutdown.requested() => return,

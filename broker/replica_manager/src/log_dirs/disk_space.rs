@@ -1,4 +1,7 @@
 //! Tracks the free space of a log directory, and decides which writes it still allows.
+//!
+//! The entries of the trash that can yield count towards the reserve, because they are evicted once
+//! the free space reaches it. They do not count towards its last quarter.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -26,6 +29,13 @@ pub enum DiskSpaceState {
     Normal,
 }
 
+/// The free space that writes need now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Thresholds {
+    pub(super) produce: u64,
+    pub(super) replication: u64,
+}
+
 /// An estimate of a log directory's free space.
 #[derive(Debug)]
 pub(super) struct DiskSpace {
@@ -35,6 +45,8 @@ pub(super) struct DiskSpace {
     total: AtomicU64,
     /// The free bytes at the last check, minus the bytes appended since.
     free: AtomicU64,
+    /// The bytes that the trash can give up.
+    yielding: AtomicU64,
     /// Whether produce requests were refused at the last check.
     was_low: AtomicBool,
     /// Whether replication was refused too at the last check.
@@ -50,6 +62,7 @@ impl DiskSpace {
             reserve,
             total: AtomicU64::new(u64::MAX),
             free,
+            yielding: AtomicU64::new(0),
             was_low,
             was_full: AtomicBool::new(false),
             last_state: Mutex::new(DiskSpaceState::Normal),
@@ -66,26 +79,49 @@ impl DiskSpace {
         self.state_for(self.free.load(Ordering::Relaxed))
     }
 
-    /// The state after `bytes` more are written.
-    pub(super) fn state_after(&self, bytes: u64) -> DiskSpaceState {
-        let free = self.free.load(Ordering::Relaxed).checked_sub(bytes);
-        free.map_or(DiskSpaceState::Full, |free| self.state_for(free))
+    pub(super) fn yielding(&self) -> u64 {
+        self.yielding.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_yielding(&self, bytes: u64) {
+        self.yielding.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Whether `bytes` more would leave the reserve free, if they come slowly enough for the trash to yield.
+    pub(super) fn has_space_for(&self, bytes: u64) -> bool {
+        let available = self.free.load(Ordering::Relaxed).saturating_add(self.yielding());
+        self.state() == DiskSpaceState::Normal
+            && available.checked_sub(bytes).is_some_and(|left| left >= self.thresholds().produce)
+    }
+
+    /// Whether the free space is below the reserve, so that whatever can be removed should be.
+    pub(super) fn is_short(&self) -> bool {
+        self.free.load(Ordering::Relaxed) < self.thresholds().produce
+    }
+
+    pub(super) fn thresholds(&self) -> Thresholds {
+        let with_margin = |threshold: u64, was_below: &AtomicBool| {
+            let margin =
+                if was_below.load(Ordering::Relaxed) { threshold / HYSTERESIS_DIVISOR } else { 0 };
+            threshold.saturating_add(margin)
+        };
+
+        let reserve = self.reserve();
+        Thresholds {
+            produce: with_margin(reserve, &self.was_low),
+            replication: with_margin(reserve / LAST_RESERVE_DIVISOR, &self.was_full),
+        }
     }
 
     /// The state for `free` bytes of free space.
     pub(super) fn state_for(&self, free: u64) -> DiskSpaceState {
-        let reaches = |threshold: u64, was_below: &AtomicBool| {
-            let margin =
-                if was_below.load(Ordering::Relaxed) { threshold / HYSTERESIS_DIVISOR } else { 0 };
-            free >= threshold.saturating_add(margin)
-        };
-        let reserve = self.reserve();
-        if reaches(reserve, &self.was_low) {
-            DiskSpaceState::Normal
-        } else if reaches(reserve / LAST_RESERVE_DIVISOR, &self.was_full) {
+        let Thresholds { produce, replication } = self.thresholds();
+        if free < replication {
+            DiskSpaceState::Full
+        } else if free.saturating_add(self.yielding()) < produce {
             DiskSpaceState::Low
         } else {
-            DiskSpaceState::Full
+            DiskSpaceState::Normal
         }
     }
 
@@ -101,10 +137,18 @@ impl DiskSpace {
         (std::mem::replace(&mut *last_state, state) != state).then_some(state)
     }
 
-    /// Subtracts appended bytes from the estimate.
-    pub(super) fn consume(&self, bytes: usize) {
-        let subtract = |free: u64| Some(free.saturating_sub(bytes as u64));
-        let _before = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
+    /// Subtracts appended bytes from the estimate. Returns whether the trash should now yield, and
+    /// need not before.
+    pub(super) fn consume(&self, bytes: usize) -> bool {
+        let subtract = |free: u64| free.saturating_sub(bytes as u64);
+        let (Ok(before) | Err(before)) =
+            self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| Some(subtract(free)));
+        if self.yielding() == 0 {
+            return false;
+        }
+
+        let threshold = self.thresholds().produce;
+        subtract(before) < threshold && threshold <= before
     }
 }
 
@@ -113,20 +157,24 @@ mod tests {
     use super::*;
 
     fn with_free(free: u64) -> Space {
-        Space { total: 1000, free }
+        volume(1000, free)
+    }
+
+    fn volume(total: u64, free: u64) -> Space {
+        Space { total, free, used: total - free }
     }
 
     #[test]
     fn default_reserve_follows_the_size_of_the_volume() {
         let disk_space = DiskSpace::new(Reserve::UpTo(256 << 20));
-        assert_eq!(disk_space.update(Space { total: 200 << 20, free: 100 << 20 }), None);
-        let grown = Space { total: 4 << 30, free: 100 << 20 };
+        assert_eq!(disk_space.update(volume(200 << 20, 100 << 20)), None);
+        let grown = volume(4 << 30, 100 << 20);
         assert_eq!(disk_space.update(grown), Some(DiskSpaceState::Low));
     }
 
     #[test]
     fn volume_without_a_size_is_not_full() {
-        assert_eq!(DiskSpace::new(Reserve::Fixed(100)).update(Space { total: 0, free: 0 }), None);
+        assert_eq!(DiskSpace::new(Reserve::Fixed(100)).update(volume(0, 0)), None);
     }
 
     #[test]
@@ -158,6 +206,20 @@ mod tests {
         assert_eq!(disk_space.update(with_free(98)), None, "a change is reported once");
         assert_eq!(disk_space.update(with_free(124)), None, "within the hysteresis margin");
         assert_eq!(disk_space.update(with_free(125)), Some(DiskSpaceState::Normal));
+    }
+
+    #[test]
+    fn trash_that_can_yield_counts_towards_the_reserve_but_not_its_last_quarter() {
+        let disk_space = DiskSpace::new(Reserve::Fixed(100));
+        disk_space.set_yielding(500);
+        disk_space.update(with_free(110));
+        assert!(disk_space.has_space_for(510) && !disk_space.has_space_for(511));
+
+        let wakeups = [10, 1, 1].map(|bytes| disk_space.consume(bytes));
+        assert_eq!(wakeups, [false, true, false]);
+        assert!(disk_space.is_short());
+        assert_eq!(disk_space.state(), DiskSpaceState::Normal);
+        assert_eq!(disk_space.update(with_free(24)), Some(DiskSpaceState::Full));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     io,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -21,14 +21,15 @@ use base::{
     },
 };
 use protocol::{
-    BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid, limit, variation::Limit,
+    BrokerEpoch, DirectoryId, Offset, TopicPartition, limit, variation::Limit,
 };
 use storage::{
-    DeletedFiles, LogDir, Removal,
+    DeletedFiles, LogDir,
     disk::{Space, SyncObserver},
+    trash::TrashClass,
 };
 use tokio::{
-    sync::{Semaphore, SemaphorePermit},
+    sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
     time::{Instant, sleep_until},
 };
 
@@ -36,9 +37,10 @@ use super::{
     append_watch::{Append, Appends},
     consumer_reads::ConsumerReads,
     delayed_deletes::DelayedDeletes,
-    disk_space::{DiskSpace, DiskSpaceState},
+    disk_space::{DiskSpace, DiskSpaceState, Thresholds},
     journal::JournalTasks,
     latency::DeviceLatency,
+    trash::TrashState,
 };
 use crate::{
     ReplicaSignals,
@@ -66,6 +68,9 @@ const ROLLS_MAX: Limit = limit!(32, 1..=2);
 const CHECKS_MAX: Limit = limit!(2, 1..=1);
 const REPAIRS_MAX: Limit = limit!(4, 1..=2);
 
+/// The most concurrent listings of the trash for clients.
+const TRASH_LISTINGS_MAX: usize = 1;
+
 /// One log directory with its queue of partitions to sync.
 #[derive(Debug)]
 pub struct LogDirHandle {
@@ -91,8 +96,10 @@ pub struct LogDirHandle {
     deletes: DelayedDeletes,
     sync_times: Arc<Histogram>,
     pub(super) latency: Mutex<DeviceLatency>,
-    /// As of the last check.
-    pub(super) set_aside: Mutex<Vec<storage::SetAside>>,
+    pub trash: TrashState,
+    trash_listings: Arc<Semaphore>,
+    /// `ottla.trash.volume.percent.max`.
+    trash_percent_max: u64,
 }
 
 /// Records the duration of each sync.
@@ -124,7 +131,9 @@ impl LogDirHandle {
             dir,
             sync_times,
             latency: Mutex::default(),
-            set_aside: Mutex::default(),
+            trash: TrashState::default(),
+            trash_listings: Arc::new(Semaphore::new(TRASH_LISTINGS_MAX)),
+            trash_percent_max: config.trash_volume_percent_max,
             id,
             is_cordoned: AtomicBool::new(false),
             disk_space: DiskSpace::new(config.log_dir_reserve()),
@@ -154,6 +163,10 @@ impl LogDirHandle {
 
     pub fn path(&self) -> &Path {
         self.dir.path()
+    }
+
+    pub(super) fn log_path(&self, partition: &TopicPartition) -> PathBuf {
+        self.path().join(partition.to_string())
     }
 
     /// The memory that this directory uses of a share.
@@ -191,7 +204,7 @@ impl LogDirHandle {
 
     /// Whether the directory would still accept produce requests with `bytes` more in it.
     pub(super) fn has_space_for(&self, bytes: u64) -> bool {
-        self.disk_space.state_after(bytes) == DiskSpaceState::Normal
+        self.disk_space.has_space_for(bytes)
     }
 
     /// The state of the free space, which determines the writes that are allowed.
@@ -201,7 +214,9 @@ impl LogDirHandle {
 
     /// Subtracts an upcoming append from the free space estimate.
     pub(crate) fn consume_space(&self, bytes: usize) {
-        self.disk_space.consume(bytes);
+        if self.disk_space.consume(bytes) {
+            self.trash.request_check();
+        }
     }
 
     /// Like [`Self::consume_space`], and counts the append as in progress until the result is dropped.
@@ -245,6 +260,12 @@ impl LogDirHandle {
         &self.unreplicated_memory
     }
 
+    /// Waits for a permit to list the trash for a client.
+    pub(super) async fn trash_listing_permit(&self) -> OwnedSemaphorePermit {
+        let permit = Arc::clone(&self.trash_listings).acquire_owned().await;
+        permit.expect("the semaphore is never closed")
+    }
+
     /// Waits for a permit to roll a log of this directory.
     pub(crate) async fn roll_permit(&self) -> SemaphorePermit<'_> {
         self.rolls.acquire().await.expect("the semaphore is never closed")
@@ -257,7 +278,21 @@ impl LogDirHandle {
 
     /// Removes the files of deleted segments when they are due, and at once while the disk is almost full.
     pub async fn delete_loop(self: Arc<Self>, shutdown: Shutdown) {
-        self.deletes.run(&shutdown, || self.disk_space_state() < DiskSpaceState::Normal).await;
+        self.deletes.run(&shutdown, || self.disk_space.is_short()).await;
+    }
+
+    pub(super) fn has_delayed_deletes(&self) -> bool {
+        !self.deletes.is_empty()
+    }
+
+    /// The free space that writes need now.
+    pub(super) fn thresholds(&self) -> Thresholds {
+        self.disk_space.thresholds()
+    }
+
+    /// Records how many bytes the trash can give up.
+    pub(super) fn set_yielding_bytes(&self, bytes: u64) {
+        self.disk_space.set_yielding(bytes);
     }
 
     /// The file system's total and free space at the last check.
@@ -265,10 +300,21 @@ impl LogDirHandle {
         *self.space.lock()
     }
 
-    /// The bytes that fit before produce requests are refused, as of the last check.
+    /// The bytes that fit before produce requests are refused, as of the last check. The trash gives
+    /// up its space for them.
     pub fn bytes_until_low(&self) -> Option<u64> {
-        let free = self.space()?.free.saturating_sub(self.disk_space.reserve());
-        Some(if self.disk_space_state() == DiskSpaceState::Normal { free } else { 0 })
+        self.bytes_above_reserve(self.disk_space.yielding())
+    }
+
+    /// Like [`Self::bytes_until_low`], for a use that should evict nothing.
+    pub(super) fn spare_bytes(&self) -> Option<u64> {
+        self.bytes_above_reserve(0)
+    }
+
+    fn bytes_above_reserve(&self, yielding: u64) -> Option<u64> {
+        let available = self.space()?.free.saturating_add(yielding);
+        let is_normal = self.disk_space_state() == DiskSpaceState::Normal;
+        Some(if is_normal { available.saturating_sub(self.disk_space.reserve()) } else { 0 })
     }
 
     /// Whether the disk has enough free space for compaction. Blocks.
@@ -284,9 +330,20 @@ impl LogDirHandle {
         free.is_some_and(|free| self.disk_space.state_for(free) == DiskSpaceState::Normal)
     }
 
-    /// Measures the free space, and logs a change of its state. Blocks.
+    /// Measures the free space, and lets the trash yield if the volume is filling up. Blocks.
     pub fn check_disk_space(&self) {
-        let Ok(space) = self.dir.space() else { return };
+        let Some(space) = self.measure_space() else { return };
+
+        let has_deleted_topics = self.trash.total(TrashClass::DeletedTopic).entries > 0;
+        let is_over_limit = has_deleted_topics && space.used_percent() >= self.trash_percent_max;
+        if is_over_limit || self.disk_space.is_short() {
+            self.trash.request_check();
+        }
+    }
+
+    /// Measures the free space, and logs a change of its state. Blocks.
+    pub(super) fn measure_space(&self) -> Option<Space> {
+        let space = self.dir.space().ok()?;
         *self.space.lock() = Some(space).filter(|it| it.is_known());
         let free = space.free;
         let path = self.path().display();
@@ -307,6 +364,7 @@ impl LogDirHandle {
             None => {}
         }
         self.update_journal_limit();
+        Some(space)
     }
 
     /// Queues a partition for the next round of the sync loop.
@@ -378,47 +436,6 @@ impl LogDirHandle {
         if let Err(error) = self.dir.sync_entries() {
             error!(error = %error, "failed to sync the log directory after creating logs");
         }
-    }
-
-    /// Renames a log for deletion. Returns the job that removes its files. Blocks.
-    pub(crate) fn delete(
-        &self,
-        partition: &TopicPartition,
-        suffix: Uuid,
-    ) -> Result<Removal, storage::Error> {
-        self.dir.delete_log(partition, suffix)
-    }
-
-    /// Like [`Self::delete`], for a log that could not be opened. Does nothing if the log belongs
-    /// to another topic. Blocks.
-    pub(super) fn delete_unopened(
-        &self,
-        partition: &TopicPartition,
-        expected_id: TopicId,
-        suffix: Uuid,
-    ) -> Result<Option<Removal>, storage::Error> {
-        let is_same_topic = self.dir.has_log(partition)?
-            && match self.dir.topic_id(partition) {
-                Ok(topic_id) => topic_id.is_none_or(|topic_id| topic_id == expected_id),
-                // A malformed topic id file may be the reason why the open failed.
-                Err(storage::Error::Malformed { .. }) => true,
-                Err(error) => return Err(error),
-            };
-        is_same_topic.then(|| self.dir.delete_log(partition, suffix)).transpose()
-    }
-
-    pub(super) fn mark_stray(
-        &self,
-        partition: &TopicPartition,
-        suffix: Uuid,
-    ) -> Result<(), storage::Error> {
-        let path = self.dir.mark_stray(partition, suffix)?;
-        warn!(
-            %partition,
-            path = %path.display(),
-            "renamed a stray log that matches no replica assigned to this broker"
-        );
-        Ok(())
     }
 
     /// Writes recovery points and log start offsets. Blocks.

@@ -60,7 +60,7 @@ impl LogManager {
 impl LogDirHandle {
     /// Applies a change of the limit or of the free space.
     pub(super) fn update_journal_limit(&self) {
-        let space = self.bytes_until_low().unwrap_or(u64::MAX) / FREE_SPACE_DIVISOR;
+        let space = self.spare_bytes().unwrap_or(u64::MAX) / FREE_SPACE_DIVISOR;
         let journal = self.dir.journal();
         journal.set_bytes_max(space.min(self.journal.bytes_max.load(Ordering::Relaxed)));
         if !journal.is_enabled() && journal.has_files() {

@@ -1,14 +1,20 @@
-//! Moves logs out of and back into the log manager, for a disaster recovery. The I/O blocks.
+//! Moves logs into the trash and back, for a disaster recovery. The I/O blocks.
 
 use std::sync::Arc;
 
 use base::{
     cluster::GenerationFile,
-    runtime::log::{error, info, warn},
+    runtime::{
+        log::{error, info, warn},
+        observer::EraseCause,
+    },
 };
 use metadata::ClusterImage;
 use protocol::{Offset, TopicId, TopicPartition};
-use storage::{KeptLog, LogConfig, LogExtent};
+use storage::{
+    LogConfig, LogExtent,
+    trash::{TrashEntry, TrashReason},
+};
 
 use super::{Key, LogDirHandle, LogManager, ProducerStateReplay};
 use crate::partition::log_extent;
@@ -17,7 +23,14 @@ use crate::partition::log_extent;
 #[derive(Clone, Debug)]
 pub(crate) struct Kept {
     pub(crate) dir: Arc<LogDirHandle>,
-    pub(crate) log: KeptLog,
+    pub(crate) log: TrashEntry,
+}
+
+impl Kept {
+    /// Whether `ottla trash` has purged or restored it.
+    pub(crate) fn is_gone(&self) -> bool {
+        matches!(self.dir.dir.trash_entry(self.log.id), Ok(None))
+    }
 }
 
 impl LogManager {
@@ -40,12 +53,11 @@ impl LogManager {
                     }
                     GenerationFile::APPLIED.write(disk, handle.path(), generation);
                 }
-                handle.dir.kept_logs()
+                handle.dir.list_trash()
             };
             match keep() {
                 Ok(logs) => {
-                    let log_error = |error: &storage::Error| warn!(%error, "ignoring a kept log");
-                    let logs = logs.into_iter().filter_map(|log| log.inspect_err(log_error).ok());
+                    let logs = logs.into_iter().filter(|log| log.reason == TrashReason::Kept);
                     all.extend(logs.map(|log| Kept { dir: Arc::clone(handle), log }));
                 }
                 Err(error) => {
@@ -78,13 +90,12 @@ impl LogManager {
         let extent = self.recover_and_close(dir_index, partition, topic_id).inspect_err(|error| {
             error!(%partition, %error, "failed to open a log that the recovered metadata lacks");
         });
-        let topic_id = topic_id.unwrap_or(TopicId::ZERO);
-        let kept = dir.keep_log(partition, topic_id, extent.ok(), self.env.entropy.uuid())?;
-        self.forget(partition, dir_index);
+        let reason = Some(TrashReason::Kept);
+        let _trashed = self.remove_closed_log(dir_index, partition, reason, extent.ok())?;
+        // The rename may have skipped its sync, but this one must not be undone.
+        dir.sync_entries()?;
         warn!(
             %partition,
-            %topic_id,
-            path = %kept.path.display(),
             "kept a log that the recovered metadata does not assign to this broker; see \
              `ottla cluster recovery`"
         );
@@ -104,23 +115,9 @@ impl LogManager {
         let config = LogConfig { compact: true, ..LogConfig::default() };
         let mut replay = ProducerStateReplay::new(&config);
         let mut log =
-            dir.open_log(partition, topic_id, config, self.env.clock.now(), &mut replay)?;
+            dir.open_log(partition, topic_id, config, self.clock.stamp_time(), &mut replay)?;
         log.close(&replay.states)?;
         Ok(log_extent(&log, dir.high_watermark(partition).unwrap_or(Offset(0))))
-    }
-
-    /// Drops the location of a log. A duplicate in another directory takes its place.
-    fn forget(&self, partition: &TopicPartition, dir_index: usize) {
-        let mut duplicates = self.duplicates.lock();
-        duplicates.retain(|(other, at)| (other, *at) != (partition, dir_index));
-        let mut locations = self.locations.lock();
-        if locations.get(partition) == Some(&dir_index) {
-            locations.remove(partition);
-            if let Some(at) = duplicates.iter().position(|(other, _)| other == partition) {
-                let (partition, dir_index) = duplicates.remove(at);
-                locations.insert(partition, dir_index);
-            }
-        }
     }
 
     /// Moves a kept log back, unless its partition has a log already. A log of another topic with
@@ -130,14 +127,18 @@ impl LogManager {
         let restore = || {
             let occupant = self.locations.lock().get(partition).copied();
             if let Some(dir_index) = occupant {
-                let other = &self.dirs[dir_index];
-                if other.dir.topic_id(partition)? == Some(log.topic_id) {
+                if self.dirs[dir_index].dir.topic_id(partition)? == Some(log.topic_id) {
                     return Ok(false);
                 }
-                other.mark_stray(partition, self.env.entropy.uuid())?;
-                self.forget(partition, dir_index);
+                let reason = Some(TrashReason::WrongTopicId);
+                let _trashed = self.remove_closed_log(dir_index, partition, reason, None)?;
             }
-            dir.dir.restore_log(log)?;
+            if self.locations.lock().collision(partition, self.index_of(dir)).is_some() {
+                // Opening the replica reports that.
+                return Ok(false);
+            }
+
+            self.restore_entry(dir, log, partition, log.topic_id)?;
             info!(%partition, "restored a kept log");
             Ok::<_, storage::Error>(true)
         };
@@ -147,20 +148,18 @@ impl LogManager {
         });
         if !matches!(restored, Ok(false)) {
             // After a failure this is an offline directory, so that no empty log replaces the kept one.
-            let dir_index = self.dirs.iter().position(|own| Arc::ptr_eq(own, dir));
-            if let Some(dir_index) = dir_index {
-                self.locations.lock().insert(partition.clone(), dir_index);
-            }
+            self.locations.lock().insert(partition.clone(), self.index_of(dir));
         }
         matches!(restored, Ok(true))
     }
 
     /// Deletes a kept log, and returns whether that succeeded.
     pub(crate) fn delete_kept_log(&self, Kept { dir, log }: &Kept) -> bool {
-        let deleted = dir.dir.delete_kept_log(log, self.env.entropy.uuid());
+        let deleted = self.erase_entry(dir, log, EraseCause::Command);
+        dir.trash.request_check();
         let path = log.path.display();
         match &deleted {
-            Ok(()) => info!(%path, "deleted a kept log"),
+            Ok(_) => info!(%path, "deleted a kept log"),
             Err(error) => error!(%path, %error, "failed to delete a kept log"),
         }
         deleted.is_ok()

@@ -18,6 +18,7 @@ pub enum MoveRefusal {
     TargetOffline,
     TargetCordoned,
     TargetFull,
+    NameCollision,
     ReplicaOffline,
     NoReplicaYet,
 }
@@ -28,7 +29,7 @@ impl MoveRefusal {
             Self::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
             Self::UnknownLogDir => ErrorCode::LogDirNotFound,
             Self::OldMetadataVersion => ErrorCode::UnsupportedVersion,
-            Self::TargetCordoned => ErrorCode::InvalidReplicaAssignment,
+            Self::TargetCordoned | Self::NameCollision => ErrorCode::InvalidReplicaAssignment,
             Self::TargetOffline | Self::TargetFull | Self::ReplicaOffline => {
                 ErrorCode::KafkaStorageError
             }
@@ -48,6 +49,9 @@ impl MoveRefusal {
             Self::TargetCordoned => "the target directory is cordoned (cordoned.log.dirs)",
             Self::TargetFull => {
                 "the target directory lacks the free space (ottla.log.dir.free.bytes.min)"
+            }
+            Self::NameCollision => {
+                "the target directory ignores case, and has a log whose name differs only in case"
             }
             Self::ReplicaOffline => "the replica is offline",
             Self::NoReplicaYet => {
@@ -118,6 +122,9 @@ impl LogManager {
                 // A switch that is under way completes, and the replica then moves back.
                 self.moves.redirect(key, Some(index));
                 return Ok(());
+            }
+            if self.locations.lock().collision(name, index).is_some() {
+                return Err(MoveRefusal::NameCollision);
             }
             if by_key.get(&key) != Some(&index) {
                 let bytes = by_dir[index].saturating_add(partition.size_in_bytes());

@@ -3,6 +3,7 @@
 
 use std::{
     collections::BTreeMap,
+    io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Weak, atomic::Ordering},
 };
@@ -16,14 +17,22 @@ use futures_util::{StreamExt as _, stream};
 use metadata::config::TopicConfig;
 use protocol::{Offset, TopicId, TopicPartition, bug, limit, variation::Limit};
 use replica::{ProducerStates, Replica};
-use storage::Log;
+use storage::{
+    Log,
+    trash::{TrashClass, TrashEntry},
+};
 use tokio::sync::Semaphore;
 
 use super::{
     CurrentLogDir, DiskSpaceState, LogDirHandle, LogManager, OpenRequest, ProducerStateReplay,
     Retry, SYNCING_THREADS,
+    identity::{self, Identity},
+    locations::Locations,
 };
-use crate::partition::{self, Partition, PartitionState, ReplicaObserver};
+use crate::{
+    Key,
+    partition::{self, Partition, PartitionState, ReplicaObserver},
+};
 
 /// The most logs that one job on the blocking pool opens.
 const LOGS_PER_JOB_MAX: Limit = limit!(32, 1..=2);
@@ -42,12 +51,14 @@ pub(crate) struct OpenAttempt {
 }
 
 /// The state of a log's directory before it is opened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Directory {
     Existing,
     Missing,
     /// It was just created, together with many others.
     Created,
+    /// It is an entry of the trash.
+    Trashed(Box<TrashEntry>),
 }
 
 type Placed = (OpenRequest, Directory);
@@ -59,27 +70,12 @@ impl LogManager {
         let mut opened = Vec::new();
         let mut by_dir = BTreeMap::<usize, Vec<Placed>>::new();
         for request in requests {
-            let key = (request.topic_id, request.name.partition);
-            if self.in_doubt.contains(&key) {
-                error!(
-                    partition = %request.name,
-                    "failed to open the log: it was moving between directories, and may be in one that is offline"
-                );
-                opened.push(OpenAttempt { request, result: Err(Retry::Never) });
-                continue;
+            match self.place(&request) {
+                Ok((dir_index, directory)) => {
+                    by_dir.entry(dir_index).or_default().push((request, directory));
+                }
+                Err(retry) => opened.push(OpenAttempt { request, result: Err(retry) }),
             }
-
-            // On a stalled directory, an earlier open or deletion of this name may still be running.
-            let is_claimed = self.busy.lock().insert(request.name.clone());
-            if !is_claimed {
-                opened.push(OpenAttempt { request, result: Err(Retry::Later) });
-                continue;
-            }
-
-            let (dir_index, exists) =
-                self.locate_or_assign(&request.name, self.moves.preferred(key));
-            let directory = if exists { Directory::Existing } else { Directory::Missing };
-            by_dir.entry(dir_index).or_default().push((request, directory));
         }
 
         // All tasks start before any is awaited, so that the directories work in parallel.
@@ -209,13 +205,14 @@ impl LogManager {
         for (request, directory) in requests {
             // A log that is not yet open shares no state, so a panic affects only that log.
             let open = AssertUnwindSafe(|| {
-                self.open_partition(&request, dir_index, directory, &mut has_created)
+                self.open_partition(&request, dir_index, &directory, &mut has_created)
             });
 
             let result = match catch_unwind(open) {
                 Ok(Ok(partition)) => Ok(partition),
                 Ok(Err(error)) => {
                     error!(partition = %request.name, error = %error, "failed to open the log");
+                    self.dirs[dir_index].trash.write_failed(&error);
                     let is_transient = matches!(error, storage::Error::Io { .. });
                     Err(if is_transient { Retry::Later } else { Retry::Never })
                 }
@@ -243,36 +240,37 @@ impl LogManager {
         &self,
         request: &OpenRequest,
         dir_index: usize,
-        directory: Directory,
+        directory: &Directory,
         has_created: &mut bool,
     ) -> Result<Arc<Partition>, storage::Error> {
-        let (now, mut exists) = (self.env.clock.now(), directory == Directory::Existing);
+        let now = self.clock.stamp_time();
         let key = (request.topic_id, request.name.partition);
         let handle = &self.dirs[dir_index];
         handle.begin_writing().inspect_err(|_| {
             // No log was created, so a retry may choose another directory.
-            if directory == Directory::Missing {
+            if matches!(directory, Directory::Missing | Directory::Trashed(_)) {
                 self.locations.lock().remove(&request.name);
             }
         })?;
-        let topic_id = if exists { self.read_topic_id(handle, request)? } else { None };
+
+        let exists = match directory {
+            Directory::Existing => true,
+            Directory::Missing | Directory::Created => false,
+            Directory::Trashed(entry) => self.restore_unless_erased(handle, entry, request)?,
+        };
+        let topic_id = if exists { self.check_identity(handle, request)? } else { None };
+
         let lost_end = self
             .dirs
             .iter()
             .find_map(|it| it.dir.end_of_missing_log(&request.name))
             .filter(|_| !exists);
-        let mut committed_end = handle.dir.high_watermark(&request.name).unwrap_or_default();
-        let topic_id =
-            if bug!(LogOpenedByTopicName) { topic_id.map(|_| request.topic_id) } else { topic_id };
-        if topic_id.is_some_and(|id| id != request.topic_id) {
-            // The log belongs to a deleted topic with the same name (KAFKA-14616).
-            handle.mark_stray(&request.name, self.env.entropy.uuid())?;
-            exists = false;
-        }
         let lost_end = lost_end.or_else(|| (request.is_expected && !exists).then_some(Offset(0)));
-        if !exists && lost_end.is_none() {
-            committed_end = Offset(0);
-        }
+        let committed_end = match exists || lost_end.is_some() {
+            true => handle.dir.high_watermark(&request.name).unwrap_or_default(),
+            false => Offset(0),
+        };
+
         let seed = self.env.entropy.number();
         let config = storage::LogConfig {
             recovery: request.recovery,
@@ -289,7 +287,7 @@ impl LogManager {
             };
             log.assign_topic_id(request.topic_id)?;
             log
-        } else if directory == Directory::Created {
+        } else if *directory == Directory::Created {
             handle.dir.open_created_log(&request.name, request.topic_id, config, now)
         } else {
             let (name, topic_id) = (&request.name, Some(request.topic_id));
@@ -302,6 +300,14 @@ impl LogManager {
             }
             log?
         };
+
+        // An ELR member has had a log since its topic's undelete, so this entry is an older copy.
+        let is_outdated = request.is_expected
+            && request.has_peers
+            && matches!(directory, Directory::Trashed(entry) if entry.class() == TrashClass::DeletedTopic);
+        let end = log.log_end_offset();
+        let missing = lost_end.map(|end| Offset(0)..end).or_else(|| is_outdated.then_some(end..end));
+
         let replica = self.open_replica(handle, request, &log, producers.states);
         let observer = ReplicaObserver::new(
             Arc::clone(&self.env.witness),
@@ -321,35 +327,56 @@ impl LogManager {
         let partition =
             Partition::new(name, CurrentLogDir::new(&self.dirs, dir_index), state, metrics, is_new);
         partition.report_opened(
-            lost_end.map(|end| Offset(0)..end),
+            missing,
             committed_end,
             request.is_expected && request.has_peers,
         );
         Ok(partition)
     }
 
-    /// The topic id of an existing log. A damaged `partition.metadata` is restored from the checksums.
-    fn read_topic_id(
+    /// Makes an entry the replica's log. Returns false if the entry was erased first.
+    fn restore_unless_erased(
+        &self,
+        handle: &LogDirHandle,
+        entry: &TrashEntry,
+        request: &OpenRequest,
+    ) -> Result<bool, storage::Error> {
+        let Err(error) = self.restore_entry(handle, entry, &request.name, request.topic_id) else {
+            return Ok(true);
+        };
+
+        // A new listing also notices an entry that was removed by hand.
+        let is_gone = |entries: Vec<TrashEntry>| entries.iter().all(|other| other.id != entry.id);
+        if matches!(handle.dir.has_log(&request.name), Ok(false)) {
+            if error.is_not_found() && handle.dir.list_trash().is_ok_and(is_gone) {
+                return Ok(false);
+            }
+            // A retry looks for the entry again. No empty log may take its place.
+            self.locations.lock().remove(&request.name);
+        }
+        Err(error)
+    }
+
+    /// Checks that an existing log is the requested topic's, and returns the id that it records.
+    /// Another topic's log is left to [`LogManager::remove_unassigned_logs`] (KAFKA-14616).
+    fn check_identity(
         &self,
         handle: &LogDirHandle,
         request: &OpenRequest,
     ) -> Result<Option<TopicId>, storage::Error> {
-        let found = handle.dir.topic_id(&request.name);
-        let is_in_doubt = match &found {
-            Ok(found) => found.is_some_and(|id| id != request.topic_id),
-            Err(error) => matches!(error, storage::Error::Malformed { .. }),
-        };
-        if !is_in_doubt || !handle.dir.restore_topic_id(&request.name, request.topic_id)? {
-            return match found {
-                // The log cannot be identified. It is kept as stray, and the other replicas replace it.
-                Err(storage::Error::Malformed { .. }) if request.has_peers => {
-                    Ok(Some(TopicId::ZERO))
-                }
-                found => found,
-            };
+        let OpenRequest { name, topic_id, has_peers, .. } = request;
+        match self.identify(handle, name, Some(*topic_id), std::iter::empty())? {
+            Identity::Topic(id) if id == *topic_id => Ok(Some(id)),
+            Identity::Blank => Ok(None),
+            Identity::Unknown if !has_peers => {
+                Err(identity::unidentified_error(&handle.log_path(name), *topic_id))
+            }
+            Identity::Topic(_) | Identity::Unknown => {
+                let reason = "the directory has another topic's log, which is not removed yet";
+                let source = io::Error::new(io::ErrorKind::AlreadyExists, reason);
+                Err(storage::Error::Io { path: handle.log_path(name), source })
+            }
         }
-        warn!(partition = %request.name, "restored a damaged partition.metadata");
-        Ok(Some(request.topic_id))
     }
 
     fn open_replica(
@@ -368,23 +395,84 @@ impl LogManager {
         Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
     }
 
-    /// The directory index of a partition's log, and whether the log exists. Assigns a directory to
-    /// a new log: the `preferred` one of AlterReplicaLogDirs, or else that with the fewest logs.
+    /// Claims the name of a log, and finds or assigns its directory.
+    fn place(&self, request: &OpenRequest) -> Result<(usize, Directory), Retry> {
+        let (name, key) = (&request.name, (request.topic_id, request.name.partition));
+        if self.in_doubt.contains(&key) {
+            error!(
+                partition = %name,
+                "failed to open the log: it was moving between directories, and may be in one that is offline"
+            );
+            return Err(Retry::Never);
+        }
+
+        // On a stalled directory, an earlier open or removal of this name may still be running.
+        if !self.busy.lock().insert(name.clone()) {
+            return Err(Retry::Later);
+        }
+
+        let placed = self.locate_or_assign(name, key);
+        if placed.is_err() {
+            self.busy.lock().remove(name);
+        }
+        placed
+    }
+
     fn locate_or_assign(
         &self,
-        partition: &TopicPartition,
-        preferred: Option<usize>,
-    ) -> (usize, bool) {
-        let mut locations = self.locations.lock();
-        if let Some(dir_index) = locations.get(partition) {
-            return (*dir_index, true);
+        name: &TopicPartition,
+        key: Key,
+    ) -> Result<(usize, Directory), Retry> {
+        // The partition's log is on its way into the trash, from which it returns.
+        if self.locations.lock().is_leaving(key) {
+            return Err(Retry::Later);
         }
+        if let Some(dir_index) = self.locations.lock().get(name) {
+            return Ok((*dir_index, Directory::Existing));
+        }
+
+        let (entry, preferred) = (self.entry_to_restore(key), self.moves.preferred(key));
+        let mut locations = self.locations.lock();
+        let (dir_index, directory) = match entry {
+            Some((dir_index, entry)) => (dir_index, Directory::Trashed(Box::new(entry))),
+            None => (self.choose_dir(&locations, name, preferred), Directory::Missing),
+        };
+
+        if let Some(other) = locations.collision(name, dir_index) {
+            if locations.leaving(other).is_some() {
+                return Err(Retry::Later);
+            }
+            error!(
+                partition = %name,
+                %other,
+                path = %self.dirs[dir_index].path().display(),
+                "the replica is offline: the log directory ignores case, and has a log whose name \
+                 differs only in case; delete one of the two topics, and restart the broker if this \
+                 one remains"
+            );
+            return Err(Retry::Never);
+        }
+
+        locations.insert(name.clone(), dir_index);
+        Ok((dir_index, directory))
+    }
+
+    /// The directory for a new log: the `preferred` one of AlterReplicaLogDirs, or else that with the
+    /// fewest logs.
+    fn choose_dir(
+        &self,
+        locations: &Locations,
+        name: &TopicPartition,
+        preferred: Option<usize>,
+    ) -> usize {
         let online = (0..self.dirs.len()).filter(|dir_index| !self.dirs[*dir_index].is_offline());
+
         // A directory that stalls or is full is a late choice. A cordoned one is the last: the
         // controller may have placed the replica before it learned of the cordon.
         let is_full = |index: usize| self.dirs[index].disk_space_state() < DiskSpaceState::Normal;
         let dir_index = online.min_by_key(|&index| {
             (
+                locations.collision(name, index).is_some(),
                 self.dirs[index].is_cordoned(),
                 self.dirs[index].is_stalled(),
                 is_full(index),
@@ -392,9 +480,7 @@ impl LogManager {
                 locations.count_in(index),
             )
         });
-        let dir_index = dir_index.unwrap_or(0);
-        locations.insert(partition.clone(), dir_index);
-        (dir_index, false)
+        dir_index.unwrap_or(0)
     }
 }
 

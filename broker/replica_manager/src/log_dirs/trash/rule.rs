@@ -1,0 +1,274 @@
+//! The rule for which entries leave the trash, and when. Does no I/O.
+//!
+//! | class | leaves |
+//! |---|---|
+//! | deleted topic | when the metadata purges it; oldest first while the volume is filling up |
+//! | possible last copy | when it expires; last of all, if that keeps the disk from stopping writes |
+//! | until a command | never |
+//!
+//! An entry that a replica is about to start from never leaves.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use base::{config::BrokerConfig, runtime::observer::EraseCause};
+use metadata::{ClusterImage, MetadataVersion};
+use protocol::{PartitionIndex, Timestamp, Uuid};
+use storage::{
+    disk::Space,
+    trash::{TrashClass, TrashEntry},
+};
+
+use super::ListedEntry;
+use crate::{
+    Key,
+    log_dirs::{disk_space::Thresholds, fate::Assignments},
+};
+
+/// The most entries in one log directory, which bounds their memory to about 50 MB.
+const ENTRIES_MAX: usize = 100_000;
+
+/// The space that is freed after a write has failed for lack of it. The measured free space may not
+/// show that lack: quotas and inodes run out too.
+const BYTES_PER_FAILED_WRITE: u64 = 16 << 20;
+
+/// How the rule treats an entry now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// That of the entry's reason, unless the metadata or the configuration protects it more.
+    pub class: TrashClass,
+    pub expires_at: Option<Timestamp>,
+    /// Whether a replica is about to start from it, or no image shows yet that none is.
+    pub is_awaited: bool,
+    deletion: Deletion,
+}
+
+/// The metadata's record of a deleted topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Deletion {
+    Unrecorded,
+    /// Only the controller expires it, so that no undelete succeeds after its logs have expired.
+    Restorable,
+    Purged,
+}
+
+/// The metadata and the configuration by which entries are judged.
+pub(super) struct Policy {
+    image: Arc<ClusterImage>,
+    config: Arc<BrokerConfig>,
+    is_open: Box<dyn Fn(Key) -> bool>,
+    /// The entries that `ottla trash restore` has given to partitions whose logs are not open yet.
+    adopted: BTreeSet<Uuid>,
+}
+
+impl Policy {
+    pub(super) fn new(
+        image: Arc<ClusterImage>,
+        config: Arc<BrokerConfig>,
+        is_open: Box<dyn Fn(Key) -> bool>,
+    ) -> Self {
+        let mut adopted = BTreeSet::new();
+        for topic in image.restorations().iter() {
+            // An undeleted topic names no entries.
+            let named = topic.partitions.iter().take_while(|state| state.entry_id != Uuid::ZERO);
+            for (index, state) in (0..).map(PartitionIndex).zip(named) {
+                if !is_open((topic.topic_id, index)) {
+                    adopted.insert(state.entry_id);
+                }
+            }
+        }
+        Self { image, config, is_open, adopted }
+    }
+
+    /// `None` is for ever. Release 0.2.0 promised never to delete the records that it set aside.
+    fn last_copy_retention(&self) -> Option<Duration> {
+        let may_expire = self.image.metadata_version() >= MetadataVersion::PROTECTED_RECORDS;
+        self.config.set_aside_retention.filter(|_| may_expire)
+    }
+
+    fn standing(&self, entry: &TrashEntry) -> Standing {
+        let key = (entry.topic_id, entry.partition.partition);
+        let assignments = Assignments { image: &self.image, broker: self.config.node_id };
+        let is_deleted = entry.class() == TrashClass::DeletedTopic;
+        if self.adopted.contains(&entry.id)
+            || (is_deleted && assignments.restores(key) && !(self.is_open)(key))
+        {
+            return Standing::awaited(entry);
+        }
+
+        let kept = Standing::without_expiry(TrashClass::UntilCommand);
+        let Some(time) = entry.time.filter(|_| entry.class() != TrashClass::UntilCommand) else {
+            return kept;
+        };
+        if is_deleted && self.image.topics().by_id(entry.topic_id).is_none() {
+            return self.standing_of_deleted(entry, time);
+        }
+
+        // This includes the entry of an undeleted topic whose replica has not started from it: the
+        // topic's leader may lack its records.
+        let Some(retention) = self.last_copy_retention() else { return kept };
+        let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
+        Standing {
+            expires_at: Some(Timestamp(time.0.saturating_add(retention_ms))),
+            ..Standing::without_expiry(TrashClass::PossibleLastCopy)
+        }
+    }
+
+    fn standing_of_deleted(&self, entry: &TrashEntry, time: Timestamp) -> Standing {
+        let expiry = |from| self.image.deleted_topic_expiry(from, &self.config.static_overrides);
+        let (deletion, expires_at) = match self.image.deleted_topics().by_id(entry.topic_id) {
+            None => (Deletion::Unrecorded, expiry(time)),
+            Some(topic) => match topic.purged_at() {
+                Some(purged_at) => (Deletion::Purged, purged_at),
+                None => (Deletion::Restorable, expiry(topic.deleted_at)),
+            },
+        };
+
+        Standing {
+            expires_at: Some(expires_at),
+            deletion,
+            ..Standing::without_expiry(TrashClass::DeletedTopic)
+        }
+    }
+}
+
+impl Standing {
+    /// `policy` is `None` before the first image.
+    pub(super) fn of(entry: &TrashEntry, policy: Option<&Policy>) -> Self {
+        policy.map_or_else(|| Self::awaited(entry), |policy| policy.standing(entry))
+    }
+
+    fn without_expiry(class: TrashClass) -> Self {
+        Self { class, expires_at: None, is_awaited: false, deletion: Deletion::Unrecorded }
+    }
+
+    fn awaited(entry: &TrashEntry) -> Self {
+        Self { is_awaited: true, ..Self::without_expiry(entry.class()) }
+    }
+
+    /// Whether the entry gives way to writes.
+    pub(super) fn can_yield(self) -> bool {
+        !self.is_awaited && self.class != TrashClass::UntilCommand
+    }
+
+    fn due_cause(self, expiry_time: Timestamp) -> Option<EraseCause> {
+        match self.deletion {
+            Deletion::Purged => Some(EraseCause::TopicPurged),
+            Deletion::Restorable => None,
+            Deletion::Unrecorded => {
+                self.expires_at.filter(|at| *at <= expiry_time).map(|_| EraseCause::Expired)
+            }
+        }
+    }
+}
+
+/// Whether writes have failed for lack of space since the last decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum FailedWrites {
+    None,
+    /// They have only begun to fail.
+    Recent,
+    Lasting,
+}
+
+/// The state of a log directory's volume.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Volume {
+    pub(super) space: Space,
+    /// `ottla.trash.volume.percent.max`.
+    pub(super) percent_max: u64,
+    pub(super) thresholds: Thresholds,
+    pub(super) failed_writes: FailedWrites,
+    /// Whether the files of deleted segments or logs are about to be removed.
+    pub(super) has_pending_removals: bool,
+}
+
+impl Volume {
+    fn is_over_limit(&self, freed: u64) -> bool {
+        let Space { total, free, used } = self.space;
+        let after =
+            Space { total, free: free.saturating_add(freed), used: used.saturating_sub(freed) };
+        self.space.is_known() && after.used_percent() >= self.percent_max
+    }
+
+    /// The bytes that are missing for a threshold of free space.
+    fn shortfall(&self, threshold: u64) -> u64 {
+        threshold.saturating_sub(self.space.usable())
+    }
+
+    /// The bytes that deleted topics give up, so that writes go on.
+    fn need_of_deleted_topics(&self) -> u64 {
+        let has_failed = self.failed_writes > FailedWrites::None;
+        let for_failure = if has_failed { BYTES_PER_FAILED_WRITE } else { 0 };
+        self.shortfall(self.thresholds.produce).max(for_failure)
+    }
+
+    /// The bytes that possible last copies give up, out of `available`. They give up none if a write
+    /// is refused either way, or if other space is about to become free.
+    fn need_of_last_copies(&self, available: u64) -> u64 {
+        let is_urgent = self.shortfall(self.thresholds.replication) > 0
+            || self.failed_writes == FailedWrites::Lasting;
+        if self.has_pending_removals && !is_urgent {
+            return 0;
+        }
+
+        let shortfalls =
+            [self.thresholds.produce, self.thresholds.replication].map(|min| self.shortfall(min));
+        let reachable = shortfalls.into_iter().find(|bytes| *bytes <= available).unwrap_or(0);
+
+        // One failure on a disk that has space may be a passing one.
+        let is_failure_confirmed = match self.failed_writes {
+            FailedWrites::None => false,
+            FailedWrites::Recent => self.space.usable() < BYTES_PER_FAILED_WRITE,
+            FailedWrites::Lasting => true,
+        };
+        reachable.max(if is_failure_confirmed { BYTES_PER_FAILED_WRITE } else { 0 })
+    }
+}
+
+/// Selects the entries to erase now, in order. After it has erased some, the caller measures the
+/// volume and decides again. So an entry is evicted only once those of an earlier step are gone.
+pub(super) fn decide<'a>(
+    listed: &'a [ListedEntry],
+    expiry_time: Timestamp,
+    volume: &Volume,
+) -> Vec<(&'a ListedEntry, EraseCause)> {
+    let due = listed.iter().filter_map(|one| Some((one, one.standing.due_cause(expiry_time)?)));
+    let due: Vec<_> = due.collect();
+    if !due.is_empty() {
+        return due;
+    }
+
+    let mut candidates: Vec<_> = listed.iter().filter(|one| one.standing.can_yield()).collect();
+    let Some(class) = candidates.iter().map(|one| one.standing.class).min() else {
+        return Vec::new();
+    };
+    candidates.retain(|one| one.standing.class == class);
+    // The logs of one deleted topic have the same expiry, so one topic goes before the next starts to.
+    candidates.sort_by_key(|one| (one.standing.expires_at, one.entry.topic_id));
+
+    let is_deleted_topic = class == TrashClass::DeletedTopic;
+    let needed = if is_deleted_topic {
+        volume.need_of_deleted_topics()
+    } else {
+        volume.need_of_last_copies(candidates.iter().map(|one| one.entry.bytes).sum())
+    };
+
+    let (mut evicted, mut freed) = (Vec::new(), 0);
+    for candidate in candidates {
+        let cause = if is_deleted_topic && volume.is_over_limit(freed) {
+            EraseCause::VolumeLimit
+        } else if freed < needed {
+            EraseCause::DiskFull
+        } else if listed.len() - evicted.len() > ENTRIES_MAX {
+            EraseCause::EntryLimit
+        } else {
+            break;
+        };
+        freed += candidate.entry.bytes;
+        evicted.push((candidate, cause));
+    }
+    evicted
+}
+
+#[cfg(test)]
+mod tests;
