@@ -16,7 +16,9 @@ protocol::stored! {
     }
 
     /// The whole state of a topic that can be undeleted. Only in snapshots.
-    type 101, versions 0..=0;
+    ///
+    /// Nested records are encoded at its version, so that follows the latest of [`PartitionRecord`].
+    type 101, versions 2..=2;
     DeletedTopicRecord {
         topic_id: TopicId { 0.. },
         name: TopicName { 0.. },
@@ -59,8 +61,8 @@ protocol::stored! {
     TxnOutcomesRecord {
         topic_id: TopicId { 0.. },
         outcomes: Vec<TxnOutcome> { 0.. },
-        /// Whether a limit has left out an outcome. The topic then gets no further ones, which
-        /// would be mistaken for it.
+        /// Whether a limit or a disaster recovery may have left out an outcome. The topic then gets
+        /// no further ones, which would be mistaken for it.
         is_incomplete: bool { 0.. },
     }
 }
