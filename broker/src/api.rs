@@ -98,6 +98,7 @@ mod streams_group_topology_description_update;
 mod sync_group;
 mod table;
 mod token_expiry;
+mod trash_entries;
 mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;

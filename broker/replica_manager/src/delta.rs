@@ -3,7 +3,12 @@
 //!
 //! The caller runs one `apply_delta`, retry or `finish_pending_opens` at a time.
 
-use std::{cell::LazyCell, collections::{BTreeMap, BTreeSet}, ops::Bound, sync::Arc};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+};
 
 use base::{
     config::{BrokerConfig, topic_config},
@@ -79,7 +84,11 @@ impl ReplicaManager {
             // A log that failed to open may still have files.
             let missing = self.partitions.missing().remove(&key);
             if let Some(MissingLog { request: OpenRequest { name, topic_id, .. }, .. }) = missing {
-                self.log_dirs.set_leaving(&name, topic_id, &assignments.drop_reason(&name, topic_id));
+                self.log_dirs.set_leaving(
+                    &name,
+                    topic_id,
+                    &assignments.drop_reason(&name, topic_id),
+                );
                 unopened.push(name);
             }
         }

@@ -35,7 +35,6 @@ impl ReplicaManager {
         let is_first =
             std::mem::replace(&mut kept.generation, image.generation()) != image.generation();
         let node_id = self.cluster.node_id;
-        self.log_dirs.set_image(image);
         if is_first && !bug!(RecoveryDeletesUnknownLogs) {
             let is_unknown = |key: Key| !is_assigned(image, key, node_id);
             self.partitions.missing().retain(|key, _| !is_unknown(*key));

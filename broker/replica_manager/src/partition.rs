@@ -34,11 +34,11 @@ use base::{
     runtime::log::{error, warn},
 };
 pub use committed::CommitState;
+pub(crate) use dropping::RemovedLog;
 pub use fetch::{
     read::{FetchOrigin, LogReadInfo, ReadSpec},
     records::{LocatedRecords, ReadShortcuts, Records},
 };
-pub(crate) use dropping::RemovedLog;
 pub(crate) use follower::{FetchBlocked, FetchOutcome, changed_partitions::ChangedPartitions};
 pub use follower::{FollowerFetch, stall::Stall};
 pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, repair::Compaction};

@@ -328,7 +328,8 @@ impl Repairer {
         if !partition.has_space_to_repair(0).await {
             return Err(Failure::Transient);
         }
-        let begun = partition.begin_repair(hole, cleaned_end, self.cluster.clock.stamp_time()).await;
+        let begun =
+            partition.begin_repair(hole, cleaned_end, self.cluster.clock.stamp_time()).await;
         sometimes!("a repair starts");
         sometimes!("a repair rewrites a compacted range", cleaned_end > Offset(0));
         let mut repair = begun.ok_or(Failure::Transient)?;

@@ -19,6 +19,7 @@ mod security;
 pub(super) mod shares;
 mod telemetry;
 mod transactions;
+mod trash;
 
 use std::sync::Arc;
 
@@ -70,6 +71,7 @@ pub(super) async fn scrape(
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
         logs::write(broker, &mut page);
+        trash::write(broker, &mut page);
         remote_storage::write(broker, &mut page);
         mirrors::write(broker, &mut page);
         groups.write(&mut page);

@@ -40,7 +40,7 @@ pub(super) async fn handle(
     let mut results = Vec::new();
     for path in &broker.config.log_dirs {
         let dir = broker.replicas.log_dirs.all().iter().find(|dir| dir.path() == path);
-        results.push(describe(&broker, path, dir, logs.remove(path.as_path()).unwrap_or_default()));
+        results.push(describe(path, dir, logs.remove(path.as_path()).unwrap_or_default()));
     }
     DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }
 }
@@ -82,12 +82,7 @@ fn logs_by_dir(
 }
 
 /// Describes a configured log directory. `dir` is `None` if it failed to open at startup.
-fn describe(
-    broker: &Broker,
-    path: &Path,
-    dir: Option<&Arc<LogDirHandle>>,
-    logs: Logs,
-) -> DescribeLogDirsResult {
+fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> DescribeLogDirsResult {
     let log_dir = absolute(path).as_deref().unwrap_or(path).display().to_string();
     let Some(dir) = dir.filter(|dir| !dir.is_offline()) else {
         let error_code = ErrorCode::KafkaStorageError;
@@ -96,14 +91,10 @@ fn describe(
     let bytes = |bytes: Option<u64>| bytes.map_or(-1, |it| i64::try_from(it).unwrap_or(i64::MAX));
     let topics =
         logs.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
-    let set_aside = dir.set_aside().into_iter().map(|it| SetAsideRecords {
-        path: it.path.display().to_string(),
-        bytes: bytes(Some(it.bytes)),
-        expires_at_ms: broker
-            .replicas
-            .set_aside_retention()
-            .and_then(|retention| it.expires_at(retention))
-            .map_or(-1, |at| at.0),
+    let set_aside = dir.trash.set_aside().into_iter().map(|entry| SetAsideRecords {
+        path: entry.path.display().to_string(),
+        bytes: bytes(Some(entry.bytes)),
+        expires_at_ms: entry.expires_at.map_or(-1, |at| at.0),
     });
     DescribeLogDirsResult {
         error_code: ErrorCode::None,

@@ -178,6 +178,8 @@ static APIS: &[Api] = &[
     api!(schemas::read, Brokers).long_polling(),
     api!(manage_trash::handle, Both).forwardable(),
     api!(manage_trash::record_txn_outcomes, Controllers),
+    api!(trash_entries::describe, Brokers).listing(),
+    api!(trash_entries::purge, Brokers).waiting_locally(),
 ];
 
 impl Api {

@@ -32,9 +32,6 @@ const REOPEN_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the free space of each log directory is checked.
 const FREE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the records that were set aside are listed, and expire.
-const SET_ASIDE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
 /// A read buffer returns to the system once it has been idle for one to two of these.
 const BUFFER_RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -123,10 +120,6 @@ pub(super) fn start(
             on_dir(config.recovery_point_checkpoint_interval, |_, dir| dir.checkpoint()),
             on_dir(config.high_watermark_checkpoint_interval, checkpoint_high_watermarks),
             on_dir(FREE_SPACE_CHECK_INTERVAL, |_, dir| dir.check_disk_space()),
-            on_dir(SET_ASIDE_CHECK_INTERVAL, |broker, dir| {
-                let expiry_time = broker.cluster.clock.expiry_time();
-                dir.check_set_aside(broker.replicas.set_aside_retention(), expiry_time)
-            }),
         ]);
         let (position, path) = (Arc::clone(&broker.cluster.position), dir.path().to_owned());
         tasks.push(tokio::spawn(position.store_in(

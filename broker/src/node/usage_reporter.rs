@@ -88,7 +88,8 @@ fn measure(broker: &Broker, has_sizes: bool) -> Option<ReportDiskUsageRequest> {
     })
 }
 
-/// The space left in the directories that take new replicas. `None` before the first measurement.
+/// The space left in the directories that take new replicas, with the part of their trash that can
+/// yield. `None` before the first measurement.
 fn free_bytes(broker: &Broker) -> Option<u64> {
     let mut dirs: Vec<_> = broker.replicas.log_dirs.all().iter().collect();
     dirs.retain(|dir| !dir.is_offline());

@@ -42,6 +42,7 @@ use protocol::{
         describe_replicas::DescribeReplicasRequest,
         describe_share_group_offsets::DescribeShareGroupOffsetsRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
+        describe_trash::DescribeTrashRequest,
         describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
         discard_damage::DiscardDamageRequest,
         elect_leaders::ElectLeadersRequest,
@@ -67,6 +68,7 @@ use protocol::{
         offset_fetch::OffsetFetchRequest,
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         produce::ProduceRequest,
+        purge_trash::PurgeTrashRequest,
         read_replica::ReadReplicaRequest,
         read_schemas::ReadSchemasRequest,
         read_share_group_state::ReadShareGroupStateRequest,
@@ -342,6 +344,8 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ManageMirrorRequest::default()).await;
     call_at_every_version(&mut c, ManageRemoteLogsRequest::default()).await;
     call_at_every_version(&mut c, ManageTrashRequest::default()).await;
+    call_at_every_version(&mut c, DescribeTrashRequest::default()).await;
+    call_at_every_version(&mut c, PurgeTrashRequest::default()).await;
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
     call_at_every_version(&mut c, ResumeDeadLettersRequest::default()).await;

@@ -142,7 +142,8 @@ impl DiskSpace {
     pub(super) fn consume(&self, bytes: usize) -> bool {
         let subtract = |free: u64| free.saturating_sub(bytes as u64);
         let (Ok(before) | Err(before)) =
-            self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| Some(subtract(free)));
+            self.free
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| Some(subtract(free)));
         if self.yielding() == 0 {
             return false;
         }

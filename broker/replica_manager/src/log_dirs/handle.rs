@@ -20,9 +20,7 @@ use base::{
         log::{error, info, warn},
     },
 };
-use protocol::{
-    BrokerEpoch, DirectoryId, Offset, TopicPartition, limit, variation::Limit,
-};
+use protocol::{BrokerEpoch, DirectoryId, Offset, TopicPartition, limit, variation::Limit};
 use storage::{
     DeletedFiles, LogDir,
     disk::{Space, SyncObserver},

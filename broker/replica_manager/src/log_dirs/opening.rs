@@ -306,7 +306,8 @@ impl LogManager {
             && request.has_peers
             && matches!(directory, Directory::Trashed(entry) if entry.class() == TrashClass::DeletedTopic);
         let end = log.log_end_offset();
-        let missing = lost_end.map(|end| Offset(0)..end).or_else(|| is_outdated.then_some(end..end));
+        let missing =
+            lost_end.map(|end| Offset(0)..end).or_else(|| is_outdated.then_some(end..end));
 
         let replica = self.open_replica(handle, request, &log, producers.states);
         let observer = ReplicaObserver::new(
@@ -326,11 +327,7 @@ impl LogManager {
         self.moves.forget_preferred(key);
         let partition =
             Partition::new(name, CurrentLogDir::new(&self.dirs, dir_index), state, metrics, is_new);
-        partition.report_opened(
-            missing,
-            committed_end,
-            request.is_expected && request.has_peers,
-        );
+        partition.report_opened(missing, committed_end, request.is_expected && request.has_peers);
         Ok(partition)
     }
 

@@ -70,7 +70,12 @@ impl LogManager {
     }
 
     /// Records that the log of this name must leave. Until it has, its partition gets no other log.
-    pub(crate) fn set_leaving(&self, name: &TopicPartition, topic_id: TopicId, reason: &DropReason) {
+    pub(crate) fn set_leaving(
+        &self,
+        name: &TopicPartition,
+        topic_id: TopicId,
+        reason: &DropReason,
+    ) {
         let is_purged = matches!(reason, DropReason::TopicPurged);
         self.locations.lock().set_leaving(name, Leaving { topic_id, is_purged });
     }
@@ -159,7 +164,9 @@ impl LogManager {
                     Ok(removal) => removals.extend(removal),
                     // The directory's failure is logged once, elsewhere.
                     Err(storage::Error::LogDirOffline { .. }) => {}
-                    Err(error) => error!(partition = %name, %error, "failed to check or remove the log"),
+                    Err(error) => {
+                        error!(partition = %name, %error, "failed to check or remove the log")
+                    }
                 }
                 manager.busy.lock().remove(&name);
             }
@@ -180,7 +187,8 @@ impl LogManager {
     ) -> Result<Option<Removal>, storage::Error> {
         let handle = &self.dirs[dir_index];
         let is_leaving = self.locations.lock().leaving(name).is_some();
-        if (is_leaving && handle.is_offline()) || !handle.dir.has_log(name)? {
+        let is_wanted = !is_leaving && self.is_assigned(image, name);
+        if !is_wanted && (handle.is_offline() || !handle.dir.has_log(name)?) {
             // Nothing can be removed, and the name must become free for another directory.
             self.forget(name, dir_index);
             return Ok(None);
@@ -250,7 +258,8 @@ impl LogManager {
         let (handle, id) = (&self.dirs[dir_index], self.env.entropy.uuid());
         let removed = match reason {
             Some(reason) => {
-                let facts = Trashing { extent, ..Trashing::new(id, reason, self.clock.stamp_time()) };
+                let facts =
+                    Trashing { extent, ..Trashing::new(id, reason, self.clock.stamp_time()) };
                 let entry = handle.dir.trash_log(name, facts)?;
                 handle.trash.entry_added(&entry);
                 log_entry(&entry);
@@ -287,18 +296,23 @@ impl LogManager {
         let duplicates = mem::take(&mut *self.duplicates.lock());
         let mut removals = Vec::new();
         for (name, second) in duplicates {
-            let first = *self.locations.lock().get(&name).expect("a duplicate has a first location");
+            let first =
+                *self.locations.lock().get(&name).expect("a duplicate has a first location");
             let identify = |dir_index| {
                 (dir_index, self.identify_in(image, dir_index, &name).unwrap_or(Identity::Unknown))
             };
             let mut logs = [identify(second), identify(first)];
-            logs.sort_by_key(|(dir_index, identity)| self.rank(image, &name, *dir_index, *identity));
+            logs.sort_by_key(|(dir_index, identity)| {
+                self.rank(image, &name, *dir_index, *identity)
+            });
             let [(other_index, other), (kept_index, kept)] = logs;
             self.locations.lock().insert(name.clone(), kept_index);
 
             // An undelete must not take the older copy of a partition for its log.
             let fate = match self.fate(image, &name, other) {
-                fate if fate == Fate::Stays || other == kept => Fate::Trashed(TrashReason::Duplicate),
+                fate if fate == Fate::Stays || other == kept => {
+                    Fate::Trashed(TrashReason::Duplicate)
+                }
                 fate => fate,
             };
             match self.apply_fate(other_index, &name, fate) {
@@ -334,17 +348,18 @@ impl LogManager {
         (has_name, recorded_dir == Some(self.dirs[dir_index].id))
     }
 
-    fn forget_former_logs(&self, image: &ClusterImage) {
-        let is_assigned = |name: &TopicPartition| {
-            let topic = image.topics().get(name.topic.as_str());
-            let state = topic.and_then(|topic| topic.partition(name.partition));
-            state.is_some_and(|state| state.replicas.contains(&self.config.node_id))
-        };
+    /// Whether the topic with this name has a replica of the partition on this broker.
+    fn is_assigned(&self, image: &ClusterImage, name: &TopicPartition) -> bool {
+        let topic = image.topics().get(name.topic.as_str());
+        let state = topic.and_then(|topic| topic.partition(name.partition));
+        state.is_some_and(|state| state.replicas.contains(&self.config.node_id))
+    }
 
+    fn forget_former_logs(&self, image: &ClusterImage) {
         for (index, handle) in self.dirs.iter().enumerate() {
             handle.dir.forget_former_logs(|name| match self.locations.lock().get(name) {
                 Some(location) => *location != index,
-                None => !is_assigned(name),
+                None => !self.is_assigned(image, name),
             });
         }
     }
@@ -375,3 +390,6 @@ fn log_entry(entry: &TrashEntry) {
         info!(%partition, entry = %id, %reason, "log moved to the trash");
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -14,22 +14,26 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 use base::runtime::{
     blocking,
-    log::info,
+    log::{info, warn},
     observer::{EraseCause, ReplicaId, TrashEvent},
 };
 use metadata::ClusterImage;
 use protocol::{Timestamp, TopicId, TopicPartition, Uuid, sync::Mutex};
 use storage::trash::{TrashClass, TrashEntry};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::timeout};
 
 use super::{LogDirHandle, LogManager, fate::Assignments};
 use crate::{Key, Partitions, ReplicaManager};
 use rule::Policy;
 pub use rule::Standing;
+
+/// How long a client waits for the listing of one directory.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An entry, and when it leaves.
 #[derive(Clone, Debug)]
@@ -200,9 +204,9 @@ impl LogManager {
         handle.dir.erase_from_trash(entry.id)
     }
 
-    /// The rule's inputs as of now; `None` before the first image.
+    /// The rule's inputs as of now; `None` before the first image. They must be newer than the entries
+    /// that they judge.
     fn policy(&self, partitions: &Partitions) -> Option<Policy> {
-        // The image is read first. A partition that it removes is unhosted before its log is trashed.
         let image = self.image.load_full()?;
         let hosted = partitions.hosted.load_full();
         let is_open = move |key: Key| hosted.contains_key(&key);
@@ -252,22 +256,24 @@ impl LogManager {
 }
 
 impl ReplicaManager {
-    /// Lists the trash of a log directory, oldest first.
-    pub async fn list_trash(
-        &self,
-        dir: &Arc<LogDirHandle>,
-    ) -> Result<Vec<ListedEntry>, storage::Error> {
+    /// Lists the trash of a log directory, oldest first; `None` if the directory has failed or stalls.
+    pub async fn list_trash(&self, dir: &Arc<LogDirHandle>) -> Option<Vec<ListedEntry>> {
         let (log_dirs, partitions) = (Arc::clone(&self.log_dirs), Arc::clone(&self.partitions));
         let handle = Arc::clone(dir);
 
-        // A stalled directory then holds one thread, however many requests wait for it.
-        let permit = dir.trash_listing_permit().await;
-        let listed = blocking::spawn(move || {
-            let listed = log_dirs.list_trash(&handle, &partitions);
-            drop(permit);
-            listed
-        });
-        listed.await.expect("listing the trash does not panic")
+        let listing = async move {
+            // A stalled directory then holds one thread, however many requests wait for it.
+            let permit = handle.trash_listing_permit().await;
+            let listed = blocking::spawn(move || {
+                let listed = log_dirs.list_trash(&handle, &partitions);
+                drop(permit);
+                listed
+            });
+            listed.await.expect("listing the trash does not panic")
+        };
+
+        let listed = timeout(LISTING_TIMEOUT, listing).await.ok()?;
+        listed.inspect_err(|error| warn!(%error, "failed to list the trash")).ok()
     }
 
     /// Erases an entry for an operator, unless `validate_only`, and returns it.

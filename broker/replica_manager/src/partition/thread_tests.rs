@@ -87,7 +87,10 @@ fn end_of_a_leadership_ends_every_wait() {
             "election" => assign(partition, FOLLOWERS[0], 1),
             "close" => assert!(partition.close().await),
             _ => assert!(
-                partition.delete(replica::DropReason::TopicDeleted, Uuid([1; 16]), NOW).await.is_some()
+                partition
+                    .delete(replica::DropReason::TopicDeleted, Uuid([1; 16]), NOW)
+                    .await
+                    .is_some()
             ),
         }
         let end = partition.state().log.log_end_offset();

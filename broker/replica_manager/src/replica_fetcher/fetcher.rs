@@ -406,6 +406,7 @@ impl ReplicaFetcher {
     async fn process_response(&mut self, responses: Vec<PartitionResponse>) {
         let mut unsynced = Vec::new();
         let mut budget = YieldBudget::start();
+        let now = self.context.cluster.clock.stamp_time();
         for PartitionResponse { key, requested, data } in responses {
             let Some(partition) = self.fetchable.get(&key).cloned() else { continue };
             let is_repeated = !self.to_check.insert(key);
@@ -420,7 +421,6 @@ impl ReplicaFetcher {
                 offset: requested.position.offset,
                 response: ResponseSummary::of(&data),
             };
-            let now = self.context.clock.now();
             let write = Self::process_partition(partition, requested, data, now);
 
             // A write that has to wait for the device continues on its own task, so that it holds

@@ -126,10 +126,10 @@ fn check_unused(
     Ok(())
 }
 
-/// Whether a name is `topic-0`, or that of a stray, future or deleted log.
+/// Whether a name is `topic-0`, or that of a stray, future, deleted or trashed log.
 fn is_partition_directory(name: &str) -> bool {
     name.rsplit_once('-').is_some_and(|(_, suffix)| {
-        suffix.parse::<u32>().is_ok() || matches!(suffix, "stray" | "future" | "delete")
+        suffix.parse::<u32>().is_ok() || matches!(suffix, "stray" | "future" | "delete" | "trash")
     })
 }
 

@@ -172,6 +172,8 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ManageRemoteLogs => cluster::manage_remote_logs(),
         ApiKey::ResumeDeadLetters => between_nodes::<ResumeDeadLettersRequest>(),
         ApiKey::ManageTrash => cluster::manage_trash(),
+        ApiKey::DescribeTrash => cluster::describe_trash(),
+        ApiKey::PurgeTrash => cluster::purge_trash(),
         ApiKey::RecordTxnOutcomes => between_nodes::<RecordTxnOutcomesRequest>(),
         ApiKey::CallRegistry => {
             let request =

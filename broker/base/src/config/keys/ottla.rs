@@ -103,8 +103,8 @@ metadata::config_keys! {
     /// records may be lost.
     "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
     /// How long the trash keeps a possible last copy, such as the records that a lossy election has truncated,
-    /// in milliseconds. -1 is no limit. They go sooner only if the disk would stop writes. Needs
-    /// `metadata.version` 6.
+    /// in milliseconds. It goes sooner only if the disk would stop writes. -1 keeps them all, even then.
+    /// Needs `metadata.version` 6.
     "ottla.set.aside.retention.ms": Long = "604800000", at_least(-1);
     /// The trash keeps deleted topics only while their volume is less full than this, in percent, as `df`
     /// measures it. The oldest go first.

@@ -43,7 +43,7 @@ const ERASURES_PER_CHECK_MAX: Limit = limit!(1024, 1..=2);
 const LASTING_FAILURE: Duration = Duration::from_secs(3);
 
 /// A failed write that follows the previous one by more than this starts a new series.
-const FAILURE_GAP_MAX: Duration = Duration::from_secs(60);
+const FAILURE_GAP_MAX: Duration = Duration::from_secs(10);
 
 /// The times of a series of writes that have failed for lack of space.
 #[derive(Clone, Copy, Debug)]

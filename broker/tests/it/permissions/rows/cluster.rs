@@ -320,6 +320,14 @@ pub(super) fn manage_trash() -> Vec<Row> {
     ]
 }
 
+pub(super) fn describe_trash() -> Vec<Row> {
+    vec![row("", api::describe_trash::DescribeTrashRequest::default()).needs(Describe, Cluster)]
+}
+
+pub(super) fn purge_trash() -> Vec<Row> {
+    vec![row("", api::purge_trash::PurgeTrashRequest::default()).needs(Alter, Cluster)]
+}
+
 pub(super) fn describe_mirrors() -> Vec<Row> {
     let request = |is_local| new!(api::describe_mirrors::DescribeMirrorsRequest { is_local });
     vec![

@@ -1,0 +1,178 @@
+//! DescribeTrash and PurgeTrash (Ottla extensions): the entries in this broker's trash.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, absolute},
+    sync::Arc,
+};
+
+use base::security::{Audit, Operation, Resource};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, Timestamp, TopicId,
+    api::{
+        describe_trash::{
+            DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse, POSSIBLE_LAST_COPY,
+            TrashDirectory, TrashEntryDescription, TrashTotal, TrashedTransaction, UNTIL_COMMAND,
+        },
+        purge_trash::{PurgeTrashRequest, PurgeTrashResponse, PurgedEntry},
+    },
+};
+use replica_manager::log_dirs::{self, ListedEntry, PurgeError};
+use storage::trash::TrashClass;
+
+use super::{Broker, RequestContext};
+
+pub(super) async fn describe(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: DescribeTrashRequest,
+) -> DescribeTrashResponse {
+    if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
+        let error_code = ErrorCode::ClusterAuthorizationFailed;
+        return DescribeTrashResponse { error_code, directories: Vec::new() };
+    }
+
+    let selected: Option<BTreeSet<TopicId>> = request.topic_ids.map(BTreeSet::from_iter);
+    let mut directories = Vec::new();
+    for path in &broker.config.log_dirs {
+        directories.push(describe_directory(&broker, path, selected.as_ref()).await);
+    }
+    DescribeTrashResponse { error_code: ErrorCode::None, directories }
+}
+
+async fn describe_directory(
+    broker: &Broker,
+    path: &Path,
+    selected: Option<&BTreeSet<TopicId>>,
+) -> TrashDirectory {
+    let mut failed = TrashDirectory {
+        error_code: ErrorCode::KafkaStorageError,
+        log_dir: shown_path(path),
+        ..TrashDirectory::default()
+    };
+
+    // It has no handle if it failed to open at startup.
+    let all = broker.replicas.log_dirs.all();
+    let Some(dir) = all.iter().find(|dir| dir.path() == path) else { return failed };
+    failed.directory_id = dir.id();
+    let Some(listed) = broker.replicas.list_trash(dir).await else { return failed };
+
+    let totals =
+        log_dirs::TrashTotal::by_class(&listed).into_iter().map(|(class, total)| TrashTotal {
+            class: class_code(class),
+            entries: i32::try_from(total.entries).unwrap_or(i32::MAX),
+            bytes: signed(total.bytes),
+        });
+    let is_selected =
+        |one: &ListedEntry| selected.is_none_or(|ids| ids.contains(&one.entry.topic_id));
+    TrashDirectory {
+        error_code: ErrorCode::None,
+        totals: totals.collect(),
+        entries: listed.into_iter().filter(is_selected).map(describe_entry).collect(),
+        ..failed
+    }
+}
+
+fn describe_entry(ListedEntry { entry, standing }: ListedEntry) -> TrashEntryDescription {
+    let transactions = entry.open_transactions.iter().map(|open| TrashedTransaction {
+        producer_id: open.producer_id,
+        producer_epoch: open.producer_epoch,
+        first_offset: open.first_offset,
+    });
+
+    let extent = entry.extent;
+    TrashEntryDescription {
+        entry_id: entry.id,
+        path: shown_path(&entry.path),
+        topic: entry.partition.topic.clone(),
+        topic_id: entry.topic_id,
+        partition_index: entry.partition.partition,
+        reason: entry.reason.to_string(),
+        class: class_code(standing.class),
+        is_tail: entry.reason.is_partial(),
+        bytes: signed(entry.bytes),
+        trashed_at: entry.time.unwrap_or(Timestamp(-1)),
+        expires_at: standing.expires_at.unwrap_or(Timestamp(-1)),
+        first_offset: extent.map_or(Offset(-1), |extent| extent.log_start_offset),
+        log_end_offset: extent.map_or(Offset(-1), |extent| extent.log_end_offset),
+        high_watermark: extent.map_or(Offset(-1), |extent| extent.high_watermark),
+        last_epoch: extent.map_or(LeaderEpoch(-1), |extent| extent.last_epoch),
+        open_transactions: transactions.collect(),
+    }
+}
+
+pub(super) async fn purge(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: PurgeTrashRequest,
+) -> PurgeTrashResponse {
+    if !context.allows(&broker, Operation::Alter, Resource::Cluster) {
+        let error_code = ErrorCode::ClusterAuthorizationFailed;
+        return PurgeTrashResponse { error_code, entries: Vec::new() };
+    }
+
+    // On its own task, so that an entry is audited even if the client disconnects.
+    let purged = tokio::spawn(purge_and_audit(broker, context, request)).await;
+    match purged {
+        Ok(entries) => PurgeTrashResponse { error_code: ErrorCode::None, entries },
+        Err(_) => {
+            PurgeTrashResponse { error_code: ErrorCode::UnknownServerError, entries: Vec::new() }
+        }
+    }
+}
+
+async fn purge_and_audit(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    PurgeTrashRequest { entry_ids, validate_only }: PurgeTrashRequest,
+) -> Vec<PurgedEntry> {
+    let (mut results, mut erased) = (Vec::new(), Vec::new());
+    for entry_id in entry_ids {
+        let mut result = PurgedEntry { entry_id, ..PurgedEntry::default() };
+        if broker.shutdown.draining.is_requested() {
+            result.error_code = ErrorCode::BrokerNotAvailable;
+            results.push(result);
+            continue;
+        }
+
+        match broker.replicas.purge_trash_entry(entry_id, validate_only).await {
+            Ok(entry) => {
+                result.bytes = signed(entry.bytes);
+                erased.push((entry.partition.topic, entry_id));
+            }
+            // No message, so that a response stays proportional to its request.
+            Err(PurgeError::NotFound) => result.error_code = ErrorCode::ResourceNotFound,
+            Err(error) => {
+                result.error_code = match error {
+                    PurgeError::Storage(_) => ErrorCode::KafkaStorageError,
+                    _ => ErrorCode::InvalidRequest,
+                };
+                result.error_message = Some(error.to_string());
+            }
+        }
+        results.push(result);
+    }
+
+    if !validate_only {
+        let (principal, host) = (&context.principal, context.client_address);
+        let entries = erased.iter().map(|(topic, id)| (topic.as_str(), *id));
+        Audit::trash_changed(principal, host, "trash entry purged", entries, None);
+    }
+    results
+}
+
+fn class_code(class: TrashClass) -> i8 {
+    match class {
+        TrashClass::DeletedTopic => DELETED_TOPIC,
+        TrashClass::PossibleLastCopy => POSSIBLE_LAST_COPY,
+        TrashClass::UntilCommand => UNTIL_COMMAND,
+    }
+}
+
+fn shown_path(path: &Path) -> String {
+    absolute(path).as_deref().unwrap_or(path).display().to_string()
+}
+
+fn signed(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
+}
