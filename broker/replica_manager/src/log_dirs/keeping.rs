@@ -122,7 +122,8 @@ impl LogManager {
 
     /// Moves a kept log back, unless its partition has a log already. A log of another topic with
     /// that name must be closed. Returns whether the log is no longer a kept one.
-    pub(crate) fn restore_kept_log(&self, Kept { dir, log }: &Kept) -> bool {
+    pub(crate) fn restore_kept_log(&self, kept: &Kept) -> bool {
+        let Kept { dir, log } = kept;
         let partition = &log.partition;
         let restore = || {
             let occupant = self.locations.lock().get(partition).copied();
@@ -138,7 +139,11 @@ impl LogManager {
                 return Ok(false);
             }
 
-            self.restore_entry(dir, log, partition, log.topic_id)?;
+            match self.restore_entry(dir, log, partition, log.topic_id) {
+                // A purge came first, which is no failure of the disk.
+                Err(error) if error.is_not_found() && kept.is_gone() => return Ok(false),
+                restored => restored?,
+            }
             info!(%partition, "restored a kept log");
             Ok::<_, storage::Error>(true)
         };
