@@ -34,6 +34,7 @@ use base::{
     runtime::log::{error, warn},
 };
 pub use committed::CommitState;
+pub(crate) use dropping::RemovedLog;
 pub use fetch::{
     read::{FetchOrigin, LogReadInfo, ReadSpec},
     records::{LocatedRecords, ReadShortcuts, Records},
@@ -272,6 +273,7 @@ impl StateGuard<'_> {
         let partition = self.partition;
         let now = self.age();
         let code = self.handle_storage_error(error);
+        partition.log_dir.trash.write_failed(error);
 
         // An offline replica is reported separately, and so is a full disk, in the heartbeats.
         if !self.replica.is_online()
