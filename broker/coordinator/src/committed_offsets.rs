@@ -1,15 +1,15 @@
 //! Read access to committed offsets, which the caller stores.
 
 use protocol::{
-    GroupId, TopicPartition,
-    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
+    GroupId, PartitionIndex, TopicName, TopicPartition,
+    group_record::{CoordinatorRecord, OffsetCommitValue},
 };
 
-use crate::PendingOffsets;
+use crate::{OffsetRecord, PendingOffsets, parked_topic_id};
 
 /// The groups' offsets as of the log end, including records above the high watermark.
 pub trait CommittedOffsets {
-    /// All offsets of a group, in any order.
+    /// All offsets of a group, in any order, except the parked ones.
     fn group_offsets(
         &self,
         group_id: &GroupId,
@@ -26,7 +26,18 @@ pub trait CommittedOffsets {
         OffsetsPage { offsets: self.group_offsets(group_id).collect(), next_after: None }
     }
 
-    /// A group's committed offset for a partition.
+    /// A group's offsets under one name, which may be that of parked offsets. The default
+    /// implementation is for a cluster without a trash.
+    fn topic_offsets(
+        &self,
+        group_id: &GroupId,
+        name: &TopicName,
+    ) -> impl Iterator<Item = (PartitionIndex, OffsetCommitValue)> {
+        let of_topic = self.group_offsets(group_id).filter(move |(at, _)| at.topic == *name);
+        of_topic.map(|(at, value)| (at.partition, value))
+    }
+
+    /// A group's committed or parked offset for a partition.
     fn get(&self, group_id: &GroupId, partition: &TopicPartition) -> Option<OffsetCommitValue>;
 
     /// Whether a group has a committed offset for a partition.
@@ -47,7 +58,8 @@ pub struct OffsetsPage {
     pub next_after: Option<TopicPartition>,
 }
 
-/// The partitions for which a group has a pending offset, but no committed one.
+/// The partitions for which a group has a pending offset, but no committed one, except
+/// those of deleted topics.
 pub(crate) fn only_pending<'a>(
     offsets: &'a impl CommittedOffsets,
     group_id: &'a GroupId,
@@ -55,14 +67,11 @@ pub(crate) fn only_pending<'a>(
     offsets
         .pending()
         .partitions(group_id)
+        .filter(|partition| parked_topic_id(&partition.topic).is_none())
         .filter(|partition| !offsets.contains(group_id, partition))
 }
 
 /// The record that deletes an offset, and any that are pending for the partition.
 pub(crate) fn tombstone(group_id: &GroupId, partition: TopicPartition) -> CoordinatorRecord {
-    let TopicPartition { topic, partition } = partition;
-    CoordinatorRecord::OffsetCommit(
-        OffsetCommitKey { group: group_id.clone(), topic, partition },
-        None,
-    )
+    OffsetRecord { group_id: group_id.clone(), partition, value: None }.into()
 }

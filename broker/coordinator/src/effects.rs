@@ -1,7 +1,7 @@
 //! The effects that the caller must perform after a request or a timeout.
 
 use protocol::{
-    ErrorCode, GroupId,
+    ErrorCode, GroupId, ProducerId,
     api::{
         consumer_group_heartbeat::ConsumerGroupHeartbeatResponse,
         delete_groups::DeleteGroupsResponse, join_group::JoinGroupResponse,
@@ -46,6 +46,7 @@ pub enum Response {
     OffsetCommit(OffsetCommitResponse),
     OffsetCopy(Result<Option<crate::CopyConflict>, ErrorCode>),
     OffsetDelete(OffsetDeleteResponse),
+    OffsetsMoved(ErrorCode),
     DeleteGroups(DeleteGroupsResponse),
     TxnOffsetCommit(TxnOffsetCommitResponse),
     WriteTxnMarker(ErrorCode),
@@ -79,7 +80,7 @@ impl Response {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
             }
-            Self::WriteTxnMarker(error_code) => *error_code = error,
+            Self::WriteTxnMarker(error_code) | Self::OffsetsMoved(error_code) => *error_code = error,
             Self::OffsetCopy(result) => *result = Err(error),
             Self::OffsetDelete(response) => {
                 response.error_code = error;
@@ -118,8 +119,12 @@ pub struct Write {
     /// Appended atomically as one batch, unless [`Write::is_divisible`] is set.
     pub records: Vec<CoordinatorRecord>,
     /// Whether the records may be split, in order, into several batches if they don't fit into one.
-    /// They all belong to a deletion or to a copy of offsets, and a partial one is retried.
+    /// They all belong to a deletion, a move or a copy of offsets, and a partial one is retried.
     pub is_divisible: bool,
+    /// Whether the records move or remove the offsets of a deleted or undeleted topic.
+    pub is_move: bool,
+    /// Set if they are pending offsets: the caller appends them to this producer's open transaction.
+    pub moved_transaction: Option<ProducerId>,
     /// Responses to send once the records are committed.
     pub(crate) responses: Vec<AddressedResponse>,
     /// When the records were created; new sessions start at this time.
@@ -148,6 +153,21 @@ impl EffectsBuilder {
     pub(crate) fn mark_expiry(&mut self) {
         self.write.is_expiry = true;
         self.mark_divisible();
+    }
+
+    /// Marks the write as a step in a move of offsets.
+    pub(crate) fn mark_move(&mut self) {
+        self.write.is_move = true;
+        self.mark_divisible();
+    }
+
+    /// Makes the records of a move part of a producer's transaction.
+    pub(crate) fn mark_transactional(&mut self, producer_id: ProducerId) {
+        self.write.moved_transaction = Some(producer_id);
+    }
+
+    pub(crate) fn has_records(&self) -> bool {
+        !self.write.records.is_empty()
     }
 
     /// Allows the write to be split into several batches.

@@ -16,6 +16,7 @@ use crate::{
     consumer_group::{ConsumerGroup, consumer_group_of},
     effects::EffectsBuilder,
     group::Group,
+    parked_topic_id,
     share_group::share_group_of,
     streams_group::streams_group_of,
     topics::NoTopics,
@@ -24,12 +25,14 @@ use crate::{
 mod classic;
 mod consumer;
 mod delete_groups;
+mod deleted_topics;
 mod describe_groups;
 mod expiry;
 mod list_groups;
 mod offset_commit;
 mod offset_copy;
 mod offset_delete;
+mod offset_index;
 mod share;
 mod streams;
 #[cfg(test)]
@@ -37,8 +40,10 @@ mod tests;
 mod txn_offset_commit;
 mod wakeups;
 
+use deleted_topics::OffsetMoves;
 use expiry::ExpiryRound;
 pub use offset_copy::{CopyConflict, SourceOffset};
+use offset_index::{OffsetIndex, StoredTopic};
 pub use share::{ShareStateChanges, ShareStateStep};
 use wakeups::Wakeups;
 
@@ -52,6 +57,8 @@ pub struct Groups {
     groups: BTreeMap<GroupId, Group>,
     wakeups: Wakeups,
     expiry_round: ExpiryRound,
+    index: OffsetIndex,
+    moves: OffsetMoves,
     /// The sequence of a share group's next state change.
     log_end_offset: Offset,
 }
@@ -67,17 +74,24 @@ impl Groups {
             groups: BTreeMap::new(),
             wakeups: Wakeups::default(),
             expiry_round: ExpiryRound::default(),
+            index: OffsetIndex::default(),
+            moves: OffsetMoves::default(),
             log_end_offset: Offset(0),
         }
     }
 
     /// Applies a record during loading. The latest record of each key is enough, and any one of a
-    /// group's offsets, which shows that the group exists.
+    /// group's offsets, which shows that the group exists. The same holds for the parked
+    /// offsets of each group and topic.
     pub fn replay(&mut self, record: &CoordinatorRecord) {
         match record {
             CoordinatorRecord::GroupMetadata(key, Some(value)) => {
                 let group = ClassicGroup::from_record(key.group.clone(), value);
                 self.groups.insert(key.group.clone(), Group::Classic(group));
+            }
+            CoordinatorRecord::ParkedOffset(key, Some(_)) => {
+                self.index.add(&key.group, StoredTopic::parked(key.topic_id));
+                self.moves.schedule(&key.group);
             }
             _ => self.replay_appended(record, Now::default()),
         }
@@ -89,6 +103,9 @@ impl Groups {
             // The creation time is unused: such a group's offsets expire by their own timestamps.
             let create = || Group::Classic(ClassicGroup::new(group_id.clone(), Timestamp(-1)));
             self.groups.entry(group_id.clone()).or_insert_with(create);
+
+            let parked = pending.partitions(group_id).filter_map(|at| parked_topic_id(&at.topic));
+            parked.for_each(|topic_id| self.index.add(group_id, StoredTopic::parked(topic_id)));
         }
     }
 
@@ -98,8 +115,10 @@ impl Groups {
             group.on_loaded(&mut EffectsBuilder::new(now, self.configs.of(group_id, self.config)));
             self.wakeups.set(group_id, group.deadline());
         }
-        self.expiry_round
-            .schedule_periodic(now.elapsed + self.config.offsets_retention_check_interval);
+        self.expiry_round.schedule(now.elapsed + self.config.offsets_retention_check_interval);
+
+        self.index.on_loaded(self.groups.keys());
+        self.index.topics_changed(&self.topics);
     }
 
     /// Restarts all sessions, after a period in which the coordinator could not receive heartbeats.
@@ -112,7 +131,10 @@ impl Groups {
 
     /// Applies records that were appended but are not committed yet.
     pub fn appended(&mut self, write: &Write) {
-        write.records.iter().for_each(|record| self.replay_appended(record, write.created_at));
+        for record in &write.records {
+            self.replay_appended(record, write.created_at);
+            self.index.add_record(record, &*self.topics);
+        }
         if let Some(report) = &write.report
             && let Some(Group::Streams(group)) = self.groups.get_mut(&report.group_id)
         {
@@ -121,13 +143,20 @@ impl Groups {
         let changed: BTreeSet<&GroupId> = write
             .records
             .iter()
-            .filter_map(|it| {
-                consumer_group_of(it)
-                    .or_else(|| share_group_of(it))
-                    .or_else(|| Some(streams_group_of(it)?.0))
+            .filter_map(|record| match record {
+                CoordinatorRecord::GroupMetadata(key, None) => Some(&key.group),
+                _ => consumer_group_of(record)
+                    .or_else(|| share_group_of(record))
+                    .or_else(|| Some(streams_group_of(record)?.0)),
             })
             .collect();
-        changed.into_iter().for_each(|group_id| self.reschedule(group_id));
+        for group_id in changed {
+            self.reschedule(group_id);
+            if !self.groups.contains_key(group_id) {
+                self.index.remove_group(group_id);
+                self.moves.remove_group(group_id);
+            }
+        }
     }
 
     /// Applies an appended record. A consumer group changes only through its records. A classic
@@ -218,7 +247,10 @@ impl Groups {
         if write.is_expiry {
             // An immediate retry would fail again, so wait for the next check interval.
             let interval = self.config.offsets_retention_check_interval;
-            self.expiry_round.schedule_periodic(now.elapsed + interval);
+            self.expiry_round.schedule(now.elapsed + interval);
+        }
+        if write.is_move {
+            self.moves.back_off(now);
         }
         let mut effects = EffectsBuilder::new(now, self.config);
         if let Some((group_id, mut change)) = write.pending_change
@@ -272,11 +304,11 @@ impl Groups {
     /// When to call [`Groups::process_timeouts`] next.
     #[must_use]
     pub fn deadline(&self) -> Duration {
-        let expiry = self.expiry_round.next_at();
-        self.wakeups.first().map_or(expiry, |first| first.min(expiry))
+        let background = self.expiry_round.next_at().min(self.moves.next_at());
+        self.wakeups.first().map_or(background, |first| first.min(background))
     }
 
-    /// Whether a group's timer is due, as opposed to only offset expiration.
+    /// Whether a group's timer is due, as opposed to only background work on offsets.
     #[must_use]
     pub fn is_group_timer_due(&self, now: Duration) -> bool {
         self.wakeups.due(now).is_some()
@@ -290,6 +322,8 @@ impl Groups {
                 group.process_timeouts(&*self.topics, &mut effects);
             }
             self.reschedule(&group_id);
+        } else if self.moves.next_at() <= now.elapsed {
+            self.settle_due_group(offsets, &mut effects);
         } else if self.expiry_round.next_at() <= now.elapsed {
             self.expire_offsets(offsets, &mut effects);
         }

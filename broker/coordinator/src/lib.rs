@@ -11,6 +11,7 @@ mod groups;
 mod membership;
 mod now;
 mod offset_expiry;
+mod offset_record;
 mod pattern;
 mod pending_offsets;
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub use groups::{
     CopyConflict, Groups, ShareStateChanges, ShareStateStep, SourceOffset, coordinator_error,
 };
 pub use now::Now;
+pub use offset_record::{OffsetRecord, parked_topic_id};
 pub use pending_offsets::{PendingOffsets, ResolvedOffset};
 pub use share_group::StateChange;
 pub use streams_group::{StreamsHeartbeat, TOPIC_CREATION_TIME_MAX, topology_topics};

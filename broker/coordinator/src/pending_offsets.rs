@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{GroupId, Offset, ProducerId, TopicPartition, bug, group_record::OffsetCommitValue};
+use protocol::{GroupId, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition, bug, group_record::OffsetCommitValue};
 
 /// The pending offsets of all groups, by producer.
 #[derive(Clone, Debug, Default)]
@@ -110,6 +110,17 @@ impl PendingOffsets {
         self.by_group.get(group_id).into_iter().flat_map(BTreeMap::keys)
     }
 
+    /// The partitions of one topic for which a group has pending offsets.
+    pub(crate) fn topic_partitions(
+        &self,
+        group_id: &GroupId,
+        name: &TopicName,
+    ) -> impl Iterator<Item = &TopicPartition> {
+        let at = |index| TopicPartition { topic: name.clone(), partition: PartitionIndex(index) };
+        let range = self.by_group.get(group_id).map(|all| all.range(at(i32::MIN)..=at(i32::MAX)));
+        range.into_iter().flatten().map(|(partition, _)| partition)
+    }
+
     /// The groups that have pending offsets.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &GroupId> {
         self.by_group.keys()
@@ -119,17 +130,21 @@ impl PendingOffsets {
         self.get(group_id, partition).is_some()
     }
 
-    /// The partition's pending offsets that may still take effect.
-    pub(crate) fn candidates(
-        &self,
+    /// The partition's pending offsets that may still take effect, in the order of the log.
+    pub(crate) fn candidates<'a>(
+        &'a self,
         group_id: &GroupId,
         partition: &TopicPartition,
-    ) -> impl Iterator<Item = &OffsetCommitValue> {
-        self.get(group_id, partition).into_iter().flat_map(|pending| {
-            pending.values.values().filter_map(|(position, value)| {
-                Self::takes_effect(*position, pending.overwritten_at).then_some(value)
-            })
-        })
+    ) -> impl Iterator<Item = (ProducerId, &'a OffsetCommitValue)> + use<'a> {
+        let mut by_position = BTreeMap::new();
+        if let Some(pending) = self.get(group_id, partition) {
+            for (&producer_id, (position, value)) in &pending.values {
+                if Self::takes_effect(*position, pending.overwritten_at) {
+                    by_position.insert(*position, (producer_id, value));
+                }
+            }
+        }
+        by_position.into_values()
     }
 
     fn get(&self, group_id: &GroupId, partition: &TopicPartition) -> Option<&PendingPartition> {

@@ -20,12 +20,12 @@ use protocol::{
         sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse},
         txn_offset_commit::TxnOffsetCommitRequest,
     },
-    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitValue},
 };
 
 use crate::{
-    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, OffsetsPage,
-    PendingOffsets, RequestId, Response, Write,
+    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, OffsetRecord, OffsetsPage,
+    PendingOffsets, RequestId, Response, Write, parked_topic_id,
 };
 
 mod classic_consumer;
@@ -51,15 +51,12 @@ pub(crate) struct Offsets {
 
 impl Offsets {
     fn apply(&mut self, record: &CoordinatorRecord, producer_id: Option<ProducerId>) {
-        let CoordinatorRecord::OffsetCommit(OffsetCommitKey { group, topic, partition }, value) =
-            record
-        else {
+        let Some(OffsetRecord { group_id, partition, value }) = OffsetRecord::of(record) else {
             return;
         };
         self.position += 1;
-        let position = Offset(self.position);
-        let partition = TopicPartition { topic: topic.clone(), partition: *partition };
-        match (value.clone(), producer_id) {
+        let (group, position) = (&group_id, Offset(self.position));
+        match (value, producer_id) {
             (Some(value), Some(producer_id)) => {
                 self.pending.add(producer_id, group, &partition, value, position);
             }
@@ -80,8 +77,21 @@ impl CommittedOffsets for Offsets {
         &self,
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)> {
-        let entries = self.committed.iter().filter(move |((group, _), _)| group == group_id);
+        let entries = self.committed.iter().filter(move |((group, partition), _)| {
+            group == group_id && parked_topic_id(&partition.topic).is_none()
+        });
         entries.map(|((_, partition), value)| (partition.clone(), value.clone()))
+    }
+
+    fn topic_offsets(
+        &self,
+        group_id: &GroupId,
+        name: &TopicName,
+    ) -> impl Iterator<Item = (PartitionIndex, OffsetCommitValue)> {
+        let entries = self.committed.iter().filter(move |((group, partition), _)| {
+            group == group_id && partition.topic == *name
+        });
+        entries.map(|((_, at), value)| (at.partition, value.clone()))
     }
 
     fn group_offsets_page(
@@ -190,6 +200,7 @@ impl Scenario {
             return self.apply(effects);
         }
         self.groups.appended(&write);
+        let producer_id = producer_id.or(write.moved_transaction);
         write.records.iter().for_each(|record| self.offsets.apply(record, producer_id));
         self.log.extend(write.records.iter().cloned());
         self.uncommitted.push_back(write);
@@ -244,6 +255,7 @@ impl Scenario {
         for (key, value) in latest.into_iter().filter(|(_, value)| value.is_some()) {
             groups.replay(&CoordinatorRecord::from_bytes(key, value).unwrap());
         }
+        groups.replay_pending(&self.offsets.pending);
         groups.on_loaded(self.now);
         groups
     }
@@ -480,6 +492,21 @@ impl Scenario {
         );
         self.apply_in_transaction(effects, Some(producer_id));
         request_id
+    }
+
+    /// Takes one step towards settling the group's offsets.
+    pub(crate) fn take_settling_step(&mut self) {
+        let request_id = self.next_request_id();
+        let effects = self.groups.settle_offsets(request_id, &GROUP.into(), &self.offsets, self.now);
+        self.apply(effects);
+        assert_eq!(self.take_response(request_id), Some(Response::OffsetsMoved(ErrorCode::None)));
+    }
+
+    /// Settles the group's offsets, as the caller does before a request.
+    pub(crate) fn settle_offsets(&mut self) {
+        while !self.groups.are_offsets_settled(&GROUP.into()) {
+            self.take_settling_step();
+        }
     }
 
     /// Applies a marker to the offsets. The log does not keep it.

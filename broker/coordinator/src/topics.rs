@@ -29,6 +29,31 @@ pub trait Topics: fmt::Debug + Send + Sync {
     /// The names of all topics.
     fn names(&self) -> Box<dyn Iterator<Item = &TopicName> + '_>;
 
+    /// Whether the topic is deleted, and can be undeleted.
+    fn is_restorable(&self, _id: TopicId) -> bool {
+        false
+    }
+
+    /// The last deleted topic of this name that can be undeleted.
+    fn restorable_by_name(&self, _name: &TopicName) -> Option<TopicId> {
+        None
+    }
+
+    /// Whether a group must keep its position in the topic.
+    fn exists_or_is_restorable(&self, id: TopicId) -> bool {
+        self.by_id(id).is_some() || self.is_restorable(id)
+    }
+
+    /// Whether any topic can be undeleted, or was undeleted recently.
+    fn has_trash(&self) -> bool {
+        false
+    }
+
+    /// Whether a topic that the snapshot lacks will never return.
+    fn is_complete(&self) -> bool {
+        self.version() >= 0
+    }
+
     /// Whether a mirror still copies the topic.
     fn is_mirrored(&self, _id: TopicId) -> bool {
         false

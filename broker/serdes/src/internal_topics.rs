@@ -104,5 +104,6 @@ fn group_record(key: Bytes, value: Option<Bytes>) -> Result<Option<String>, Deco
         ShareGroupCurrentMemberAssignment ShareGroupStatePartitionMetadata StreamsGroupMetadata
         StreamsGroupMemberMetadata StreamsGroupTargetAssignmentMetadata
         StreamsGroupTargetAssignmentMember StreamsGroupCurrentMemberAssignment StreamsGroupTopology
+        ParkedOffset
     }
 }

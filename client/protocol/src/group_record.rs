@@ -13,6 +13,7 @@ mod consumer_group_target_assignment_member;
 mod consumer_group_target_assignment_metadata;
 mod group_metadata;
 mod offset_commit;
+mod parked_offset;
 mod share_group;
 mod streams_group;
 #[cfg(test)]
@@ -25,7 +26,7 @@ pub use self::{
     consumer_group_metadata::*, consumer_group_partition_metadata::*,
     consumer_group_regular_expression::*, consumer_group_target_assignment_member::*,
     consumer_group_target_assignment_metadata::*, group_metadata::*, offset_commit::*,
-    share_group::*, streams_group::*,
+    parked_offset::*, share_group::*, streams_group::*,
 };
 use crate::{DecodeError, Reader, Timestamp, Versioned};
 
@@ -199,5 +200,7 @@ group_records! {
             StreamsGroupTopologyKey,
             StreamsGroupTopologyValue
         ),
+        /// A group's committed offset for a partition of a topic that can be undeleted.
+        ParkedOffset(ParkedOffsetKey, ParkedOffsetValue),
     }
 }

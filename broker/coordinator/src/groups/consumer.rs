@@ -22,6 +22,7 @@ impl Groups {
     /// Updates the topic metadata. Subscribers see the change in their next heartbeats. Must also
     /// be called before [`Groups::on_loaded`].
     pub fn topics_changed(&mut self, topics: Arc<dyn Topics>) {
+        self.index.topics_changed(&topics);
         self.topics = topics;
     }
 

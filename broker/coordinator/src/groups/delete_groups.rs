@@ -1,4 +1,4 @@
-//! DeleteGroups: deletes empty groups and all their offsets, including pending ones.
+//! DeleteGroups: deletes empty groups and all their offsets, including pending and parked ones.
 
 use protocol::{
     ErrorCode, GroupId,
@@ -55,6 +55,7 @@ impl Groups {
                     for partition in only_pending(offsets, &group_id) {
                         effects.append(tombstone(&group_id, partition.clone()));
                     }
+                    self.remove_parked_offsets(&group_id, offsets, &mut effects);
                     group_tombstones.extend(group.tombstones());
                     ErrorCode::None
                 }

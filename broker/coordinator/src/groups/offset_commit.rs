@@ -1,17 +1,17 @@
 //! OffsetCommit: stores a group's consumed positions.
 
 use protocol::{
-    ErrorCode, GroupId, Timestamp,
+    ErrorCode, GroupId, Timestamp, TopicPartition,
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
         OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     },
-    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{OffsetCommitKey, OffsetCommitValue},
     sometimes,
 };
 
 use super::Groups;
-use crate::{CommittedOffsets, Effects, Now, RequestId, Response, effects::EffectsBuilder};
+use crate::{CommittedOffsets, Effects, Now, OffsetRecord, RequestId, Response, effects::EffectsBuilder};
 
 /// The first version that returns GROUP_ID_NOT_FOUND for an unknown group (KIP-848).
 const GROUP_ID_NOT_FOUND_FROM: i16 = 9;
@@ -82,6 +82,7 @@ impl Groups {
         });
 
         for topic in topics {
+            let name = self.name_for_commit(&topic.name, topic.topic_id);
             for partition in topic.partitions {
                 if is_too_large(&partition) {
                     continue;
@@ -89,7 +90,7 @@ impl Groups {
 
                 let key = OffsetCommitKey {
                     group: group.clone(),
-                    topic: topic.name.clone(),
+                    topic: name.clone(),
                     partition: partition.partition_index,
                 };
                 let value = OffsetCommitValue {
@@ -107,7 +108,10 @@ impl Groups {
                         offsets,
                     ),
                 };
-                effects.append(CoordinatorRecord::OffsetCommit(key, Some(value)));
+
+                let OffsetCommitKey { group: group_id, topic, partition } = key;
+                let partition = TopicPartition { topic, partition };
+                effects.append(OffsetRecord { group_id, partition, value: Some(value) }.into());
             }
         }
 

@@ -28,7 +28,8 @@ pub enum ShareStateStep {
     AlterOffsets(Vec<(Topic, PartitionIndex, Offset)>),
     /// DeleteShareGroupOffsets.
     DeleteOffsets(Vec<TopicId>),
-    /// Deletes the state of topics that no longer exist. The topics must be known to be current.
+    /// Deletes the state of topics that no longer exist, and cannot be undeleted. The topics must be
+    /// known to be current.
     DeleteMissingTopics,
     /// The share coordinator has committed these changes.
     Complete(Vec<((TopicId, PartitionIndex), StateChange)>),
@@ -98,7 +99,7 @@ impl Groups {
         Ok(self.share_group(group_id)?.describe(&*self.topics))
     }
 
-    /// The partitions for which a share group has state.
+    /// The partitions for which a share group has state, except those of topics in the trash.
     ///
     /// # Errors
     /// INVALID_GROUP_ID, GROUP_ID_NOT_FOUND.
@@ -106,7 +107,8 @@ impl Groups {
         &self,
         group_id: &GroupId,
     ) -> Result<Vec<(TopicId, PartitionIndex)>, ErrorCode> {
-        Ok(self.share_group(group_id)?.state_partitions().collect())
+        let partitions = self.share_group(group_id)?.state_partitions();
+        Ok(partitions.filter(|(topic_id, _)| !self.topics.is_restorable(*topic_id)).collect())
     }
 
     /// Takes a step. The response is [`Response::ShareState`], once the step's records are committed.
@@ -163,7 +165,7 @@ impl Groups {
                 group.delete_state(|id| ids.contains(&id), sequence, effects);
             }
             ShareStateStep::DeleteMissingTopics => {
-                group.delete_state(|id| topics.by_id(id).is_none(), sequence, effects);
+                group.delete_state(|id| !topics.exists_or_is_restorable(id), sequence, effects);
             }
             ShareStateStep::Complete(changes) => group.complete_state_changes(changes, effects),
         }

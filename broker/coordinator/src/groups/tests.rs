@@ -3,6 +3,7 @@
 mod administering;
 mod committing;
 mod copying;
+mod deleted_topics;
 mod expiry;
 mod random_heartbeats;
 mod random_requests;

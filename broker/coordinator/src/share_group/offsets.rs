@@ -31,9 +31,9 @@ impl ShareGroup {
         self.partitions.changes()
     }
 
-    /// Whether the group has state for a topic that `topics` lacks.
+    /// Whether the group has state for a topic that is deleted, and cannot be undeleted.
     pub(crate) fn has_deleted_topics(&self, topics: &dyn Topics) -> bool {
-        let is_deleted = |id: &TopicId| topics.by_id(*id).is_none();
+        let is_deleted = |id: &TopicId| !topics.exists_or_is_restorable(*id);
         self.partitions
             .names
             .keys()

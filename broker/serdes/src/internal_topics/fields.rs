@@ -55,6 +55,8 @@ objects! {
         offset, leader_epoch, metadata, commit_timestamp, expire_timestamp, topic_id, is_copied,
         rewound_from
     }
+    ParkedOffsetKey { group, topic_id, partition }
+    ParkedOffsetValue { offset, leader_epoch, metadata, commit_timestamp, is_copied, rewound_from }
     GroupMetadataKey { group }
     GroupMetadataValue {
         protocol_type, generation, protocol, leader, current_state_timestamp,

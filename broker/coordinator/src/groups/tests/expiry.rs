@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{
-    ErrorCode, GenerationId, GroupId, Offset, PartitionIndex, Uuid,
+    ErrorCode, GenerationId, GroupId, Offset, PartitionIndex,
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     },
@@ -183,7 +183,8 @@ fn topic_deletion_does_not_delete_an_unrelated_empty_group() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
     group.advance_time(Duration::from_mins(1));
-    group.groups.topics_deleted(["payments".into()], group.now);
+    group.set_topic("payments", 1);
+    group.delete_topic("payments");
     group.advance_time(Duration::ZERO);
     assert!(!is_deleted(&group));
     assert_eq!(
@@ -193,45 +194,4 @@ fn topic_deletion_does_not_delete_an_unrelated_empty_group() {
     );
     group.advance_time(Duration::from_mins(20));
     assert!(is_deleted(&group));
-}
-
-#[test]
-fn topic_deletion_removes_only_earlier_offsets() {
-    let (mut group, mut a) = (Scenario::new(), Client::new("a"));
-    group.form_group(&mut [&mut a]);
-    group.commit(&a, "orders", 1);
-    group.commit(&a, "payments", 1);
-    group.advance_time(Duration::from_secs(1));
-    group.groups.topics_deleted(["orders".into(), "payments".into()], group.now);
-    group.now.timestamp.0 += 1;
-    group.commit(&a, "orders", 2);
-    group.advance_time(Duration::ZERO);
-    assert_eq!((group.committed("orders"), group.committed("payments")), (Some(Offset(2)), None));
-}
-
-#[test]
-fn offsets_of_a_recreated_topic_survive_a_clock_step_back() {
-    let mut group = Scenario::with_topics(&[("orders", 1)]);
-    group.groups.topics_deleted(["orders".into()], group.now);
-    let commit = |group: &mut Scenario, topic_id| {
-        let topic = OffsetCommitRequestTopic {
-            name: "orders".into(),
-            topic_id,
-            partitions: vec![OffsetCommitRequestPartition::default()],
-        };
-        let request = OffsetCommitRequest {
-            group_id: GROUP.into(),
-            generation_id_or_member_epoch: -1,
-            topics: vec![topic],
-            ..Default::default()
-        };
-        group.send_commit_request(9, request);
-        group.advance_time(Duration::ZERO);
-        group.committed("orders").is_some()
-    };
-    group.now.timestamp.0 -= 1;
-    let id = group.cluster.topics().next().unwrap().id;
-    assert!(commit(&mut group, id));
-    group.groups.topics_deleted(["orders".into()], group.now);
-    assert!(!commit(&mut group, Uuid([0xff; 16])));
 }

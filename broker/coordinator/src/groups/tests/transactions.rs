@@ -253,19 +253,3 @@ fn offset_deletion_deletes_a_pending_offset() {
     group.end_transaction(PRODUCER, true);
     assert_eq!((group.committed("orders"), group.committed("payments")), (None, Some(Offset(1))));
 }
-
-#[test]
-fn topic_deletion_spares_offsets_that_are_pending_for_its_successor() {
-    let mut group = Scenario::new();
-    commit_plain(&mut group, "orders", 1);
-    commit_plain(&mut group, "refunds", 1);
-    add_pending(&mut group, "payments", 1);
-    add_pending(&mut group, "refunds", 2);
-    group.groups.topics_deleted(["orders", "payments", "refunds"].map(Into::into), group.now);
-    group.now.timestamp.0 += 1;
-    add_pending(&mut group, "orders", 2);
-    group.advance_time(Duration::ZERO);
-    group.end_transaction(PRODUCER, true);
-    let offsets = ["orders", "payments", "refunds"].map(|topic| group.committed(topic));
-    assert_eq!(offsets, [Some(Offset(2)), None, None]);
-}
