@@ -80,7 +80,9 @@ impl Response {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
             }
-            Self::WriteTxnMarker(error_code) | Self::OffsetsMoved(error_code) => *error_code = error,
+            Self::WriteTxnMarker(error_code) | Self::OffsetsMoved(error_code) => {
+                *error_code = error
+            }
             Self::OffsetCopy(result) => *result = Err(error),
             Self::OffsetDelete(response) => {
                 response.error_code = error;

@@ -5,7 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{GroupId, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition, bug, group_record::OffsetCommitValue};
+use protocol::{
+    GroupId, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition, bug,
+    group_record::OffsetCommitValue,
+};
 
 /// The pending offsets of all groups, by producer.
 #[derive(Clone, Debug, Default)]

@@ -88,9 +88,10 @@ impl CommittedOffsets for Offsets {
         group_id: &GroupId,
         name: &TopicName,
     ) -> impl Iterator<Item = (PartitionIndex, OffsetCommitValue)> {
-        let entries = self.committed.iter().filter(move |((group, partition), _)| {
-            group == group_id && partition.topic == *name
-        });
+        let entries = self
+            .committed
+            .iter()
+            .filter(move |((group, partition), _)| group == group_id && partition.topic == *name);
         entries.map(|((_, at), value)| (at.partition, value.clone()))
     }
 
@@ -497,7 +498,8 @@ impl Scenario {
     /// Takes one step towards settling the group's offsets.
     pub(crate) fn take_settling_step(&mut self) {
         let request_id = self.next_request_id();
-        let effects = self.groups.settle_offsets(request_id, &GROUP.into(), &self.offsets, self.now);
+        let effects =
+            self.groups.settle_offsets(request_id, &GROUP.into(), &self.offsets, self.now);
         self.apply(effects);
         assert_eq!(self.take_response(request_id), Some(Response::OffsetsMoved(ErrorCode::None)));
     }

@@ -63,10 +63,13 @@ async fn submit(
 ) -> Result<ErrorCode, ErrorCode> {
     let groups = vec![group.clone()];
     let delete = Operation::Delete;
-    let result =
-        group_access::submit(broker, context, &group, delete, |all, request_id, offsets, now| {
-            all.delete_groups(request_id, groups, offsets, now)
-        });
+    let result = group_access::submit_for_offsets(
+        broker,
+        context,
+        &group,
+        delete,
+        |all, request_id, offsets, now| all.delete_groups(request_id, groups, offsets, now),
+    );
     match result.await? {
         Response::DeleteGroups(response) => Ok(response.results[0].error_code),
         other => unreachable!("unexpected response to DeleteGroups: {other:?}"),

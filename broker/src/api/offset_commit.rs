@@ -127,7 +127,7 @@ async fn commit(
     request: OffsetCommitRequest,
 ) -> Result<OffsetCommitResponse, ErrorCode> {
     let (group, version) = (request.group_id.clone(), context.api_version);
-    let result = group_access::submit(
+    let result = group_access::submit_for_offsets(
         broker,
         context,
         &group,

@@ -50,7 +50,7 @@ pub(super) async fn handle(
     }
     request.topics.retain(|topic| !topic.partitions.is_empty());
 
-    let result = group_access::submit(
+    let result = group_access::submit_for_offsets(
         &broker,
         &context,
         &group,

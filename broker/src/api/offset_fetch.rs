@@ -3,6 +3,9 @@
 //!
 //! With `require_stable`, a partition with an offset in an open transaction gets
 //! UNSTABLE_OFFSET_COMMIT, and the client retries (KIP-447).
+//!
+//! A consumer that is told of no offset resets its position. So after an undelete, which the consumer
+//! may know of before this broker does, the response waits until the offsets have returned.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +13,7 @@ use std::{
 };
 
 use base::security::{Operation, Resource};
-use metadata::ClusterImage;
+use metadata::{ClusterImage, MetadataVersion};
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
     api::offset_fetch::{
@@ -25,7 +28,10 @@ use tracing::error;
 use super::shared::group_access::{await_offsets_topic, coordinator_of};
 use crate::{
     api::{Broker, RequestContext},
-    coordinators::group::OffsetsView,
+    coordinators::{
+        group::{GroupShard, OffsetsView},
+        runtime::Shard,
+    },
 };
 
 /// The first version that names topics by id.
@@ -46,7 +52,6 @@ pub(super) async fn handle(
     let reader = OffsetReader {
         broker: &broker,
         context: &context,
-        image: &broker.cluster.metadata.owned_image(),
         require_stable: request.require_stable,
         arrived_at: Instant::now(),
     };
@@ -70,7 +75,6 @@ pub(super) async fn handle(
 struct OffsetReader<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
-    image: &'a ClusterImage,
     require_stable: bool,
     /// One confirmation of this broker's leaderships from after this time serves all groups.
     arrived_at: Instant,
@@ -78,6 +82,8 @@ struct OffsetReader<'a> {
 
 /// The source of one group's offsets.
 struct GroupOffsets {
+    /// The offsets of its undeleted topics are in the view.
+    image: Arc<ClusterImage>,
     view: OffsetsView,
     /// Determined before the view is read. In the other order, a marker between the two steps would
     /// let the offset that it replaced pass as stable.
@@ -122,9 +128,9 @@ impl OffsetReader<'_> {
         &self,
         group: &GroupId,
         topics: &[OffsetFetchRequestTopic],
-        GroupOffsets { view, unstable }: &GroupOffsets,
+        GroupOffsets { image, view, unstable }: &GroupOffsets,
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
-        let names: Vec<_> = topics.iter().map(|topic| self.authorized_name(topic)).collect();
+        let names: Vec<_> = topics.iter().map(|topic| self.authorized_name(image, topic)).collect();
         let mut partitions = Vec::new();
         for (topic, name) in topics.iter().zip(&names) {
             let Ok(name) = name else { continue };
@@ -141,7 +147,7 @@ impl OffsetReader<'_> {
             if unstable.contains(&at) {
                 return missing(partition, ErrorCode::UnstableOffsetCommit);
             }
-            match committed.get(&at).filter(|found| self.matches_current_topic(&at, found)) {
+            match committed.get(&at).filter(|found| matches_current_topic(image, &at, found)) {
                 Some(found) => present(partition, found.clone()),
                 // A partition without a committed offset is not an error.
                 None => missing(partition, ErrorCode::None),
@@ -154,12 +160,14 @@ impl OffsetReader<'_> {
     }
 
     /// The name of a requested topic, if the principal may describe it.
-    fn authorized_name(&self, topic: &OffsetFetchRequestTopic) -> Result<TopicName, ErrorCode> {
+    fn authorized_name(
+        &self,
+        image: &ClusterImage,
+        topic: &OffsetFetchRequestTopic,
+    ) -> Result<TopicName, ErrorCode> {
         let name = match self.context.api_version >= TOPIC_ID_FROM {
             false => &topic.name,
-            true => {
-                &self.image.topics().by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId)?.name
-            }
+            true => &image.topics().by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId)?.name,
         };
         match self.context.allows(self.broker, Operation::Describe, Resource::Topic(name)) {
             true => Ok(name.clone()),
@@ -170,12 +178,12 @@ impl OffsetReader<'_> {
     async fn all_offsets(
         &self,
         group: &GroupId,
-        GroupOffsets { view, unstable }: &GroupOffsets,
+        GroupOffsets { image, view, unstable }: &GroupOffsets,
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
         let mut topics = BTreeMap::<TopicName, Vec<OffsetFetchResponsePartition>>::new();
         let read = view.read(group.clone(), None).await;
         for (at, committed) in read.map_err(|fault| on_store_error(view, fault))? {
-            if unstable.contains(&at) || !self.matches_current_topic(&at, &committed) {
+            if unstable.contains(&at) || !matches_current_topic(image, &at, &committed) {
                 continue;
             }
             let TopicPartition { topic, partition } = at;
@@ -186,7 +194,7 @@ impl OffsetReader<'_> {
             let response = missing(*partition, ErrorCode::UnstableOffsetCommit);
             topics.entry(topic.clone()).or_default().push(response);
         }
-        let id_of = |name: &TopicName| self.image.topics().get(name.as_str()).map(|topic| topic.id);
+        let id_of = |name: &TopicName| image.topics().get(name.as_str()).map(|topic| topic.id);
         let by_id = self.context.api_version >= TOPIC_ID_FROM;
         let topics = topics.into_iter().filter(|(name, _)| {
             self.context.may_see(self.broker, Operation::Describe, Resource::Topic(name))
@@ -203,15 +211,6 @@ impl OffsetReader<'_> {
         Ok(topics.filter_map(respond).collect())
     }
 
-    /// Whether an offset belongs to the current topic of that name. An earlier topic may have been
-    /// deleted while the group had no coordinator, and its offsets must not apply to the new one.
-    fn matches_current_topic(&self, at: &TopicPartition, committed: &OffsetCommitValue) -> bool {
-        let topic = self.image.topics().get(at.topic.as_str());
-        // Records written by older brokers or by Kafka have no topic id.
-        committed.topic_id == TopicId::ZERO
-            || topic.is_none_or(|topic| topic.id == committed.topic_id)
-    }
-
     /// The group's offsets, after checking authorization, the coordinator, and the
     /// member's id and epoch.
     async fn group_offsets(
@@ -221,6 +220,14 @@ impl OffsetReader<'_> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = requested;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
         coordinator.confirm_leadership_since(self.arrived_at).await?;
+
+        if self.may_miss_undelete(&coordinator, requested)? {
+            let barrier = self.broker.read_barrier.wait_unless_quorum_is_down(self.arrived_at);
+            barrier.await.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
+        }
+        let image = self.broker.cluster.metadata.owned_image();
+        coordinator.await_returning_offsets(group_id).await?;
+
         coordinator.wait_for_view().await?;
         coordinator.serve(|shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
@@ -228,9 +235,52 @@ impl OffsetReader<'_> {
                 true => shard.unstable_partitions(group_id),
                 false => BTreeSet::new(),
             };
-            Ok(GroupOffsets { view: shard.view().clone(), unstable })
+            Ok(GroupOffsets { image, view: shard.view().clone(), unstable })
         })?
     }
+
+    /// Whether an undelete that this broker does not know yet could change the response.
+    fn may_miss_undelete(
+        &self,
+        coordinator: &Shard<GroupShard>,
+        requested: &OffsetFetchRequestGroup,
+    ) -> Result<bool, ErrorCode> {
+        let image = self.broker.cluster.metadata.owned_image();
+        // An unknown id gets an error, which the client retries.
+        if image.metadata_version() < MetadataVersion::TRASH
+            || self.context.api_version >= TOPIC_ID_FROM
+        {
+            return Ok(false);
+        }
+
+        let names = || requested.topics.iter().flatten().map(|topic| topic.name.as_str());
+        if names().any(|name| image.topics().get(name).is_none()) {
+            return Ok(true);
+        }
+
+        // A deleted topic may have replaced the one that has the name here.
+        let group = &requested.group_id;
+        Ok(names().any(|name| image.deleted_topics().by_name(name).next().is_some())
+            && coordinator.serve(|shard, _| {
+                let groups = shard.groups();
+                groups.has_parked_offsets(group) || !groups.are_offsets_settled(group)
+            })?)
+    }
+}
+
+/// Whether an offset belongs to the current topic of that name. The offsets of an earlier topic may
+/// not be parked or removed yet, and must not apply to the new one.
+fn matches_current_topic(
+    image: &ClusterImage,
+    at: &TopicPartition,
+    committed: &OffsetCommitValue,
+) -> bool {
+    // Records written by older brokers or by Kafka have no topic id.
+    committed.topic_id == TopicId::ZERO
+        || match image.topics().get(at.topic.as_str()) {
+            Some(topic) => topic.id == committed.topic_id,
+            None => !image.exists_or_is_restorable(committed.topic_id),
+        }
 }
 
 fn respond(

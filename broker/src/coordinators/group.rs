@@ -5,6 +5,7 @@ mod committed_offsets;
 mod event_log;
 mod group_configs;
 mod known_topics;
+mod moved_offsets;
 mod offsets_copy;
 mod offsets_export;
 mod offsets_view;
@@ -14,12 +15,12 @@ mod share_state;
 mod transactions;
 mod uncommitted;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use arc_swap::ArcSwap;
 use base::{cluster::ClusterView, config::BrokerConfig, runtime::Env};
 use metadata::ClusterImage;
-use protocol::{ErrorCode, GroupId, TopicName, TopicPartition};
+use protocol::{ErrorCode, GroupId, TopicId, TopicPartition};
 use replica_manager::partition::Partition;
 
 use super::{
@@ -117,10 +118,10 @@ impl GroupCoordinator {
         self.topics.store(Arc::new(KnownTopics { image, index }));
     }
 
-    /// Schedules the removal of the committed offsets for deleted topics.
-    pub(crate) fn topics_deleted(&self, topics: &[TopicName]) {
+    /// Has the offsets follow the topics that the last image has deleted, undeleted or purged.
+    pub(crate) fn deleted_topics_changed(&self, topics: &BTreeSet<TopicId>) {
         for shard in self.shards() {
-            shard.notify(|shard, now| shard.groups().topics_deleted(topics.iter().cloned(), now));
+            shard.notify(|shard, now| shard.groups().deleted_topics_changed(topics, now));
         }
     }
 

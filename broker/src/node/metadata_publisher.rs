@@ -2,7 +2,7 @@
 
 mod log_reports;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use base::{cluster::MetadataPublisher, runtime::blocking::preemption_point};
 use metadata::ClusterImage;
@@ -82,14 +82,16 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         if cluster.metadata.index() < 0 {
             self.destroy_unused_view_stores();
         }
-        let deleted: Vec<_> =
-            delta.removed_topics.values().map(|topic| topic.name.clone()).collect();
-        if !deleted.is_empty() && !is_recovery {
-            groups.topics_deleted(&deleted);
-        }
         preemption_point().await;
         env.witness.published(cluster.node_id, index, &image);
         groups.set_image(Arc::clone(&image), index);
+
+        let deleted: BTreeSet<_> =
+            delta.removed_topics.keys().chain(&delta.deleted_topics).copied().collect();
+        if !deleted.is_empty() && !is_recovery {
+            groups.deleted_topics_changed(&deleted);
+        }
+
         cluster.metadata.publish(image, index);
     }
 }

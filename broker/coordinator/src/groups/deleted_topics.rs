@@ -125,7 +125,13 @@ impl Groups {
     /// Whether the group may have offsets of an undeleted topic that OffsetFetch would not find yet.
     /// If so, call [`Groups::settle_offsets`].
     pub fn awaits_returning_offsets(&mut self, group_id: &GroupId) -> bool {
-        self.needs_index(group_id) || self.planned_moves(group_id).any(Move::is_return)
+        if self.needs_index(group_id) || self.planned_moves(group_id).any(Move::is_return) {
+            return true;
+        }
+
+        // A move that has begun holds back the plan for newer topics.
+        let topics_version = Some(self.topics.version());
+        self.moves.plans.get(group_id).is_some_and(|plan| plan.topics_version != topics_version)
     }
 
     /// Whether the group has parked offsets. Newer metadata may return them under any name.

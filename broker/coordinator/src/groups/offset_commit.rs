@@ -11,7 +11,9 @@ use protocol::{
 };
 
 use super::Groups;
-use crate::{CommittedOffsets, Effects, Now, OffsetRecord, RequestId, Response, effects::EffectsBuilder};
+use crate::{
+    CommittedOffsets, Effects, Now, OffsetRecord, RequestId, Response, effects::EffectsBuilder,
+};
 
 /// The first version that returns GROUP_ID_NOT_FOUND for an unknown group (KIP-848).
 const GROUP_ID_NOT_FOUND_FROM: i16 = 9;

@@ -100,7 +100,9 @@ impl OffsetIndex {
         if after.is_none() {
             let pending = offsets.pending();
             for partition in pending.partitions(group_id) {
-                pending.candidates(group_id, partition).for_each(|(_, value)| add(partition, value));
+                pending
+                    .candidates(group_id, partition)
+                    .for_each(|(_, value)| add(partition, value));
             }
         }
 

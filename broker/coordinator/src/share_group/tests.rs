@@ -165,6 +165,28 @@ fn state_of_a_deleted_topic_is_deleted() {
 }
 
 #[test]
+fn state_of_a_topic_in_the_trash_is_hidden_until_its_undelete_or_purge() {
+    let mut scenario = Scenario::with_topics(&[("jobs", 1)]);
+    let jobs = scenario.topic_id("jobs");
+    heartbeat(&mut scenario, "a", 0);
+    complete_changes(&mut scenario);
+
+    scenario.trash_topic("jobs");
+    assert!(!step(&mut scenario, &ShareStateStep::DeleteMissingTopics).unwrap().has_missing_topics);
+    assert_eq!(scenario.groups.share_partitions(&GROUP.into()), Ok(Vec::new()));
+
+    scenario.undelete_topic(jobs, "rescued");
+    let partitions = scenario.groups.share_partitions(&GROUP.into());
+    assert_eq!(partitions, Ok(vec![(jobs, PartitionIndex(0))]));
+
+    scenario.trash_topic("rescued");
+    scenario.cluster.purge(jobs);
+    scenario.report_deleted_topic(jobs);
+    assert!(step(&mut scenario, &ShareStateStep::DeleteMissingTopics).unwrap().has_missing_topics);
+    assert_eq!(complete_changes(&mut scenario), [None]);
+}
+
+#[test]
 fn assignor_is_even_and_sticky_as_members_join() {
     for count in 1..12 {
         let partitions: Assignment =

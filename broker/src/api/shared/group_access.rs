@@ -104,3 +104,21 @@ pub(in crate::api) async fn submit(
         })
         .await
 }
+
+/// Like [`submit`], for a request that writes the group's offsets.
+///
+/// Errors: also those of a commit.
+pub(in crate::api) async fn submit_for_offsets(
+    broker: &Broker,
+    context: &RequestContext,
+    group: &GroupId,
+    operation: Operation,
+    request: impl FnOnce(&mut Groups, RequestId, &AppendedOffsets<'_>, Now) -> Effects,
+) -> Result<Response, ErrorCode> {
+    let coordinator = coordinator_of(broker, context, group, operation)?;
+    coordinator
+        .submit_when_settled(group, |shard, request_id, now| {
+            shard.decide(|groups, offsets| request(groups, request_id, offsets, now))
+        })
+        .await
+}

@@ -3,8 +3,11 @@
 
 use std::{cell::RefCell, collections::BTreeMap};
 
-use coordinator::{CommittedOffsets, OffsetsPage, PendingOffsets};
-use protocol::{GroupId, TopicPartition, group_record::OffsetCommitValue, limit, variation::Limit};
+use coordinator::{CommittedOffsets, OffsetsPage, PendingOffsets, parked_topic_id};
+use protocol::{
+    GroupId, PartitionIndex, TopicName, TopicPartition, group_record::OffsetCommitValue, limit,
+    variation::Limit,
+};
 
 use super::{offsets_view::OffsetsView, uncommitted::UncommittedOffsets};
 
@@ -29,6 +32,14 @@ impl<'a> AppendedOffsets<'a> {
         self.first_error.into_inner().map_or(Ok(()), Err)
     }
 
+    /// The overlay's entries for a group, except the parked ones.
+    fn uncommitted_commits(
+        &self,
+        group: &GroupId,
+    ) -> impl Iterator<Item = (&TopicPartition, Option<&OffsetCommitValue>)> {
+        self.uncommitted.for_group(group).filter(|(at, _)| parked_topic_id(&at.topic).is_none())
+    }
+
     fn ok_or_record<T>(&self, result: Result<T, store::Error>) -> Option<T> {
         result.map_err(|error| self.first_error.borrow_mut().get_or_insert(error).clone()).ok()
     }
@@ -41,7 +52,7 @@ impl CommittedOffsets for AppendedOffsets<'_> {
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)> {
         let committed = self.view.offsets(group).map_while(|result| self.ok_or_record(result));
         let mut offsets: BTreeMap<_, _> = committed.collect();
-        for (partition, value) in self.uncommitted.for_group(group) {
+        for (partition, value) in self.uncommitted_commits(group) {
             match value {
                 Some(value) => offsets.insert(partition.clone(), value.clone()),
                 None => offsets.remove(partition),
@@ -59,12 +70,30 @@ impl CommittedOffsets for AppendedOffsets<'_> {
         offsets.retain(|(partition, _)| self.uncommitted.get(group, partition).is_none());
         if next_after.is_none() {
             // The overlay's offsets are few, so they are all added to the last page, unsorted.
-            let uncommitted = self.uncommitted.for_group(group);
+            let uncommitted = self.uncommitted_commits(group);
             let live = uncommitted
                 .filter_map(|(partition, value)| Some((partition.clone(), value?.clone())));
             offsets.extend(live);
         }
         OffsetsPage { offsets, next_after }
+    }
+
+    fn topic_offsets(
+        &self,
+        group: &GroupId,
+        name: &TopicName,
+    ) -> impl Iterator<Item = (PartitionIndex, OffsetCommitValue)> {
+        let stored = self.view.topic_offsets(group, name);
+        let mut offsets: BTreeMap<_, _> =
+            stored.map_while(|result| self.ok_or_record(result)).collect();
+
+        for (at, value) in self.uncommitted.for_group(group).filter(|(at, _)| at.topic == *name) {
+            match value {
+                Some(value) => offsets.insert(at.partition, value.clone()),
+                None => offsets.remove(&at.partition),
+            };
+        }
+        offsets.into_iter()
     }
 
     fn get(&self, group: &GroupId, partition: &TopicPartition) -> Option<OffsetCommitValue> {

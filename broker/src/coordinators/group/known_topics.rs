@@ -38,6 +38,23 @@ impl Topics for KnownTopics {
         Box::new(self.image.topics().iter().map(|topic| &topic.name))
     }
 
+    fn is_restorable(&self, id: TopicId) -> bool {
+        self.image.deleted_topics().is_restorable(id)
+    }
+
+    fn restorable_by_name(&self, name: &TopicName) -> Option<TopicId> {
+        self.image.deleted_topics().by_name(name.as_str()).next().map(|topic| topic.id)
+    }
+
+    fn has_trash(&self) -> bool {
+        self.image.deleted_topics().restorable_count() > 0
+            || self.image.restorations().iter().next().is_some()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.index >= 0 && !self.image.recovery().is_open
+    }
+
     fn is_mirrored(&self, id: TopicId) -> bool {
         self.image.mirrors().is_read_only(id)
     }

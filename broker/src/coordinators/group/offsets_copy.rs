@@ -18,10 +18,11 @@ impl Shard<GroupShard> {
     pub(crate) async fn copy_offsets(
         &self,
         term: ShardTerm,
+        group: &GroupId,
         may_write: impl FnOnce() -> bool,
         copy: impl FnOnce(&Groups, RequestId, &AppendedOffsets<'_>, Now) -> coordinator::Effects,
     ) -> Result<Option<CopyConflict>, ErrorCode> {
-        let response = self.submit(|shard, request_id, now| {
+        let response = self.submit_when_settled(group, |shard, request_id, now| {
             let refusal = if self.term() != Some(term) {
                 ErrorCode::NotCoordinator
             } else if may_write() {

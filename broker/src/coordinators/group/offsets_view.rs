@@ -5,10 +5,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use base::runtime::blocking;
 use bytes::Bytes;
-use coordinator::{GroupConfig, Groups};
+use coordinator::{GroupConfig, Groups, OffsetRecord, parked_topic_id};
 use protocol::{
-    GroupId, TopicPartition, Versioned,
-    group_record::{CoordinatorRecord, GroupMetadataKey, OffsetCommitKey, OffsetCommitValue},
+    GroupId, PartitionIndex, TopicName, TopicPartition, Versioned,
+    group_record::{
+        CoordinatorRecord, GroupMetadataKey, OffsetCommitKey, OffsetCommitValue, ParkedOffsetKey,
+    },
     limit,
     variation::Limit,
 };
@@ -41,21 +43,45 @@ impl OffsetsView {
             let Some(partitions) = partitions else { return view.offsets(&group).collect() };
             let mut offsets = BTreeMap::new();
             for partition in partitions {
-                offsets.extend(view.offset(&group, &partition)?.map(|value| (partition, value)));
+                // A client can send any name, and must not find parked offsets.
+                if parked_topic_id(&partition.topic).is_none() {
+                    offsets
+                        .extend(view.offset(&group, &partition)?.map(|value| (partition, value)));
+                }
             }
             Ok(offsets)
         });
         reading.await.expect("reading offsets does not panic")
     }
 
-    /// A group's committed offset for a partition.
+    /// A group's committed or parked offset for a partition.
     pub(crate) fn offset(
         &self,
         group: &GroupId,
         partition: &TopicPartition,
     ) -> Result<Option<OffsetCommitValue>, Error> {
-        let value = self.0.get(&offset_key(group, partition))?;
-        Ok(value.and_then(|value| OffsetCommitValue::from_bytes(value).ok()))
+        let key = offset_key(group, partition);
+        let Some(value) = self.0.get(&key)? else { return Ok(None) };
+        let record = CoordinatorRecord::from_bytes(key, Some(value)).ok();
+        Ok(record.and_then(|record| OffsetRecord::of(&record)?.value))
+    }
+
+    /// A group's committed or parked offsets under one name.
+    pub(super) fn topic_offsets(
+        &self,
+        group: &GroupId,
+        name: &TopicName,
+    ) -> impl Iterator<Item = Result<(PartitionIndex, OffsetCommitValue), Error>> {
+        let first = TopicPartition { topic: name.clone(), partition: PartitionIndex(0) };
+        let prefix = without_partition(&offset_key(group, &first));
+        let until = prefix_end(prefix.clone());
+
+        let offset_of = |record: CoordinatorRecord| {
+            let OffsetRecord { partition, value, .. } = OffsetRecord::of(&record)?;
+            Some((partition.partition, value?))
+        };
+        let records = self.records(&prefix, Some(&until), SCAN_MAX.get());
+        records.filter_map(move |record| record.map(offset_of).transpose())
     }
 
     /// All committed offsets of a group.
@@ -100,8 +126,8 @@ impl OffsetsView {
         })
     }
 
-    /// Loads all groups. It reads one offset per group, so the time does not depend on the number
-    /// of offsets.
+    /// Loads all groups. It reads one offset per group, and one per group and deleted topic, so the
+    /// time does not depend on the number of offsets.
     pub(super) fn groups(&self, config: GroupConfig) -> Result<Groups, Error> {
         let mut groups = Groups::new(config);
         let offsets_end = offsets_end();
@@ -112,8 +138,17 @@ impl OffsetsView {
             from = prefix_end(offsets_prefix(&key.group));
             groups.replay(&record);
         }
-        for record in self.records(&offsets_end, None, SCAN_MAX.get()) {
+
+        let parked_start = record_key(&ParkedOffsetKey::default()).slice(..size_of::<i16>());
+        for record in self.records(&offsets_end, Some(&parked_start), SCAN_MAX.get()) {
             groups.replay(&record?);
+        }
+
+        let (mut from, parked_end) = (parked_start.to_vec(), prefix_end(parked_start.to_vec()));
+        while let Some(record) = self.records(&from, Some(&parked_end), 1).next() {
+            let record = record?;
+            from = prefix_end(without_partition(&record.to_bytes().0));
+            groups.replay(&record);
         }
         Ok(groups)
     }
@@ -143,8 +178,14 @@ fn offsets_end() -> Bytes {
 }
 
 fn offset_key(group: &GroupId, partition: &TopicPartition) -> Bytes {
-    let TopicPartition { topic, partition } = partition.clone();
-    record_key(&OffsetCommitKey { group: group.clone(), topic, partition })
+    let record =
+        OffsetRecord { group_id: group.clone(), partition: partition.clone(), value: None };
+    CoordinatorRecord::from(record).to_bytes().0
+}
+
+/// The common prefix of an offset's key and those of the topic's other partitions.
+fn without_partition(key: &[u8]) -> Vec<u8> {
+    key[..key.len() - size_of::<i32>()].to_vec()
 }
 
 /// The common prefix of the keys of a group's offsets.

@@ -11,11 +11,8 @@
 //! costs one extra read.
 
 use bytes::Bytes;
-use coordinator::PendingOffsets;
-use protocol::{
-    Offset, ProducerId, Stored, TopicPartition, bug,
-    group_record::{CoordinatorRecord, OffsetCommitKey},
-};
+use coordinator::{OffsetRecord, PendingOffsets};
+use protocol::{Offset, ProducerId, Stored, bug, group_record::CoordinatorRecord};
 use store::Error;
 
 use super::{
@@ -96,11 +93,10 @@ pub(super) fn load(view: &View) -> Result<PendingOffsets, Error> {
         let PendingRecord { position, value } = decode(record)?;
         let state: PendingKey = decode(view.get_auxiliary(&by_key(key))?.ok_or_else(corruption)?)?;
         if position > state.deleted_at
-            && let Ok(CoordinatorRecord::OffsetCommit(key, Some(value))) =
-                CoordinatorRecord::from_bytes(entry_key.slice_ref(key), Some(value))
+            && let Ok(record) = CoordinatorRecord::from_bytes(entry_key.slice_ref(key), Some(value))
+            && let Some(OffsetRecord { group_id: group, partition, value: Some(value) }) =
+                OffsetRecord::of(&record)
         {
-            let OffsetCommitKey { group, topic, partition } = key;
-            let partition = TopicPartition { topic, partition };
             pending.add(producer_id, &group, &partition, value, position);
             pending.overwrite(&group, &partition, state.overwritten_at);
         }

@@ -1,7 +1,7 @@
 //! The groups of one `__consumer_offsets` partition, as a state machine of the coordinator runtime.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -9,7 +9,8 @@ use std::{
 use arc_swap::ArcSwap;
 use coordinator::{GroupConfig, Groups, Now, RequestId, Response, ShareStateStep, Write};
 use protocol::{
-    ErrorCode, GroupId, LeaderEpoch, Offset, TopicPartition, group_record::CoordinatorRecord,
+    ErrorCode, GroupId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition,
+    TransactionProtocol, group_record::CoordinatorRecord,
 };
 
 use super::{
@@ -42,6 +43,8 @@ pub(crate) struct GroupShard {
     groups: Groups,
     view: OffsetsView,
     uncommitted: UncommittedOffsets,
+    /// The groups with returned offsets that the view lacks, and the end offset of the last batch.
+    returns: BTreeMap<GroupId, Offset>,
     topics: Arc<ArcSwap<KnownTopics>>,
     configs: Arc<ArcSwap<KnownGroupConfigs>>,
     rebalances: Arc<event_log::Rebalances>,
@@ -66,6 +69,11 @@ impl GroupShard {
         self.uncommitted.unstable_partitions(group)
     }
 
+    /// Whether offsets have returned to an undeleted topic, but are not in the view yet.
+    pub(super) fn has_unapplied_returns(&self, group: &GroupId) -> bool {
+        self.returns.contains_key(group)
+    }
+
     /// Calls the groups with all appended offsets. Fails if one of their reads from the view failed.
     pub(crate) fn decide(
         &mut self,
@@ -77,7 +85,24 @@ impl GroupShard {
             // After a failure, the group's timer starts another attempt.
             tokio::spawn(async move { sender.apply(&shard, &group, ShareStateStep::List).await });
         }
-        Ok(self.effects(effects, BatchKind::Plain))
+
+        let producer_id = effects.write.as_ref().and_then(|write| write.moved_transaction);
+        let kind = producer_id.map_or(BatchKind::Plain, |id| self.open_transaction(id));
+        Ok(self.effects(effects, kind))
+    }
+
+    /// The kind of a batch that joins a producer's open transaction. If the log does not have that
+    /// transaction's first batch yet, it refuses the unknown epoch, and the write is retried.
+    fn open_transaction(&self, producer_id: ProducerId) -> BatchKind {
+        let open = self.shard.upgrade().map(|shard| shard.partition().open_transactions());
+        let producer = open.into_iter().flatten().find(|open| open.producer_id == producer_id);
+
+        BatchKind::Transactional {
+            producer_id,
+            producer_epoch: producer.map_or(ProducerEpoch(-1), |open| open.producer_epoch),
+            protocol: TransactionProtocol::V1,
+            verification: None,
+        }
     }
 
     /// The groups' effects, with their write appended as a batch of this kind. It logs their events.
@@ -132,6 +157,7 @@ impl StateMachine for GroupShard {
             groups,
             view,
             uncommitted: UncommittedOffsets::new(pending),
+            returns: BTreeMap::new(),
             topics: Arc::clone(&config.topics),
             configs: Arc::clone(&config.configs),
             share_state: Arc::clone(&config.share_state),
@@ -163,6 +189,12 @@ impl StateMachine for GroupShard {
 
     fn batch_appended(&mut self, write: &GroupWrite, records: &[CoordinatorRecord], end: Offset) {
         self.groups.set_log_end_offset(end);
+        if write.write.is_move
+            && let Some(CoordinatorRecord::OffsetCommit(key, Some(_))) = records.first()
+        {
+            self.returns.insert(key.group.clone(), end);
+        }
+
         match write.kind {
             BatchKind::Plain => self.uncommitted.appended(records, None, end),
             BatchKind::Transactional { producer_id, .. } => {
@@ -180,10 +212,14 @@ impl StateMachine for GroupShard {
 
     fn view_advanced(&mut self, end: Offset, _: Now) -> Effects<Self> {
         self.uncommitted.applied(end);
+        self.returns.retain(|_, appended| *appended > end);
         Effects::default()
     }
 
     fn refused(&mut self, write: GroupWrite, error: ErrorCode, now: Now) -> Effects<Self> {
+        // The errors of a producer's transaction mean nothing to the client that waits for a move.
+        let is_moved = write.write.moved_transaction.is_some();
+        let error = if is_moved { ErrorCode::CoordinatorNotAvailable } else { error };
         let effects = self.groups.append_failed(write.write, error, now);
         self.effects(effects, BatchKind::Plain)
     }
@@ -202,7 +238,7 @@ impl StateMachine for GroupShard {
         self.groups.deadline()
     }
 
-    /// Members' timeouts are urgent; the search for expired offsets is not.
+    /// Members' timeouts are urgent; the work on expired and parked offsets is not.
     fn has_urgent_timer(&self, now: Now) -> bool {
         self.groups.is_group_timer_due(now.elapsed)
     }

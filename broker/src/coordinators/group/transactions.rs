@@ -30,7 +30,7 @@ impl GroupCoordinator {
     /// has authorized the topics, set their names and ids, and verified the transaction.
     ///
     /// # Errors
-    /// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS. All other errors are in the response.
+    /// Those of `Shard::submit_when_settled`. All other errors are in the response.
     pub(crate) async fn commit_transactional_offsets(
         &self,
         image: &ClusterImage,
@@ -45,7 +45,8 @@ impl GroupCoordinator {
         );
         let kind = BatchKind::Transactional { producer_id, producer_epoch, protocol, verification };
         let shard = self.shard_for(image, &request.group_id)?;
-        let response = shard.submit(|shard, request_id, now| {
+        let group = request.group_id.clone();
+        let response = shard.submit_when_settled(&group, |shard, request_id, now| {
             let effects = shard.with_offsets(|groups, offsets| {
                 groups.txn_offset_commit(request_id, version, request, offsets, now)
             })?;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coordinator::{PendingOffsets, ResolvedOffset};
+use coordinator::{OffsetRecord, PendingOffsets, ResolvedOffset, parked_topic_id};
 use protocol::{
     GroupId, Offset, ProducerId, TopicPartition, bug,
     group_record::{CoordinatorRecord, OffsetCommitValue},
@@ -30,7 +30,7 @@ impl UncommittedOffsets {
         Self { pending, ..Self::default() }
     }
 
-    /// Adds the offset commits of a batch that ends at log offset `end`. `producer_id` is set if
+    /// Adds the committed and parked offsets of a batch that ends at log offset `end`. `producer_id` is set if
     /// the batch is transactional.
     pub(super) fn appended(
         &mut self,
@@ -41,10 +41,11 @@ impl UncommittedOffsets {
         // Only the order of batches matters, so their last offset stands for all of their records.
         let position = end.plus(-1);
         for record in records {
-            let CoordinatorRecord::OffsetCommit(key, value) = record else { continue };
-            let group = &key.group;
-            let partition = TopicPartition { topic: key.topic.clone(), partition: key.partition };
-            match (value, producer_id) {
+            let Some(OffsetRecord { group_id, partition, value }) = OffsetRecord::of(record) else {
+                continue;
+            };
+            let group = &group_id;
+            match (&value, producer_id) {
                 (Some(value), Some(producer_id)) => {
                     self.pending.add(producer_id, group, &partition, value.clone(), position);
                     continue;
@@ -56,7 +57,7 @@ impl UncommittedOffsets {
                     }
                 }
             }
-            insert(&mut self.writes, group, partition, end, value.clone());
+            insert(&mut self.writes, group, partition, end, value);
         }
     }
 
@@ -92,7 +93,7 @@ impl UncommittedOffsets {
         Some(value.as_ref())
     }
 
-    /// The overlay's entries for a group. A `None` value is a tombstone.
+    /// The overlay's entries for a group, with the parked ones. A `None` value is a tombstone.
     pub(super) fn for_group(
         &self,
         group: &GroupId,
@@ -111,7 +112,8 @@ impl UncommittedOffsets {
             return BTreeSet::new();
         }
         let resolved = self.resolved.get(group).into_iter().flat_map(BTreeMap::keys);
-        self.pending.partitions(group).chain(resolved).cloned().collect()
+        let unstable = self.pending.partitions(group).chain(resolved);
+        unstable.filter(|at| parked_topic_id(&at.topic).is_none()).cloned().collect()
     }
 }
 

@@ -46,13 +46,11 @@ impl GroupCopy {
             }
             let is_allowed = || may_write(mirror, part.iter().map(|it| it.topic_id));
             let writing =
-                shard.copy_offsets(term, is_allowed, |groups, id, offsets, now| {
-                    match self.is_share {
-                        true => groups.copy_start_offsets(id, group, &starts, now),
-                        false => {
-                            groups.copy_offsets(id, group, (part.to_vec(), read_at), offsets, now)
-                        }
-                    }
+                shard.copy_offsets(term, group, is_allowed, |groups, id, offsets, now| match self
+                    .is_share
+                {
+                    true => groups.copy_start_offsets(id, group, &starts, now),
+                    false => groups.copy_offsets(id, group, (part.to_vec(), read_at), offsets, now),
                 });
             conflict = conflict.max(writing.await?);
         }

@@ -25,7 +25,8 @@ fn commit(group: &mut Scenario, name: &str, topic_id: TopicId, offset: i64) {
     group.settle_offsets();
     let partition =
         OffsetCommitRequestPartition { committed_offset: Offset(offset), ..Default::default() };
-    let topic = OffsetCommitRequestTopic { name: name.into(), topic_id, partitions: vec![partition] };
+    let topic =
+        OffsetCommitRequestTopic { name: name.into(), topic_id, partitions: vec![partition] };
     let request = OffsetCommitRequest {
         group_id: GROUP.into(),
         generation_id_or_member_epoch: -1,
@@ -205,6 +206,19 @@ fn move_that_a_failover_interrupts_at_any_step_loses_nothing() {
         assert_eq!(position(&mut group, "rescued"), Some(8), "after {steps} steps");
         assert_eq!(group.offsets.committed.len(), 1, "after {steps} steps");
     }
+}
+
+#[test]
+fn undelete_in_the_middle_of_parking_holds_back_offset_fetch() {
+    let (mut group, orders) = reading_orders();
+    group.trash_topic("orders");
+    group.take_settling_step();
+    group.take_settling_step();
+
+    group.undelete_topic(orders, "orders");
+    assert!(group.groups.awaits_returning_offsets(&GROUP.into()));
+    assert_eq!(position(&mut group, "orders"), Some(5));
+    assert!(!group.groups.awaits_returning_offsets(&GROUP.into()));
 }
 
 #[test]

@@ -109,3 +109,24 @@ fn all_offsets_are_listed_group_by_group() {
     let all: Vec<_> = view.all_offsets().map(|found| row(found.unwrap())).collect();
     assert_eq!(all, ["a 0 4", "a 1 2", "b 0 1"]);
 }
+
+#[test]
+fn parked_offsets_are_loaded_but_not_listed() {
+    let (view, group) = (view(), GroupId::from("a"));
+    let parked = |partition| {
+        let topic_id = protocol::Uuid([7; 16]);
+        let key = ParkedOffsetKey { group: group.clone(), topic_id, partition };
+        CoordinatorRecord::ParkedOffset(key, Some(Default::default()))
+    };
+    let records = [0, 1].map(PartitionIndex).map(parked);
+    apply(&view, 2, &records);
+
+    let name = OffsetRecord::of(&records[0]).unwrap().partition.topic;
+    assert_eq!(view.topic_offsets(&group, &name).count(), 2);
+    assert_eq!(offsets(&view, "a"), []);
+    assert_eq!(view.all_offsets().count(), 0);
+
+    let groups = view.groups(GroupConfig::default()).unwrap();
+    assert!(groups.has_parked_offsets(&group));
+    assert!(names(&groups).is_empty());
+}
