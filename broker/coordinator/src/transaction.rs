@@ -9,6 +9,7 @@ mod entry;
 mod metadata;
 mod record;
 mod request;
+mod restored;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -21,5 +22,6 @@ pub use effects::{Effects, Markers, Outcome, Write};
 pub use metadata::{ProducerIdAndEpoch, TransactionMetadata, TransactionState};
 pub use record::TransactionRecord;
 pub use request::{ConnectionId, Request, Response};
+pub use restored::{Ending, RunningTransaction, may_precede_undelete};
 pub use stored::StoredTransactions;
 pub use transactions::{OpenCounts, Transactions};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::security::{Operation, Resource};
-use protocol::api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+use protocol::{ErrorCode, api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse}};
 
 use crate::api::{Broker, RequestContext};
 
@@ -12,11 +12,18 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ListTransactionsRequest,
 ) -> ListTransactionsResponse {
+    // A broker aborts a restored transaction that is not listed, so no ACL may hide one from it.
+    let is_from_broker = !request.coordinator_partitions.is_empty();
+    if is_from_broker && !context.allows(&broker, Operation::ClusterAction, Resource::Cluster) {
+        let error_code = ErrorCode::ClusterAuthorizationFailed;
+        return ListTransactionsResponse { error_code, ..ListTransactionsResponse::default() };
+    }
+
     let _turn = broker.socket_server.listing_turn().await;
     let mut response = broker.transactions.list(request).await;
     response.transaction_states.retain(|state| {
         let id = Resource::TransactionalId(state.transactional_id.as_str());
-        context.may_see(&broker, Operation::Describe, id)
+        is_from_broker || context.may_see(&broker, Operation::Describe, id)
     });
     response
 }

@@ -15,7 +15,7 @@ use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use protocol::{Offset, TopicId};
 use tiering::{
-    Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError, StoreErrorKind,
+    DeletionMarker, Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError, StoreErrorKind,
     UploadKind,
     restore::{Audit, Inventory, Survey},
 };
@@ -36,6 +36,7 @@ Examples:
   ottla restore --config server.properties --dry-run
   ottla restore --config server.properties --bootstrap broker-1:9092
   ottla restore --config server.properties --from 4L6g3nShT-eMCtK--X86sw --topic orders
+  ottla restore --config server.properties --deleted orders
   ottla restore --config server.properties --own-objects
 
 --config names a broker's file, with the bucket's URL and credentials. The command only reads the
@@ -173,6 +174,16 @@ async fn read(
     {
         inventory.add_without_manifest(directory);
     }
+
+    for (prefix, key) in old.deletions() {
+        match bucket.get(key, None, |bytes| tiering::unseal::<DeletionMarker>(&bytes)).await {
+            // A running cluster has undeleted or purged the topic since the survey.
+            Err(error) if error.kind == StoreErrorKind::NotFound => {}
+            read => inventory.add_deletion(prefix, unless_store_fails(read)?.ok().as_ref()),
+        }
+    }
+    flags.deleted_topics().for_each(|name| inventory.revive(name));
+
     logs.sources().for_each(|(source, ranges)| inventory.set_restored(source, ranges));
     for key in old.uploads() {
         match unless_store_fails(bucket.get(&key, None, |bytes| tiering::unseal(&bytes)).await)? {

@@ -5,6 +5,8 @@
 //! `read_committed` consumers for ever. In protocol 1 the leader verifies that the producer has added
 //! the partition. In protocol 2 it adds the partition itself.
 
+mod running;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,

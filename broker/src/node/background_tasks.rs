@@ -84,6 +84,9 @@ pub(super) fn start(
         let uploader =
             move || super::schemas_uploader::run(Arc::clone(&uploading), Arc::clone(&store));
         tasks.push(supervisor.spawn("schemas upload", uploader));
+        let (marking, store) = (Arc::clone(broker), Arc::clone(&remote));
+        let marker = move || super::deletion_markers::run(Arc::clone(&marking), Arc::clone(&store));
+        tasks.push(supervisor.spawn("deletion markers", marker));
         let purging = Arc::clone(broker);
         let purger =
             move || super::remote_log_purger::run(Arc::clone(&purging), Arc::clone(&remote));
@@ -96,6 +99,11 @@ pub(super) fn start(
     let creating = Arc::clone(broker);
     let creator = move || create_topics_for_mirrors(Arc::clone(&creating));
     tasks.push(supervisor.spawn("offsets topic creation", creator));
+    let (ending, aborting) = (Arc::clone(broker), Arc::clone(broker));
+    let writer = move || super::restored_transactions::write_outcomes(Arc::clone(&ending));
+    tasks.push(supervisor.spawn("restored transaction markers", writer));
+    let aborter = move || super::restored_transactions::abort_unknown(Arc::clone(&aborting));
+    tasks.push(supervisor.spawn("restored transaction aborts", aborter));
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod batches;
+mod deletion;
 mod download;
 mod identity;
 mod key;
@@ -17,6 +18,7 @@ mod test_data;
 mod uploads;
 
 pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
+pub use deletion::DeletionMarker;
 pub use download::{ReadRate, batches_in_prefix};
 pub use identity::{Heartbeat, StoreIdentity};
 pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};

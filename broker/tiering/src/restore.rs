@@ -17,7 +17,7 @@ use protocol::{
 };
 
 pub use self::{audit::Audit, survey::Survey};
-use crate::{Directory, Manifest, OffsetsUpload, TopicDescription};
+use crate::{DeletionMarker, Directory, Manifest, OffsetsUpload, TopicDescription};
 
 /// The distance between the highest tiered producer id and the new cluster's first. Producers whose records were
 /// never tiered have higher ids, and may still be running.
@@ -41,6 +41,8 @@ pub struct Plan {
     pub topics: Vec<TopicPlan>,
     /// The topics that cannot be restored.
     pub damaged: Vec<DamagedTopic>,
+    /// The topics that are left out because they were in the trash, unless another has their name.
+    pub deleted: Vec<TopicName>,
     /// The prefixes that have segments, but no manifest, like that of a topic that was being deleted.
     pub without_manifests: Vec<String>,
     /// The groups that have offsets in `topics`.
@@ -161,6 +163,8 @@ pub struct Inventory {
     logs: BTreeMap<String, Log>,
     uploads: Vec<OffsetsUpload>,
     producer_id_max: ProducerId,
+    /// The names whose deleted topic is to be restored.
+    revived: BTreeSet<TopicName>,
 }
 
 /// The manifests under one prefix.
@@ -180,6 +184,10 @@ struct Log {
     is_compared: bool,
     /// Whether its own manifests have records.
     has_records: bool,
+    /// The leader epoch of each partition's highest manifest.
+    writers: BTreeMap<PartitionIndex, LeaderEpoch>,
+    /// Whether the topic was in the trash.
+    is_deleted: bool,
 }
 
 /// The cluster id in the output of [`log_prefix`](crate::log_prefix).
@@ -197,6 +205,7 @@ impl Inventory {
         self.producer_id_max = self.producer_id_max.max(manifest.producer_id_max);
         let log = self.logs.entry(manifest.prefix.clone()).or_default();
         log.add(manifest, manifest.topic.id, manifest.end_offset);
+        log.writers.insert(manifest.partition, manifest.id.leader_epoch);
         log.has_records |= manifest.start_offset < manifest.end_offset;
         let epochs = manifest.epochs.iter().map(|start| start.epoch);
         log.leader_epoch_max =
@@ -225,6 +234,20 @@ impl Inventory {
             }
         }
         self.add_manifest(&manifest);
+    }
+
+    /// Adds the latest deletion marker of the log under `prefix`, after its manifests. `None` is a damaged
+    /// marker, which no manifest voids.
+    pub fn add_deletion(&mut self, prefix: &str, marker: Option<&DeletionMarker>) {
+        let Some(log) = self.logs.get_mut(prefix) else { return };
+        log.is_deleted = marker.is_none_or(|marker| {
+            !log.writers.iter().any(|(partition, epoch)| marker.is_voided_by(*partition, *epoch))
+        });
+    }
+
+    /// Has the plan restore the last deleted topic of this name, even if another has taken the name since.
+    pub fn revive(&mut self, name: TopicName) {
+        self.revived.insert(name);
     }
 
     /// Records that a partition has segments, but no manifest.
@@ -287,6 +310,7 @@ impl Inventory {
                 Some((topic, _)) => {
                     by_name.entry(&topic.name).or_default().push((source, log, topic))
                 }
+                None if log.is_deleted => {}
                 None if log.errors.is_empty() => plan.without_manifests.push(source.clone()),
                 None => plan.damaged.push(log.damaged(source)),
             }
@@ -294,8 +318,16 @@ impl Inventory {
         let next_producer_id =
             ProducerId(self.producer_id_max.0.max(0).saturating_add(PRODUCER_ID_MARGIN));
         for (name, mut logs) in by_name.into_iter().filter(|(name, _)| is_wanted(name)) {
-            logs.sort_by_key(|(_, log, _)| (log.is_restored, log.written_at));
+            let is_revived = self.revived.contains(name);
+            logs.sort_by_key(|(_, log, _)| {
+                (log.is_restored, log.is_deleted == is_revived, log.written_at)
+            });
             let Some((source, log, topic)) = logs.pop() else { continue };
+            if log.is_deleted && !is_revived && !log.is_restored {
+                plan.deleted.push(name.clone());
+                continue;
+            }
+
             if !log.errors.is_empty() {
                 plan.damaged.push(log.damaged(source));
                 continue;

@@ -43,6 +43,10 @@ pub struct RestoreFlags {
     /// Restore only these topics, separated by commas. May be repeated.
     #[arg(long = "topic", short = 't', value_name = "TOPIC", value_delimiter = ',')]
     topics: Vec<String>,
+    /// Also restore these topics, which were deleted but still in the trash, in place of any later topic of
+    /// the same name. Separated by commas. May be repeated.
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
+    deleted: Vec<String>,
     /// Only show up to which offset and time each partition returns. Needs no running cluster.
     #[arg(long)]
     dry_run: bool,
@@ -86,10 +90,19 @@ impl RestoreFlags {
         self.own_objects
     }
 
-    /// Whether `--topic` selects a topic.
+    /// The values of `--deleted`.
+    pub fn deleted_topics(&self) -> impl Iterator<Item = TopicName> {
+        self.deleted.iter().map(|name| TopicName::from(name.as_str()))
+    }
+
+    /// Whether `--topic` or `--deleted` selects a topic.
     #[must_use]
     pub fn is_wanted(&self, name: &TopicName) -> bool {
-        self.topics.is_empty() || self.topics.iter().any(|wanted| wanted == name.as_str())
+        self.topics.is_empty() || self.named_topics().any(|wanted| wanted == name.as_str())
+    }
+
+    fn named_topics(&self) -> impl Iterator<Item = &String> {
+        self.topics.iter().chain(&self.deleted)
     }
 
     /// Chooses the old cluster among those that have objects at `url`.
@@ -175,6 +188,11 @@ impl RestoreFlags {
         let printed = self.output.print_text(&mut *context.output, &report, ToString::to_string);
         ignore_broken_pipe(printed)?;
         report.warnings().for_each(|warning| context.warn(warning));
+        for name in plan.deleted.iter().filter(|_| self.topics.is_empty()) {
+            context.warn(printable(&format!(
+                "topic {name} was deleted, and is not restored; --deleted {name} restores it"
+            )));
+        }
         for prefix in plan.without_manifests.iter().filter(|_| self.topics.is_empty()) {
             context.warn(printable(&format!(
                 "{prefix} has segments but no manifest, and is not restored"
@@ -312,7 +330,7 @@ impl RestoreFlags {
         }
     }
 
-    /// An error for each topic of `--topic` that the plan lacks, or for an empty plan.
+    /// An error for each topic of `--topic` or `--deleted` that the plan lacks, or for an empty plan.
     fn missing_topics(&self, plan: &Plan, has_schemas: bool, cluster_id: &str) -> Vec<Error> {
         let damaged = plan.damaged.iter().filter_map(|topic| topic.name.as_ref());
         let names = plan.topics.iter().map(|topic| &topic.name).chain(damaged);
@@ -323,11 +341,15 @@ impl RestoreFlags {
         if self.topics.is_empty() && names.is_empty() && plan.damaged.is_empty() {
             return vec![Error::NotFound(format!("cluster {cluster_id} has no tiered topics"))];
         }
-        let missing = |name| {
+        let missing = |name: &String| {
+            if plan.deleted.iter().any(|deleted| deleted.as_str() == name) {
+                return Error::NotFound(format!("topic {name} was deleted in cluster {cluster_id}"))
+                    .with_tip(format!("--deleted {name} restores it"));
+            }
             Error::NotFound(format!("cluster {cluster_id} has no tiered topic {name}"))
                 .with_tip("--dry-run without --topic lists its topics")
         };
-        self.topics.iter().filter(|name| !names.contains(name.as_str())).map(missing).collect()
+        self.named_topics().filter(|name| !names.contains(name.as_str())).map(missing).collect()
     }
 }
 

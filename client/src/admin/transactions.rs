@@ -212,6 +212,7 @@ async fn list(
         producer_id_filters: filter.producer_ids.clone(),
         duration_filter: filter.older_than.map_or(-1, millis),
         transactional_id_pattern: filter.pattern.clone(),
+        ..ListTransactionsRequest::default()
     };
     // An older version would silently omit the filter.
     let first = match filter {

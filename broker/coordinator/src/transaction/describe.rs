@@ -47,6 +47,8 @@ pub struct TransactionFilter {
     producer_ids: BTreeSet<ProducerId>,
     started_before: Option<Timestamp>,
     pattern: Option<Regex>,
+    /// Only a broker is sent the start times.
+    is_for_broker: bool,
 }
 
 impl TransactionFilter {
@@ -77,6 +79,7 @@ impl TransactionFilter {
             started_before: (duration_ms >= 0)
                 .then(|| Timestamp(now.0.saturating_sub(duration_ms))),
             pattern,
+            is_for_broker: !request.coordinator_partitions.is_empty(),
         };
         names.retain(|name| by_name(name).is_none() && !TRANSIENT_STATES.contains(&name.as_str()));
         Ok((filter, names))
@@ -109,6 +112,7 @@ impl TransactionFilter {
             transactional_id: id.clone(),
             producer_id: metadata.producer.id,
             transaction_state: metadata.state.name().to_owned(),
+            started_at: if self.is_for_broker { metadata.started_at } else { Timestamp::default() },
         })
     }
 }

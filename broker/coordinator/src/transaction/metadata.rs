@@ -22,7 +22,8 @@ pub enum TransactionState {
 }
 
 impl TransactionState {
-    pub(super) const ALL: [Self; 6] = [
+    /// Every state that is stored.
+    pub const ALL: [Self; 6] = [
         Self::Empty,
         Self::Ongoing,
         Self::PrepareCommit,

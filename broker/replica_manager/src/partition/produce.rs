@@ -2,4 +2,5 @@
 
 pub(super) mod append;
 pub(super) mod queued_appends;
+pub(super) mod restored;
 pub(super) mod transactions;

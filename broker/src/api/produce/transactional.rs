@@ -14,7 +14,7 @@ use replica_manager::partition::{RefusedBatch, VerificationGuard};
 use super::{Destination, authorize_topic, writable_partition};
 use crate::{
     api::{Broker, RequestContext, metadata::is_internal, shared::transaction_access},
-    coordinators::verification::{GuardedPartition, Rejections},
+    coordinators::{markers::OpenTransaction, verification::{GuardedPartition, Rejections}},
 };
 
 /// The first version that may return TRANSACTION_ABORTABLE.
@@ -99,6 +99,12 @@ fn start(
         let message = "The transactional batches of a request must have one producer id and epoch";
         return Err(RefusedBatch::new(ErrorCode::InvalidProducerIdMapping, message));
     }
+
+    // The batch would join a transaction that ended while the topic was deleted. Its marker is due.
+    if OpenTransaction::ended(&broker.image(), &partition, id).is_some() {
+        return Err(refusal(context, ErrorCode::ConcurrentTransactions));
+    }
+
     Ok(GuardedPartition::start(
         partition,
         (id, epoch),

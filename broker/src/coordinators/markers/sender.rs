@@ -16,8 +16,9 @@ use base::{
 };
 use client::{backoff::Backoff, env::Entropy};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use metadata::ClusterImage;
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, TopicPartition,
+    BrokerId, ErrorCode, LeaderEpoch, Timestamp, TopicId, TopicPartition,
     api::write_txn_markers::{
         WritableTxnMarker, WritableTxnMarkerResult, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
     },
@@ -27,7 +28,7 @@ use replica_manager::partition::TransactionMarker;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use super::MarkerWriter;
+use super::{MarkerWriter, outcomes::{MissedPartition, OutcomeRecorder}};
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =
@@ -36,8 +37,32 @@ const RETRY_BACKOFF: Backoff =
 /// A marker that keeps failing is logged as a warning once in this many attempts.
 const ATTEMPTS_PER_WARNING: u32 = 60;
 
-/// Partitions with their leader epochs.
-type Targets = BTreeMap<TopicPartition, LeaderEpoch>;
+/// A transaction whose outcome is decided.
+#[derive(Clone, Debug)]
+pub(crate) struct EndedTransaction {
+    pub(crate) marker: TransactionMarker,
+    pub(crate) started_at: Timestamp,
+    /// Its partition of `__transaction_state`.
+    pub(crate) coordinator: TopicPartition,
+}
+
+/// The partition that has a name in this broker's metadata.
+#[derive(Clone, Copy, Debug, Default)]
+struct Target {
+    topic_id: TopicId,
+    leader_epoch: LeaderEpoch,
+}
+
+type Targets = BTreeMap<TopicPartition, Target>;
+
+/// The partitions of one attempt, and the metadata that chose their destination.
+struct Route {
+    to: Destination,
+    targets: Targets,
+    image: Arc<ClusterImage>,
+    /// At most the index of `image`.
+    index: i64,
+}
 
 /// Where a partition's marker goes, according to this broker's metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +82,7 @@ struct Unacknowledged {
 pub(crate) struct MarkerSender {
     cluster: Arc<ClusterView>,
     local: Arc<MarkerWriter>,
+    outcomes: OutcomeRecorder,
     channel: BrokerChannel,
     entropy: Arc<dyn Entropy>,
     next_sequence: AtomicI64,
@@ -72,6 +98,7 @@ impl MarkerSender {
         let net = Arc::clone(&env.net);
         Self {
             channel: BrokerChannel::new(config, Arc::clone(&cluster), net, "txn-marker-sender"),
+            outcomes: OutcomeRecorder::new(Arc::clone(&cluster)),
             cluster,
             local,
             entropy: Arc::clone(&env.entropy),
@@ -87,7 +114,7 @@ impl MarkerSender {
     /// coordinator or producer epoch.
     pub(crate) async fn send(
         &self,
-        marker: TransactionMarker,
+        transaction: &EndedTransaction,
         partitions: BTreeSet<TopicPartition>,
     ) -> Result<(), ErrorCode> {
         let sequence = self.next_sequence.fetch_add(1, Ordering::Relaxed);
@@ -95,8 +122,10 @@ impl MarkerSender {
         let mut left = Unacknowledged { partitions, attempts: 0 };
         loop {
             let index = self.cluster.metadata.index();
-            for (to, targets) in self.route(left.partitions) {
-                running.push(self.attempt(marker, sequence, to, targets, left.attempts + 1, index));
+            let image = self.cluster.metadata.owned_image();
+            for (to, targets) in route(&image, left.partitions) {
+                let route = Route { to, targets, image: Arc::clone(&image), index };
+                running.push(self.attempt(transaction, sequence, route, left.attempts + 1));
             }
             match running.next().await {
                 Some(result) => left = result?,
@@ -105,46 +134,40 @@ impl MarkerSender {
         }
     }
 
-    fn route(&self, partitions: BTreeSet<TopicPartition>) -> BTreeMap<Destination, Targets> {
-        let image = self.cluster.metadata.image();
-        let mut routes = BTreeMap::<_, Targets>::new();
-        for name in partitions {
-            let topic = image.topics().get(name.topic.as_str());
-            let (to, leader_epoch) = match topic.and_then(|it| it.partition(name.partition)) {
-                Some(it) => {
-                    (it.leader.map_or(Destination::Offline, Destination::Leader), it.leader_epoch)
-                }
-                None => (Destination::Deleted, LeaderEpoch::default()),
-            };
-            routes.entry(to).or_default().insert(name, leader_epoch);
-        }
-        routes
-    }
-
-    /// One attempt, and after a failure the pause before the next. `index` is that of the metadata
-    /// which chose the destination.
+    /// One attempt, and after a failure the pause before the next.
     async fn attempt(
         &self,
-        marker: TransactionMarker,
+        transaction: &EndedTransaction,
         sequence: i64,
-        to: Destination,
-        mut targets: Targets,
+        Route { to, mut targets, image, index }: Route,
         attempts: u32,
-        index: i64,
     ) -> Result<Unacknowledged, ErrorCode> {
-        let cause = match to {
-            Destination::Leader(leader) => {
+        let marker = transaction.marker;
+        let names: BTreeSet<_> = targets.keys().cloned().collect();
+        let missed = self.outcomes.unrecorded(&image, transaction, &names);
+
+        // A partition is complete only with the outcomes that the same image calls for.
+        let recorded = match missed.is_empty() {
+            true => Ok(()),
+            false => Box::pin(self.outcomes.record(&image, transaction, &missed)).await,
+        };
+        drop(image);
+
+        let cause = match (recorded, to) {
+            (Err(cause), _) => format!("the controller has not recorded the outcome: {cause}"),
+            (Ok(()), Destination::Leader(leader)) => {
                 match self.call(leader, request(marker, sequence, &targets)).await {
                     Ok(results) => remove_acknowledged(&mut targets, results)?.to_string(),
                     Err(cause) => cause,
                 }
             }
-            Destination::Offline => "the partition has no leader".to_owned(),
-            Destination::Deleted => {
-                let _retried = self.remove_deleted(&mut targets).await;
+            (Ok(()), Destination::Offline) => "the partition has no leader".to_owned(),
+            (Ok(()), Destination::Deleted) => {
+                let _retried = self.remove_deleted(transaction, &missed, &mut targets).await;
                 "the partition is not in this broker's metadata".to_owned()
             }
         };
+
         if let Some(partition) = targets.keys().next() {
             let producer_id = marker.producer_id;
             sometimes!("a marker is retried");
@@ -175,22 +198,49 @@ impl MarkerSender {
     /// A topic that the metadata lacks counts as deleted only once the metadata is known to be
     /// current. A broker becomes the coordinator before it publishes the image that elects it, and the
     /// previous coordinator may have known a topic of that image.
-    async fn remove_deleted(&self, targets: &mut Targets) -> Result<(), ErrorCode> {
+    async fn remove_deleted(
+        &self,
+        transaction: &EndedTransaction,
+        recorded: &BTreeSet<MissedPartition>,
+        targets: &mut Targets,
+    ) -> Result<(), ErrorCode> {
         ReadBarrier::new(Arc::clone(&self.cluster)).wait(Instant::now()).await?;
-        let mut routes = self.route(targets.keys().cloned().collect());
-        let deleted = routes.remove(&Destination::Deleted).unwrap_or_default();
-        targets.retain(|name, _| !deleted.contains_key(name));
+        let image = self.cluster.metadata.owned_image();
+        let names: BTreeSet<_> = targets.keys().cloned().collect();
+
+        // The current metadata may show a further topic in the trash.
+        if self.outcomes.unrecorded(&image, transaction, &names).is_subset(recorded) {
+            let deleted = route(&image, names).remove(&Destination::Deleted).unwrap_or_default();
+            targets.retain(|name, _| !deleted.contains_key(name));
+        }
         Ok(())
     }
+}
+
+fn route(image: &ClusterImage, names: BTreeSet<TopicPartition>) -> BTreeMap<Destination, Targets> {
+    let mut routes = BTreeMap::<_, Targets>::new();
+    for name in names {
+        let topic = image.topics().get(name.topic.as_str());
+        let found = topic.and_then(|topic| Some((topic.id, topic.partition(name.partition)?)));
+        let (to, target) = match found {
+            Some((topic_id, partition)) => (
+                partition.leader.map_or(Destination::Offline, Destination::Leader),
+                Target { topic_id, leader_epoch: partition.leader_epoch },
+            ),
+            None => (Destination::Deleted, Target::default()),
+        };
+        routes.entry(to).or_default().insert(name, target);
+    }
+    routes
 }
 
 fn request(marker: TransactionMarker, sequence: i64, targets: &Targets) -> WritableTxnMarker {
     // In protocol 2 the producer epoch tells a late marker from a current one.
     let is_numbered = !marker.protocol.is_v2();
     let mut topics = Vec::<WritableTxnMarkerTopic>::new();
-    for (name, &leader_epoch) in targets {
+    for (name, &Target { topic_id, leader_epoch }) in targets {
         if topics.last().is_none_or(|last| last.name != name.topic) {
-            topics.push(WritableTxnMarkerTopic { name: name.topic.clone(), ..Default::default() });
+            topics.push(WritableTxnMarkerTopic { name: name.topic.clone(), topic_id, ..Default::default() });
         }
         let topic = topics.last_mut().expect("a topic was just added");
         topic.partition_indexes.push(name.partition);

@@ -6,7 +6,7 @@ use base::cluster::{ClusterView, ReadBarrier};
 use client::env::Clock;
 use futures_util::{StreamExt as _, stream};
 use protocol::{
-    ErrorCode, LeaderEpoch, TopicPartition, TransactionProtocol,
+    ErrorCode, LeaderEpoch, TopicId, TopicPartition, TransactionProtocol,
     api::write_txn_markers::{
         WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
         WritableTxnMarkerTopicResult,
@@ -21,7 +21,7 @@ use replica_manager::{
 };
 use tokio::time::{Instant, timeout};
 
-use super::acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition};
+use super::{OpenTransaction, acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition}};
 use crate::coordinators::{
     group::{GroupCoordinator, OFFSETS_TOPIC},
     internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
@@ -68,12 +68,12 @@ impl MarkerWriter {
         for topic in &request.topics {
             for (at, &partition) in topic.partition_indexes.iter().enumerate() {
                 let name = TopicPartition { topic: topic.name.clone(), partition };
-                targets.push((name, topic.leader_epochs.get(at).copied()));
+                targets.push((name, topic.topic_id, topic.leader_epochs.get(at).copied()));
             }
         }
-        let write = |(name, leader_epoch)| async move {
+        let write = |(name, topic_id, leader_epoch)| async move {
             let left = deadline.saturating_duration_since(Instant::now());
-            let written = timeout(left, self.write_partition(request, name, leader_epoch));
+            let written = timeout(left, self.write_partition(request, name, topic_id, leader_epoch));
             written.await.unwrap_or(Err(ErrorCode::RequestTimedOut)).err().unwrap_or_default()
         };
         let errors: Vec<_> = stream::iter(targets)
@@ -106,9 +106,15 @@ impl MarkerWriter {
         &self,
         request: &WritableTxnMarker,
         name: TopicPartition,
+        topic_id: TopicId,
         leader_epoch: Option<LeaderEpoch>,
     ) -> Result<(), ErrorCode> {
         let partition = self.find(request, &name)?;
+        // A sender that has missed a deletion must learn of it, and record the outcome.
+        if ![TopicId::ZERO, partition.key().0].contains(&topic_id) {
+            return Err(ErrorCode::UnknownTopicId);
+        }
+
         let Some(leader_epoch) = leader_epoch.filter(|_| !bug!(LateMarkerEndsNextTransaction))
         else {
             return self.append(&partition, request).await;
@@ -172,6 +178,14 @@ impl MarkerWriter {
             let is_operator = request.coordinator_epoch < 0;
             return if is_operator { Err(ErrorCode::InvalidTopicException) } else { Ok(()) };
         }
+
+        // This marker may be that of a later transaction than the one that is open here.
+        let ended =
+            OpenTransaction::ended(&self.cluster.metadata.image(), partition, marker.producer_id);
+        if let Some(ended) = ended {
+            ended.end(partition, self.clock.now()).await?;
+        }
+
         let Some(ack) = partition.append_marker(marker, self.clock.now()).await?.wait else {
             return Ok(());
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base::runtime::blocking;
 use coordinator::transaction::{StoredTransactions as _, TransactionFilter};
 use protocol::{
-    ErrorCode, TransactionalId,
+    ErrorCode, PartitionIndex, TransactionalId,
     api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse, TransactionState},
     limit,
     variation::Limit,
@@ -47,13 +47,27 @@ impl TransactionCoordinator {
         &self,
         request: ListTransactionsRequest,
     ) -> Result<ListTransactionsResponse, ErrorCode> {
+        let required = request.coordinator_partitions.clone();
         let (filter, unknown_state_filters) = TransactionFilter::new(request, self.clock.now())?;
+
+        self.check_leads(&required)?;
         let transaction_states = self.find(&Arc::new(filter)).await?;
+        self.check_leads(&required)?;
+
         Ok(ListTransactionsResponse {
             unknown_state_filters,
             transaction_states,
             ..ListTransactionsResponse::default()
         })
+    }
+
+    fn check_leads(&self, partitions: &[PartitionIndex]) -> Result<(), ErrorCode> {
+        let image = self.cluster.metadata.image();
+        let topic = image.topics().get(TRANSACTIONS_TOPIC);
+        let leader_of = |index| topic?.partition(index)?.leader;
+
+        let leads = partitions.iter().all(|index| leader_of(*index) == Some(self.cluster.node_id));
+        if leads { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
     }
 
     async fn find(

@@ -14,7 +14,7 @@ use replica_manager::partition::TransactionMarker;
 use tracing::warn;
 
 use crate::coordinators::{
-    markers::MarkerSender,
+    markers::{EndedTransaction, MarkerSender},
     runtime::{Effects, Shard, StateMachine},
 };
 
@@ -39,9 +39,13 @@ impl<M: StateMachine> MarkerTasks<M> {
     /// Starts a task, which calls `written` when all partitions have the marker.
     pub(super) fn spawn(
         &self,
-        Markers { id, producer, committed, protocol, partitions }: Markers,
+        Markers { id, producer, committed, protocol, started_at, partitions }: Markers,
         written: fn(&mut M, &TransactionalId, Now) -> Effects<M>,
     ) {
+        let Some(coordinator) = self.shard.upgrade().map(|shard| shard.partition().name().clone())
+        else {
+            return;
+        };
         let (sender, shard) = (Arc::clone(&self.sender), Weak::clone(&self.shard));
         let resigned = self.resigned.clone();
         let marker = TransactionMarker {
@@ -51,11 +55,13 @@ impl<M: StateMachine> MarkerTasks<M> {
             coordinator_epoch: self.coordinator_epoch.0,
             protocol,
         };
+        let transaction = EndedTransaction { marker, started_at, coordinator };
+
         tokio::spawn(async move {
             let is_written = tokio::select! {
                 biased;
                 () = resigned.requested() => false,
-                is_written = send(&sender, &id, marker, partitions) => is_written,
+                is_written = send(&sender, &id, &transaction, partitions) => is_written,
             };
             let Some(shard) = shard.upgrade().filter(|_| is_written) else { return };
             // A state machine is dropped before the next is loaded, which after a store error is in the
@@ -78,15 +84,15 @@ impl<M: StateMachine> Drop for MarkerTasks<M> {
 async fn send(
     sender: &MarkerSender,
     id: &TransactionalId,
-    marker: TransactionMarker,
+    transaction: &EndedTransaction,
     partitions: BTreeSet<TopicPartition>,
 ) -> bool {
-    if sender.send(marker, partitions.clone()).await.is_ok() {
+    if sender.send(transaction, partitions.clone()).await.is_ok() {
         return true;
     }
     // One partition's refusal must not leave the transaction open in the others.
     let results = partitions.into_iter().map(|partition| async move {
-        let Err(error) = sender.send(marker, BTreeSet::from([partition.clone()])).await else {
+        let Err(error) = sender.send(transaction, BTreeSet::from([partition.clone()])).await else {
             return true;
         };
         warn!(transactional_id = ?id, %partition, %error, "transaction marker refused");

@@ -7,7 +7,7 @@ use protocol::{PartitionIndex, TopicId};
 
 use super::cluster_of;
 use crate::{
-    Directory, Kind, Listing, ObjectId, ObjectKey, StoreIdentity, UploadDirectory, UploadKind,
+    DeletionMarker, Directory, Kind, Listing, ObjectId, ObjectKey, StoreIdentity, UploadDirectory, UploadKind,
 };
 
 /// The number of keys after which the search for clusters leaves a directory that has none.
@@ -27,6 +27,8 @@ pub struct Survey {
     /// The partitions that have segments.
     with_data: BTreeSet<(String, PartitionIndex)>,
     heartbeats: Vec<String>,
+    /// The key of the latest deletion marker, by the prefix of its remote log.
+    deletions: BTreeMap<String, String>,
 }
 
 impl Survey {
@@ -76,6 +78,10 @@ impl Survey {
         if StoreIdentity::parse(key).is_some_and(|it| it.heartbeat_key() == key) {
             self.heartbeats.push(key.to_owned());
         }
+        if let Some((prefix, _)) = DeletionMarker::parse_key(key) {
+            self.deletions.insert(prefix.to_owned(), key.to_owned());
+        }
+
         let (object, upload) = (ObjectKey::parse(key), UploadDirectory::parse(key));
         let cluster_id = match &upload {
             Some((directory, _)) => directory.cluster_id.clone(),
@@ -112,6 +118,11 @@ impl Survey {
     pub fn without_manifest(&self) -> impl Iterator<Item = Directory<'_>> {
         let found = self.with_data.iter().filter(|it| !self.manifests.contains_key(it));
         found.map(|(prefix, partition)| Directory { prefix, partition: *partition })
+    }
+
+    /// The prefix of each remote log that has a deletion marker, and the key of its latest one.
+    pub fn deletions(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.deletions.iter().map(|(prefix, key)| (prefix.as_str(), key.as_str()))
     }
 
     /// The keys of the heartbeats.
@@ -159,6 +170,7 @@ mod tests {
             keys.extend((0..9).map(|epoch| directory.manifest(id(epoch, 0))));
         }
         keys.extend([uploads().key(id(9, 9)), uploads().key(id(10, 0))]);
+        keys.extend(["c/t/deleted/0000000003".to_owned(), "c/t/deleted/0000000008".to_owned()]);
         keys
     }
 
@@ -190,5 +202,6 @@ mod tests {
         let expected = [("c/t", 1, id(8, 0)), ("c/t", 10, id(8, 0)), ("c/t.1", 0, id(8, 0))];
         assert_eq!(found.collect::<Vec<_>>(), expected);
         assert_eq!(survey.uploads().collect::<Vec<_>>(), [uploads().key(id(10, 0))]);
+        assert_eq!(survey.deletions().collect::<Vec<_>>(), [("c/t", "c/t/deleted/0000000008")]);
     }
 }

@@ -250,3 +250,43 @@ fn second_run_compares_the_restored_records_with_the_source() {
         [(1, false), (1, false), (0, true)]
     );
 }
+
+/// The marker of a deletion that came after `manifest`, the highest of partition 0.
+fn deletion_after(manifest: &Manifest) -> DeletionMarker {
+    DeletionMarker { deleted_at: Timestamp(9), leader_epochs: vec![manifest.id.leader_epoch; 3] }
+}
+
+#[test]
+fn topic_in_the_trash_is_restored_only_on_request() {
+    let manifest = orders(1, 0, 2, 5);
+    let mut inventory = inventory(std::slice::from_ref(&manifest));
+    inventory.add_deletion(&prefix(1), Some(&deletion_after(&manifest)));
+    let plan = inventory.plan(false, |_| true);
+    assert_eq!((plan.topics, plan.deleted), (vec![], vec!["orders".into()]));
+
+    inventory.revive("orders".into());
+    assert_eq!(only_topic(&inventory, false).source, prefix(1));
+}
+
+#[test]
+fn replaced_topic_yields_to_the_older_one_that_was_undeleted() {
+    let replaced = orders(2, 0, 2, 7);
+    let mut inventory = inventory(&[orders(1, 0, 2, 5), replaced.clone()]);
+    inventory.add_deletion(&prefix(2), Some(&deletion_after(&replaced)));
+    assert_eq!(only_topic(&inventory, false).source, prefix(1));
+
+    inventory.revive("orders".into());
+    assert_eq!(only_topic(&inventory, false).source, prefix(2));
+}
+
+#[test]
+fn manifest_of_a_later_leader_voids_a_deletion_marker() {
+    let before = orders(1, 0, 2, 5);
+    let mut after = orders(1, 1, 2, 7);
+    after.id.leader_epoch.0 += 1;
+    after.topic.name = "rescued".into();
+
+    let mut inventory = inventory(&[before.clone(), after]);
+    inventory.add_deletion(&prefix(1), Some(&deletion_after(&before)));
+    assert_eq!(only_topic(&inventory, false).name.as_str(), "rescued");
+}

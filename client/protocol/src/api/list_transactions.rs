@@ -5,7 +5,7 @@
 //! | 1 | a filter by duration (KIP-994) |
 //! | 2 | a filter by regular expression (KIP-1152) |
 
-use crate::{ErrorCode, ProducerId, TransactionalId};
+use crate::{ErrorCode, PartitionIndex, ProducerId, Timestamp, TransactionalId};
 
 crate::api! {
     key ListTransactions, versions 0..=2, flexible 0..;
@@ -20,6 +20,9 @@ crate::api! {
         duration_filter: i64 { 1.., default -1 },
         /// A regular expression for the whole id; null or empty = all.
         transactional_id_pattern: Option<String> { 2.. },
+        /// Ottla's extension, for a broker that relies on a complete list: the request fails unless the
+        /// receiver coordinates these partitions of `__transaction_state`. It needs ClusterAction.
+        coordinator_partitions: Vec<PartitionIndex> { 2.., tag 10000 },
     }
 
     /// The matching ids.
@@ -36,5 +39,7 @@ crate::api! {
         producer_id: ProducerId { 0.. },
         /// The state's name, such as `Ongoing`.
         transaction_state: String { 0.. },
+        /// Ottla's extension: the transaction's start time, if the request has `coordinator_partitions`.
+        started_at: Timestamp { 2.., tag 10000 },
     }
 }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 2 | the transaction protocol of each marker (KIP-1228) |
 
-use crate::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicName};
+use crate::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName};
 
 crate::api! {
     key WriteTxnMarkers, versions 1..=2, flexible 1..;
@@ -35,6 +35,8 @@ crate::api! {
         partition_indexes: Vec<PartitionIndex> { 1.. },
         /// Ottla's extension: for a marker with a `sequence`, the leader epoch of each partition.
         leader_epochs: Vec<LeaderEpoch> { 2.., tag 10000 },
+        /// Ottla's extension: the topic that the sender knows by this name; zero = any.
+        topic_id: TopicId { 2.., tag 10001 },
     }
 
     /// One result for each partition of each marker.
