@@ -43,7 +43,10 @@ pub use follower::{FollowerFetch, stall::Stall};
 pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, repair::Compaction};
 pub use mirror::MirrorAppendError;
 pub(crate) use observer::ReplicaObserver;
-pub use produce::{append::{AppendInfo, AppendResult, ProduceContext}, restored::RestoredTransaction};
+pub use produce::{
+    append::{AppendInfo, AppendResult, ProduceContext},
+    restored::RestoredTransaction,
+};
 use protocol::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 pub use replica::{
     Acks, ActiveProducer, FetchIsolation, Follower, MirrorLog, OffsetSpec, TierStatus,

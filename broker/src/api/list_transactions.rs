@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use base::security::{Operation, Resource};
-use protocol::{ErrorCode, api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse}};
+use protocol::{
+    ErrorCode,
+    api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse},
+};
 
 use crate::api::{Broker, RequestContext};
 

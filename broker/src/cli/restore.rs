@@ -15,8 +15,8 @@ use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use protocol::{Offset, TopicId};
 use tiering::{
-    DeletionMarker, Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError, StoreErrorKind,
-    UploadKind,
+    DeletionMarker, Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError,
+    StoreErrorKind, UploadKind,
     restore::{Audit, Inventory, Survey},
 };
 use tokio::time::sleep;

@@ -118,7 +118,9 @@ async fn take(
             let mut keys = remote.bucket.list(&directory, None).await?.keys;
 
             // The topic may have been deleted again meanwhile.
-            keys.retain(|key| DeletionMarker::parse_key(key).is_some_and(|(_, epoch)| epoch < before));
+            keys.retain(|key| {
+                DeletionMarker::parse_key(key).is_some_and(|(_, epoch)| epoch < before)
+            });
             remote.bucket.delete(&keys).await
         }
     }

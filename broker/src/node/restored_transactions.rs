@@ -60,7 +60,10 @@ pub(super) async fn abort_unknown(broker: Arc<Broker>) {
 
         let producer_ids: BTreeSet<_> = unknown.keys().map(|key| key.producer_id).collect();
         let Some(running) = broker.verifier.running_transactions(&producer_ids).await else {
-            debug!(?producer_ids, "a transaction coordinator is unavailable; restored transactions stay open");
+            debug!(
+                ?producer_ids,
+                "a transaction coordinator is unavailable; restored transactions stay open"
+            );
             continue;
         };
         unknown.retain(|key, _| {
@@ -101,7 +104,8 @@ async fn find(broker: &Broker) -> BTreeMap<TransactionKey, Found> {
         budget.maybe_yield().await;
         let Some(topic) = image.topics().by_id(topic_id) else { continue };
 
-        for (index, _) in topic.partitions().filter(|(_, state)| state.leader == Some(broker.id())) {
+        for (index, _) in topic.partitions().filter(|(_, state)| state.leader == Some(broker.id()))
+        {
             let Ok(partition) = broker.replicas.partitions.by_id(&image, topic_id, index) else {
                 continue;
             };

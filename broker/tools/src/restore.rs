@@ -343,8 +343,10 @@ impl RestoreFlags {
         }
         let missing = |name: &String| {
             if plan.deleted.iter().any(|deleted| deleted.as_str() == name) {
-                return Error::NotFound(format!("topic {name} was deleted in cluster {cluster_id}"))
-                    .with_tip(format!("--deleted {name} restores it"));
+                return Error::NotFound(format!(
+                    "topic {name} was deleted in cluster {cluster_id}"
+                ))
+                .with_tip(format!("--deleted {name} restores it"));
             }
             Error::NotFound(format!("cluster {cluster_id} has no tiered topic {name}"))
                 .with_tip("--dry-run without --topic lists its topics")

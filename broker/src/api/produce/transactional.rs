@@ -14,7 +14,10 @@ use replica_manager::partition::{RefusedBatch, VerificationGuard};
 use super::{Destination, authorize_topic, writable_partition};
 use crate::{
     api::{Broker, RequestContext, metadata::is_internal, shared::transaction_access},
-    coordinators::{markers::OpenTransaction, verification::{GuardedPartition, Rejections}},
+    coordinators::{
+        markers::OpenTransaction,
+        verification::{GuardedPartition, Rejections},
+    },
 };
 
 /// The first version that may return TRANSACTION_ABORTABLE.

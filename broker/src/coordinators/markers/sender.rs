@@ -28,7 +28,10 @@ use replica_manager::partition::TransactionMarker;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use super::{MarkerWriter, outcomes::{MissedPartition, OutcomeRecorder}};
+use super::{
+    MarkerWriter,
+    outcomes::{MissedPartition, OutcomeRecorder},
+};
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =
@@ -240,7 +243,11 @@ fn request(marker: TransactionMarker, sequence: i64, targets: &Targets) -> Writa
     let mut topics = Vec::<WritableTxnMarkerTopic>::new();
     for (name, &Target { topic_id, leader_epoch }) in targets {
         if topics.last().is_none_or(|last| last.name != name.topic) {
-            topics.push(WritableTxnMarkerTopic { name: name.topic.clone(), topic_id, ..Default::default() });
+            topics.push(WritableTxnMarkerTopic {
+                name: name.topic.clone(),
+                topic_id,
+                ..Default::default()
+            });
         }
         let topic = topics.last_mut().expect("a topic was just added");
         topic.partition_indexes.push(name.partition);

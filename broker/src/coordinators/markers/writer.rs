@@ -21,7 +21,10 @@ use replica_manager::{
 };
 use tokio::time::{Instant, timeout};
 
-use super::{OpenTransaction, acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition}};
+use super::{
+    OpenTransaction,
+    acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition},
+};
 use crate::coordinators::{
     group::{GroupCoordinator, OFFSETS_TOPIC},
     internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
@@ -73,7 +76,8 @@ impl MarkerWriter {
         }
         let write = |(name, topic_id, leader_epoch)| async move {
             let left = deadline.saturating_duration_since(Instant::now());
-            let written = timeout(left, self.write_partition(request, name, topic_id, leader_epoch));
+            let written =
+                timeout(left, self.write_partition(request, name, topic_id, leader_epoch));
             written.await.unwrap_or(Err(ErrorCode::RequestTimedOut)).err().unwrap_or_default()
         };
         let errors: Vec<_> = stream::iter(targets)

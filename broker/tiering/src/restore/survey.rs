@@ -7,7 +7,8 @@ use protocol::{PartitionIndex, TopicId};
 
 use super::cluster_of;
 use crate::{
-    DeletionMarker, Directory, Kind, Listing, ObjectId, ObjectKey, StoreIdentity, UploadDirectory, UploadKind,
+    DeletionMarker, Directory, Kind, Listing, ObjectId, ObjectKey, StoreIdentity, UploadDirectory,
+    UploadKind,
 };
 
 /// The number of keys after which the search for clusters leaves a directory that has none.

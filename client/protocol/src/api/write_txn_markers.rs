@@ -4,7 +4,9 @@
 //! |---|---|
 //! | 2 | the transaction protocol of each marker (KIP-1228) |
 
-use crate::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName};
+use crate::{
+    ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
+};
 
 crate::api! {
     key WriteTxnMarkers, versions 1..=2, flexible 1..;
