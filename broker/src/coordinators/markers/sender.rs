@@ -241,13 +241,11 @@ fn request(marker: TransactionMarker, sequence: i64, targets: &Targets) -> Writa
     // In protocol 2 the producer epoch tells a late marker from a current one.
     let is_numbered = !marker.protocol.is_v2();
     let mut topics = Vec::<WritableTxnMarkerTopic>::new();
+    let mut expected_topic_ids = Vec::new();
     for (name, &Target { topic_id, leader_epoch }) in targets {
         if topics.last().is_none_or(|last| last.name != name.topic) {
-            topics.push(WritableTxnMarkerTopic {
-                name: name.topic.clone(),
-                topic_id,
-                ..Default::default()
-            });
+            topics.push(WritableTxnMarkerTopic { name: name.topic.clone(), ..Default::default() });
+            expected_topic_ids.push(topic_id);
         }
         let topic = topics.last_mut().expect("a topic was just added");
         topic.partition_indexes.push(name.partition);
@@ -261,6 +259,7 @@ fn request(marker: TransactionMarker, sequence: i64, targets: &Targets) -> Writa
         coordinator_epoch: marker.coordinator_epoch,
         transaction_version: marker.protocol.level(),
         sequence: if is_numbered { sequence } else { -1 },
+        expected_topic_ids,
     }
 }
 

@@ -68,10 +68,11 @@ impl MarkerWriter {
         deadline: Instant,
     ) -> WritableTxnMarkerResult {
         let mut targets = Vec::new();
-        for topic in &request.topics {
+        for (position, topic) in request.topics.iter().enumerate() {
+            let topic_id = request.expected_topic_ids.get(position).copied();
             for (at, &partition) in topic.partition_indexes.iter().enumerate() {
                 let name = TopicPartition { topic: topic.name.clone(), partition };
-                targets.push((name, topic.topic_id, topic.leader_epochs.get(at).copied()));
+                targets.push((name, topic_id, topic.leader_epochs.get(at).copied()));
             }
         }
         let write = |(name, topic_id, leader_epoch)| async move {
@@ -110,12 +111,12 @@ impl MarkerWriter {
         &self,
         request: &WritableTxnMarker,
         name: TopicPartition,
-        topic_id: TopicId,
+        topic_id: Option<TopicId>,
         leader_epoch: Option<LeaderEpoch>,
     ) -> Result<(), ErrorCode> {
         let partition = self.find(request, &name)?;
         // A sender that has missed a deletion must learn of it, and record the outcome.
-        if ![TopicId::ZERO, partition.key().0].contains(&topic_id) {
+        if topic_id.is_some_and(|expected| expected != partition.key().0) {
             return Err(ErrorCode::UnknownTopicId);
         }
 

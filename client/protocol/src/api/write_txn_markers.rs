@@ -30,6 +30,8 @@ crate::api! {
         /// Ottla's extension: a number that increases with each protocol 1 marker of a coordinator,
         /// by which the leader recognises a late duplicate; -1 = none.
         sequence: i64 { 2.., tag 10000, default -1 },
+        /// Ottla's extension: for each of `topics`, the id that the sender knows by its name; empty = any.
+        expected_topic_ids: Vec<TopicId> { 2.., tag 10001 },
     }
 
     struct WritableTxnMarkerTopic {
@@ -37,8 +39,6 @@ crate::api! {
         partition_indexes: Vec<PartitionIndex> { 1.. },
         /// Ottla's extension: for a marker with a `sequence`, the leader epoch of each partition.
         leader_epochs: Vec<LeaderEpoch> { 2.., tag 10000 },
-        /// Ottla's extension: the topic that the sender knows by this name; zero = any.
-        topic_id: TopicId { 2.., tag 10001 },
     }
 
     /// One result for each partition of each marker.
