@@ -4,7 +4,9 @@
 //! |---|---|
 //! | 2 | the transaction protocol of each marker (KIP-1228) |
 
-use crate::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicName};
+use crate::{
+    ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
+};
 
 crate::api! {
     key WriteTxnMarkers, versions 1..=2, flexible 1..;
@@ -28,6 +30,8 @@ crate::api! {
         /// Ottla's extension: a number that increases with each protocol 1 marker of a coordinator,
         /// by which the leader recognises a late duplicate; -1 = none.
         sequence: i64 { 2.., tag 10000, default -1 },
+        /// Ottla's extension: for each of `topics`, the id that the sender knows by its name; empty = any.
+        expected_topic_ids: Vec<TopicId> { 2.., tag 10001 },
     }
 
     struct WritableTxnMarkerTopic {
