@@ -46,7 +46,7 @@ use crate::{
     latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
     object_store::SimBucket,
-    observer::{DiskFiles, ExitKind, Observer},
+    observer::{DiskFiles, ExitKind, Observer, WatchedDisk},
     store::SimStores,
     trace::{Trace, now},
 };
@@ -181,6 +181,8 @@ impl Machine {
             state: Mutex::new(MachineState { stream, ..MachineState::default() }),
             reservation: Arc::default(),
         };
+        let files = DiskFiles::new(shared.disk.clone(), shared.config.log_dirs.clone());
+        observer.disk_attached(node_spec.id, files, shared.config.set_aside_retention);
         let machine = Self { shared: Arc::new(shared) };
         tokio::spawn(machine.clone().resume_blocked_workers());
         Ok(machine)
@@ -711,6 +713,7 @@ impl Machine {
         let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
         let process_observer = observer.process_started(self.id(), Arc::new(files));
+        let disk = WatchedDisk::new(disk, self.id(), observer);
         let open_files_max = [1, 4, 16, usize::MAX][self.state().stream.gen_range(0..4)];
         Env {
             net: Delayed::new(network.for_machine(*address), latency),

@@ -16,6 +16,7 @@
 //! | `bucket`, `answers` | the objects of tiered storage; the checks of a tiered partition's answers |
 //! | `mirrors` | mirror topics, and the link to the model of their source |
 //! | `disk` | reading a replica's files |
+//! | `watched_disk` | reporting the records that a process removes from its disk |
 //! | `coverage` | counters of rare situations that a run has reached |
 
 pub(crate) mod answers;
@@ -34,11 +35,13 @@ pub(crate) mod quorum;
 pub(crate) mod replica;
 mod tiered_storage;
 pub(crate) mod transactions;
+mod watched_disk;
 
 use std::{
     collections::BTreeMap,
     fmt,
     sync::{Arc, MutexGuard},
+    time::Duration,
 };
 
 use broker::observer::{Event, ReplicaId};
@@ -52,10 +55,13 @@ use tokio::sync::Notify;
 
 pub use coverage::Reached;
 pub use disk::{DiskFiles, LogFiles};
+pub(crate) use watched_disk::WatchedDisk;
 
 use crate::{
+    env::true_time,
     observer::{
         disk::DiskLog,
+        invariant::last_copy::Removal,
         model::{CheckResult, Model},
         partition::PartitionId,
         quorum::Quorum,
@@ -193,6 +199,40 @@ impl Observer {
     /// Whether each replicated partition has all its committed records on a broker outside `excluded`.
     pub(crate) fn has_intact_copies_without(&self, excluded: &[BrokerId]) -> bool {
         self.model().has_intact_copies_without(excluded)
+    }
+
+    /// Records a machine's disk, and its static `ottla.set.aside.retention.ms`.
+    pub(crate) fn disk_attached(&self, node: BrokerId, files: DiskFiles, kept: Option<Duration>) {
+        let copies = &mut self.model().last_copies;
+        copies.disks.insert(node, files);
+        copies.set_aside_retention_ms = kept.and_then(|kept| kept.as_millis().try_into().ok());
+    }
+
+    /// Turns `last-copy-kept` on. The scenario must report its DeleteRecords requests and clock jumps.
+    pub(crate) fn watch_last_copies(&self) {
+        self.model().last_copies.is_watched = true;
+    }
+
+    fn watches_last_copies(&self) -> bool {
+        self.model().last_copies.is_watched
+    }
+
+    fn records_removed(&self, removal: &Removal) {
+        self.check(|model| model.records_removed(removal, true_time()));
+    }
+
+    /// Records a clock's new skew. Data may expire early only if a majority of the clocks is ahead.
+    pub(crate) fn clock_jumped(&self, node: BrokerId, skew_ms: i64) {
+        self.model().clock_jumped(node, skew_ms);
+    }
+
+    /// Lets faults destroy any copy from now on. Every unsafe election may then lose committed records.
+    pub(crate) fn ignore_fault_budget(&self) {
+        self.model().ignores_fault_budget = true;
+    }
+
+    pub(crate) fn ignores_fault_budget(&self) -> bool {
+        self.model().ignores_fault_budget
     }
 
     /// Records that an operator is about to request unclean elections for a topic.

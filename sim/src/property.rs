@@ -163,6 +163,9 @@ properties! {
     /// Retention deletes only committed records below the last stable offset, and deleted records
     /// do not return.
     SAFE_RETENTION: "safe-retention" = "K1",
+    /// No node deletes the last copy of an acknowledged record, except by due retention, compaction, a
+    /// user's deletion, or the expiry or eviction of what it has set aside.
+    LAST_COPY_KEPT: "last-copy-kept" = "last-copy-kept",
     /// Compaction keeps the latest committed value of every key.
     COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",
 

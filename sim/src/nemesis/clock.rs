@@ -12,6 +12,6 @@ const SKEW_MS_MAX: i64 = 10 * 60 * 1_000;
 /// Moves the clock forward or back.
 pub(super) fn inject(world: &World, target: &Machine) {
     let skew_ms = task_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX);
-    world.observer.clock_jumped(skew_ms);
+    world.observer.clock_jumped(target.id(), skew_ms);
     target.clock().skew(skew_ms);
 }

@@ -15,7 +15,10 @@ use protocol::{
 use tiering::{Entry, Kind, Manifest, ObjectKey, Page, SegmentIndex, log_prefix, unseal};
 
 use super::{
-    invariant::remote_log,
+    invariant::{
+        last_copy::{Place, Removal},
+        remote_log,
+    },
     log::{BatchInfo, Log},
     model::{CheckResult, Model},
     partition::PartitionId,
@@ -34,8 +37,6 @@ pub(crate) struct Bucket {
     foreign: BTreeSet<String>,
     /// The objects that a broker sent after it had lost the partition, or the topic its remote log.
     sent_by_deposed: BTreeSet<String>,
-    /// The furthest that any clock was ever ahead.
-    pub(crate) skew_ms_max: i64,
 }
 
 /// A partition's highest manifest.
@@ -213,8 +214,7 @@ impl Model {
             log.manifest.advance_start(start, None);
             log.segments.retain(|entry| entry.end_offset > start);
         }
-        let clock_max = Timestamp(now.0 + self.bucket.skew_ms_max);
-        remote_log::check_manifest(self, id, &log, clock_max)
+        remote_log::check_manifest(self, id, &log, self.majority_time(now))
             .map_err(|finding| self.violation(finding, Some(id)))?;
         let partition = self.partitions.entry(id).or_default();
         partition.tiered_end_max = partition.tiered_end_max.max(log.manifest.end_offset);
@@ -224,14 +224,19 @@ impl Model {
     }
 
     /// Checks and records a deletion.
-    pub(crate) fn object_deleted(&mut self, key: &str) -> CheckResult {
-        self.bucket.objects.remove(key);
-        match ObjectKey::parse(key).and_then(|key| self.user_of(&key)) {
-            Some(id) => {
-                Err(self.violation(incomplete(key, "it is deleted while in use"), Some(id)))
-            }
-            None => Ok(()),
+    pub(crate) fn object_deleted(&mut self, key: &str, now: Timestamp) -> CheckResult {
+        let bytes = self.bucket.objects.remove(key);
+        let Some(parsed) = ObjectKey::parse(key) else { return Ok(()) };
+        if let Some(id) = self.user_of(&parsed) {
+            return Err(self.violation(incomplete(key, "it is deleted while in use"), Some(id)));
         }
+
+        // The last manifest of a remote log that is no longer active may name the object.
+        let name = (parsed.directory.prefix.to_owned(), parsed.directory.partition);
+        let is_named = self.bucket.logs.get(&name).is_some_and(|log| log.names(&parsed));
+        let Some(bytes) = bytes.filter(|_| is_named) else { return Ok(()) };
+        let removal = Removal { place: Place::Bucket, name: key.to_owned(), bytes: bytes.to_vec() };
+        self.records_removed(&removal, now)
     }
 
     /// Checks that the bucket has the records that replicas lack.

@@ -73,6 +73,22 @@ impl DiskFiles {
         paths.into_iter()
     }
 
+    /// The segments in all log directories, also those of logs that are not in service.
+    pub(super) fn all_segments(&self) -> Vec<PathBuf> {
+        self.log_dirs.iter().flat_map(|log_dir| segments_below(&self.disk, log_dir)).collect()
+    }
+
+    pub(super) fn content(&self, path: &Path) -> Vec<u8> {
+        self.disk.look_at(path).unwrap_or_default()
+    }
+
+    /// The contents of the segments that are about to replace the one at `original`.
+    pub(super) fn swapped_segments(&self, original: &str) -> impl Iterator<Item = Vec<u8>> {
+        let mut paths = segments_below(&self.disk, &Path::new(original).with_file_name(""));
+        paths.retain(|path| path.to_string_lossy().ends_with(SWAP));
+        paths.into_iter().map(|path| self.content(&path))
+    }
+
     fn belongs_to(&self, topic: TopicId, path: &Path) -> bool {
         let metadata = self.disk.look_at(&path.join(METADATA));
         metadata.and_then(|text| topic_in(&text)) == Some(topic)
@@ -180,10 +196,28 @@ impl DiskLog {
 }
 
 const LOG: &str = ".log";
+const SWAP: &str = ".log.swap";
 const INDEX: &str = ".index";
 const METADATA: &str = "partition.metadata";
 const UNCONFIRMED_COPY: &str = "unconfirmed-copy";
 const EPOCHS: &str = "leader-epoch-checkpoint";
+
+/// Whether a path is that of a segment, or of one that a committed swap puts in place.
+pub(super) fn is_segment(path: &Path) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    [LOG, SWAP].iter().any(|extension| base_offset_of(name, extension).is_some())
+}
+
+/// The segments in a directory and its subdirectories, or the path itself if it is that of a segment.
+pub(super) fn segments_below(disk: &SimDisk, path: &Path) -> Vec<PathBuf> {
+    if is_segment(path) {
+        return vec![path.to_owned()];
+    }
+
+    let entries: Option<Vec<PathBuf>> =
+        disk.look_at_names(path, |names| names.map(|name| path.join(name)).collect());
+    entries.into_iter().flatten().flat_map(|entry| segments_below(disk, &entry)).collect()
+}
 
 /// The base offset in the name of a segment's file.
 fn base_offset_of(name: &str, extension: &str) -> Option<Offset> {

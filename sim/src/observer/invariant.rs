@@ -11,6 +11,7 @@ pub(super) mod epochs;
 pub(super) mod high_watermark;
 pub(super) mod identity;
 pub(super) mod isr_rules;
+pub(super) mod last_copy;
 pub(super) mod leader_completeness;
 pub(super) mod log_matching;
 pub(super) mod min_isr;

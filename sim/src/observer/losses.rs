@@ -13,6 +13,8 @@
 //!
 //! All kinds discard the logs of all other replicas. Until the ISR has grown again, fewer replicas
 //! than the minimum hold the committed records, so fewer unclean shutdowns suffice.
+//!
+//! In a run without the fault budget, every unsafe election may lose records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,6 +80,11 @@ impl Losses {
     /// over.
     pub(crate) fn is_election_pending(&self) -> bool {
         self.unsafe_election.is_some()
+    }
+
+    /// The leader epoch of the pending unsafe election.
+    pub(crate) fn pending_since(&self) -> Option<LeaderEpoch> {
+        self.unsafe_election.map(|(since, _)| since)
     }
 
     /// Whether all pending unsafe elections have compared the logs of all replicas.

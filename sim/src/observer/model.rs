@@ -1,6 +1,7 @@
 //! The observer's model of the cluster, and how each event changes it. An event is first checked
 //! against the state before it, then applied; some checks run again on the new state.
 
+mod clocks;
 mod generations;
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -13,8 +14,8 @@ use metadata::{
     record::{LeaderRecoveryState, LogComparison, MirrorTopicRecord, QuorumGeneration},
 };
 use protocol::{
-    BrokerEpoch, BrokerId, Offset, TopicId, TopicName, TopicPartition, api::fetch::PartitionData,
-    records::BatchHeader,
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition,
+    api::fetch::PartitionData, records::BatchHeader,
 };
 use replica::{Acks, Assignment};
 use tiering::Retention;
@@ -24,7 +25,7 @@ use super::{
     bucket::Bucket,
     coverage::{self as point, Coverage},
     disk::DiskLog,
-    invariant::{self, Entry, EventContext, PartitionTransition},
+    invariant::{self, Entry, EventContext, PartitionTransition, last_copy::LastCopies},
     log::{BatchInfo, Log},
     losses::Election,
     partition::{Appender, Partition, PartitionId, apply_change},
@@ -54,6 +55,9 @@ pub(crate) struct Model {
     pub(crate) partitions: BTreeMap<PartitionId, Partition>,
     pub(crate) transactions: Transactions,
     pub(crate) bucket: Bucket,
+    pub(super) last_copies: LastCopies,
+    /// Whether faults may destroy all copies of a record.
+    pub(super) ignores_fault_budget: bool,
     pub(crate) coverage: Coverage,
     /// The cluster id, unless this is the first cluster of its run.
     pub(super) neighbour_id: Option<&'static str>,
@@ -77,6 +81,8 @@ pub(crate) struct Machine {
     pub(crate) published: Option<i64>,
     /// The latest generation that the broker has published since its disk was new.
     generation: QuorumGeneration,
+    /// The furthest that its clock was ever ahead.
+    skew_ms_max: i64,
 }
 
 /// A topic, with the weakest configuration that it ever had, since brokers apply changes late.
@@ -96,6 +102,8 @@ pub(crate) struct Topic {
     pub(crate) is_unclean_allowed: bool,
     /// Whether an operator has requested an unclean election.
     is_unclean_requested: bool,
+    /// Whether the metadata has ever lacked the topic. A disaster recovery may bring it back.
+    pub(crate) was_deleted: bool,
     /// Set if the topic is or was a mirror.
     pub(crate) mirror: Option<Arc<MirrorTopicRecord>>,
 }
@@ -127,6 +135,14 @@ impl Model {
         let existing = self.partitions.get(&id).filter(|partition| partition.decided.is_some());
         let factor = existing.and_then(|partition| partition.replication_factor_min);
         protocol::effective_min_insync_replicas(configured, factor.unwrap_or(1))
+    }
+
+    /// Whether the leader of this epoch may lack committed records.
+    pub(crate) fn permits_loss(&self, id: PartitionId, leader_epoch: LeaderEpoch) -> bool {
+        self.partitions.get(&id).is_some_and(|Partition { losses, .. }| {
+            self.ignores_fault_budget && losses.is_election_pending()
+                || losses.permits_loss(leader_epoch, self.min_insync_replicas(id))
+        })
     }
 
     /// Whether compaction may have removed batches from the middle of the log.
@@ -321,6 +337,7 @@ impl Model {
             property(&context).map_err(|finding| self.violation(finding, Some(partition_id)))?;
         }
         let committed_end = partition.true_high_watermark();
+        self.track_copies(partition_id, id.broker, event);
         self.apply_event(partition_id, id.broker, event, found);
         self.commit_transactions(partition_id, committed_end)?;
         if matches!(event, Event::Opened { .. } | Event::LogStartMoved { .. }) {
@@ -686,6 +703,7 @@ impl Model {
                 retention: Retention::default(),
                 is_unclean_allowed: false,
                 is_unclean_requested: false,
+                was_deleted: false,
                 mirror: None,
             });
             known.mirror = image.mirrors().topic(topic.id).cloned();
@@ -739,6 +757,7 @@ impl Model {
                 .keys()
                 .any(|broker| !self.machines.get(broker).is_some_and(|machine| machine.is_up));
             self.coverage.reach_if(is_down, point::TOPIC_DELETED_BEHIND_A_BROKER);
+            self.topics.entry(partition_id.topic).and_modify(|topic| topic.was_deleted = true);
             self.name(*partition_id).inspect(|name| self.transactions.forget(name));
             return;
         };

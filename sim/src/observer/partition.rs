@@ -1,10 +1,6 @@
 //! The model of one partition: its replicas, its committed log and its history of leaders.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    iter::successors,
-};
+use std::{collections::BTreeMap, fmt, iter::successors};
 
 use metadata::{Partition as Decided, record::PartitionChangeRecord};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
@@ -53,9 +49,11 @@ pub(crate) struct Partition {
     pub(crate) losses: Losses,
     /// The lowest replication factor that it ever had, since brokers apply changes late.
     pub(crate) replication_factor_min: Option<usize>,
-    /// The brokers that a reassignment removed, and that have not been in the ISR since. Each may
-    /// delete its log at any time.
-    pub(super) removed: BTreeSet<BrokerId>,
+    /// The brokers that a reassignment removed, and that have not been in the ISR since, with the
+    /// leader epoch of the removal. Each may delete its log at any time.
+    pub(super) removed: BTreeMap<BrokerId, LeaderEpoch>,
+    /// The leader epoch in which each committed batch was lost, by its end offset and its own epoch.
+    pub(super) lost_in: BTreeMap<(Offset, LeaderEpoch), LeaderEpoch>,
     /// The highest tiered offset, and the highest log start offset, of any manifest so far.
     pub(crate) tiered_end_max: Offset,
     pub(crate) log_start_max: Offset,
@@ -85,15 +83,16 @@ impl Partition {
         self.replication_factor_min =
             Some(self.replication_factor_min.map_or(factor, |min| min.min(factor)));
         let previous = before.iter().flat_map(|before| &before.replicas);
-        self.removed.extend(previous.filter(|broker| !after.replicas.contains(broker)));
-        self.removed.retain(|broker| !after.isr.contains(broker));
-        let former = self.removed.iter().filter(|broker| !after.replicas.contains(broker));
+        let removed = previous.filter(|broker| !after.replicas.contains(broker));
+        self.removed.extend(removed.map(|broker| (*broker, after.leader_epoch)));
+        self.removed.retain(|broker, _| !after.isr.contains(broker));
+        let former = self.removed.keys().filter(|broker| !after.replicas.contains(broker));
         self.losses.former_replicas = former.copied().collect();
     }
 
     /// A broker opens an empty log. If it was removed before, it has rightly deleted its old one.
     pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
-        if self.removed.contains(&broker) {
+        if self.removed.contains_key(&broker) {
             self.replicas.remove(&broker);
         }
     }
@@ -168,6 +167,8 @@ impl Partition {
             return 0;
         }
         let kept = self.committed.common_end(&replica.log);
+        let lost = self.committed.beyond(kept);
+        self.lost_in.extend(lost.map(|batch| ((batch.end, batch.epoch), leader_epoch)));
         self.committed.truncate(kept);
         self.committed_ends.values_mut().for_each(|end| *end = kept.min(*end));
         self.acked_end = self.acked_end.min(kept);

@@ -102,6 +102,11 @@ impl Quorum {
         Self { voters, ..Self::default() }
     }
 
+    /// The voters of the latest applied membership entry.
+    pub(crate) fn applied_voters(&self) -> impl Iterator<Item = BrokerId> {
+        self.applied_voters.iter().flat_map(|(_, voters)| voters.iter().copied())
+    }
+
     pub(crate) fn progress_of(&self, node: BrokerId) -> Progress {
         self.progress.get(&node).copied().unwrap_or_default()
     }

@@ -30,13 +30,7 @@ impl Observer {
     }
 
     pub(crate) fn object_deleted(&self, key: &str) {
-        self.check(|model| model.object_deleted(key));
-    }
-
-    /// Records a clock's new skew, with which retention may delete records early.
-    pub(crate) fn clock_jumped(&self, skew_ms: i64) {
-        let skew_ms_max = &mut self.model().bucket.skew_ms_max;
-        *skew_ms_max = skew_ms.max(*skew_ms_max);
+        self.check(|model| model.object_deleted(key, true_time()));
     }
 
     /// Records that a client is about to send DeleteRecords.

@@ -34,6 +34,7 @@ pub(super) async fn delete_records_survives_failover(world: World) -> Result<()>
         fixture.write(20).await?;
         log_start = Offset(task_rng().gen_range(log_start.0..=fixture.end().0));
         let before = BTreeMap::from([(fixture.partition.clone(), log_start)]);
+        world.observer.deletion_requested(&fixture.partition, log_start);
         let deleted = admin.delete_records(&before).await?.remove(&fixture.partition);
         let low_watermark = deleted.context("no result for the partition")??;
         ensure!(low_watermark >= log_start, "low watermark {low_watermark} is below {log_start}");
@@ -97,6 +98,7 @@ async fn delete_up_to_the_end_of_a_diverged_log(world: World, batch_records: usi
     }
     let admin = Admin::new(fixture.cluster.clone());
     let before = BTreeMap::from([(fixture.partition.clone(), old_leader_end)]);
+    world.observer.deletion_requested(&fixture.partition, old_leader_end);
     let deleted = admin.delete_records(&before).await?.remove(&fixture.partition);
     let low_watermark = deleted.context("no result for the partition")??;
     ensure!(

@@ -62,6 +62,7 @@ impl PartitionFixture {
 
     /// Starts the cluster, creates a single-partition topic and waits for a full ISR.
     pub(super) async fn start_with(world: World, topic: NewTopic) -> Result<Self> {
+        world.observer.watch_last_copies();
         world.start().await?;
         let cluster = world.client().await?;
         let count = usize::try_from(topic.replication_factor.unwrap_or(1))?;

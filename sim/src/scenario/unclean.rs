@@ -173,6 +173,7 @@ pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -
     let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
     let [interim, leader, follower] = make_one_replica_lag(&mut fixture).await?;
     let before = BTreeMap::from([(fixture.partition.clone(), fixture.end())]);
+    world.observer.deletion_requested(&fixture.partition, fixture.end());
     follower.kill();
     world.wait_for_isr_size(&fixture.partition, 1).await?;
     // The leader is left with records written before the deletion, records written after it, or an
@@ -311,6 +312,7 @@ pub(super) async fn emptied_log_forgets_its_truncated_epochs(world: World) -> Re
     world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
     let [lagging, replica, other] = make_one_replica_lag(&mut fixture).await?;
     let second_epoch_start = BTreeMap::from([(fixture.partition.clone(), fixture.end())]);
+    world.observer.deletion_requested(&fixture.partition, fixture.end());
     replica.stop().await?;
     replica.start();
     fixture.write(1).await?;

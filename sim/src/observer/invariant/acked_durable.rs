@@ -50,8 +50,7 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         }
         Event::Assigned(assignment) if context.begins_to_lead() => {
             let (end, epoch) = (partition.acked_end, assignment.leader_epoch);
-            let is_permitted =
-                partition.losses.permits_loss(epoch, model.min_insync_replicas(*partition_id));
+            let is_permitted = model.permits_loss(*partition_id, epoch);
             demand!(
                 is_permitted || replica.log.has_prefix(&partition.committed, end),
                 ACKED_DURABLE,

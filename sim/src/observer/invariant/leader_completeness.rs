@@ -25,8 +25,7 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     match context.event {
         Event::Assigned(assignment) if context.begins_to_lead() => {
             let epoch = assignment.leader_epoch;
-            let is_permitted =
-                partition.losses.permits_loss(epoch, model.min_insync_replicas(*partition_id));
+            let is_permitted = model.permits_loss(*partition_id, epoch);
             demand!(
                 is_permitted || has_everything(),
                 LEADER_COMPLETENESS,

@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-/// Checks a manifest that is about to become the highest. No clock has ever shown more than `clock_max`.
+/// Checks a manifest that is about to become the highest. `clock_max` is the majority's time.
 pub(crate) fn check_manifest(
     model: &Model,
     id: PartitionId,

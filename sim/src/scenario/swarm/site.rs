@@ -78,6 +78,7 @@ impl Site {
             .config("internal.segment.bytes", (6_000 << task_rng().gen_range(0..3)).to_string())
             .config("message.timestamp.type", time_type);
 
+        world.observer.watch_last_copies();
         world.start().await?;
         // With an empty store, a spare controller would join any quorum of this cluster id.
         let have_joined = || world.controllers().all(|it| world.cast.applied_by(it.id()) > 0);

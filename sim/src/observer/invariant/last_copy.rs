@@ -1,0 +1,277 @@
+//! `last-copy-kept`: no node removes the last copy of a batch that was acknowledged with acks=all,
+//! except by due retention, compaction, a user's deletion, or the expiry or eviction of what it has
+//! set aside. Faults may destroy copies; the product may not.
+//!
+//! Unlike `acked-durable`, this also holds after an unsafe election and without a fault budget. A copy
+//! is an intact batch in a segment on any disk, whatever its directory and whether or not its node
+//! runs, or in the highest manifest of a remote log. The disks are searched only for a batch whose
+//! removal has no reason.
+//!
+//! Only the scenarios that report their DeleteRecords requests to the observer turn this check on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker::observer::Event;
+use protocol::{
+    BrokerId, LeaderEpoch, Offset, Timestamp,
+    records::{BatchHeader, validate},
+};
+use replica::Acks;
+
+use crate::{
+    observer::{
+        DiskFiles,
+        model::{CheckResult, Model},
+        partition::{Partition, PartitionId},
+        replica::Role,
+    },
+    property::{Finding, LAST_COPY_KEPT},
+};
+
+/// Bytes of a segment that a node has just removed.
+#[derive(Debug)]
+pub(crate) struct Removal {
+    pub(crate) place: Place,
+    /// The path or the key.
+    pub(crate) name: String,
+    pub(crate) bytes: Vec<u8>,
+}
+
+/// Where a removed segment was.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Place {
+    /// In a log. In a swap, compaction or a repair has written a new segment beside it.
+    Log { broker: BrokerId, is_swap: bool },
+    /// Among the records that a broker has set aside, at the recorded time.
+    SetAside { broker: BrokerId, since: Timestamp, was_full: bool },
+    /// In the bucket.
+    Bucket,
+}
+
+/// Identifies a batch by its bytes, since a directory that is set aside may not name its topic id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct BatchId {
+    end: Offset,
+    epoch: LeaderEpoch,
+    crc: u32,
+}
+
+impl From<&BatchHeader> for BatchId {
+    fn from(header: &BatchHeader) -> Self {
+        Self { end: header.next_offset(), epoch: header.partition_leader_epoch, crc: header.crc }
+    }
+}
+
+/// The acknowledged batches, and the disks that may have them.
+#[derive(Debug, Default)]
+pub(crate) struct LastCopies {
+    pub(crate) is_watched: bool,
+    pub(crate) disks: BTreeMap<BrokerId, DiskFiles>,
+    /// `ottla.set.aside.retention.ms`; `None` for ever.
+    pub(crate) set_aside_retention_ms: Option<i64>,
+    /// The partition of each batch that a leader has appended. Several may have the same bytes.
+    partitions: BTreeMap<BatchId, BTreeSet<PartitionId>>,
+    /// The end offset and the leader epoch of each acknowledged batch.
+    acknowledged: BTreeSet<(PartitionId, Offset, LeaderEpoch)>,
+}
+
+impl Model {
+    /// Records a batch that an event appends or acknowledges.
+    pub(crate) fn track_copies(&mut self, id: PartitionId, broker: BrokerId, event: &Event<'_>) {
+        let copies = &mut self.last_copies;
+        match *event {
+            _ if !copies.is_watched => {}
+            Event::Appended { header, as_leader: true, .. } if !header.attributes.is_control() => {
+                copies.partitions.entry(header.into()).or_default().insert(id);
+            }
+            Event::Acknowledged { end, acks: Acks::All, .. } => {
+                // A retried batch may be from an earlier epoch than its acknowledgement.
+                let replica =
+                    self.partitions.get(&id).and_then(|known| known.replicas.get(&broker));
+                let batch = replica.and_then(|replica| replica.log.before(end));
+                copies.acknowledged.extend(batch.map(|batch| (id, batch.end, batch.epoch)));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks a removal. `now` is the true time.
+    pub(crate) fn records_removed(&mut self, removal: &Removal, now: Timestamp) -> CheckResult {
+        let now = self.majority_time(now);
+        let mut needed = BTreeMap::new();
+        let mut compacted = BTreeSet::new();
+
+        for header in intact_batches(&removal.bytes) {
+            let batch = BatchId::from(&header);
+            let Some(owners) = self.last_copies.partitions.get(&batch) else { continue };
+
+            let is_swap = matches!(removal.place, Place::Log { is_swap: true, .. });
+            if is_swap && owners.iter().any(|id| self.is_compacted(*id)) {
+                compacted.insert(batch);
+            } else if owners.iter().all(|id| self.must_keep(*id, &header, removal.place, now)) {
+                needed.insert(batch, (header, owners.first().copied()));
+            }
+        }
+
+        // Once a cleaner has rewritten or dropped a batch, no replica needs to keep the original.
+        if let Place::Log { broker, .. } = removal.place
+            && let Some(disk) =
+                self.last_copies.disks.get(&broker).filter(|_| !compacted.is_empty())
+        {
+            for segment in disk.swapped_segments(&removal.name) {
+                for kept in intact_batches(&segment) {
+                    compacted.remove(&BatchId::from(&kept));
+                }
+            }
+        }
+        for batch in &compacted {
+            self.last_copies.partitions.remove(batch);
+        }
+
+        let Some((_, (_, id))) = needed.first_key_value() else { return Ok(()) };
+        let name = id.and_then(|id| self.name(id)).map(|name| name.to_string()).unwrap_or_default();
+        self.search_disks(&name, &mut needed);
+
+        let Some((_, (first, id))) = needed.first_key_value() else { return Ok(()) };
+        let details = format!(
+            "the removal of {} ({:?}) destroys the last copy of {} acknowledged batches, from offset \
+             {} of epoch {} on",
+            removal.name,
+            removal.place,
+            needed.len(),
+            first.base_offset,
+            first.partition_leader_epoch
+        );
+        Err(self.violation(Finding { property: LAST_COPY_KEPT, details }, *id))
+    }
+
+    /// Removes the batches that have a copy. The directories with `name` in their path are read first.
+    fn search_disks<T>(&self, name: &str, needed: &mut BTreeMap<BatchId, T>) {
+        let mut segments = Vec::new();
+        for disk in self.last_copies.disks.values() {
+            segments.extend(disk.all_segments().into_iter().map(|path| (disk, path)));
+        }
+        segments.sort_by_cached_key(|(_, path)| !path.to_string_lossy().contains(name));
+
+        for (disk, path) in segments {
+            if needed.is_empty() {
+                return;
+            }
+            for copy in intact_batches(&disk.content(&path)) {
+                needed.remove(&BatchId::from(&copy));
+            }
+        }
+    }
+
+    /// Whether a batch may be removed only if another disk or directory has it.
+    fn must_keep(
+        &self,
+        id: PartitionId,
+        batch: &BatchHeader,
+        place: Place,
+        now: Timestamp,
+    ) -> bool {
+        let key = (id, batch.next_offset(), batch.partition_leader_epoch);
+        let (Some(partition), Some(topic)) = (self.partitions.get(&id), self.topics.get(&id.topic))
+        else {
+            return false;
+        };
+
+        let is_deleted = topic.was_deleted || batch.base_offset < partition.deletion_requested;
+        if is_deleted || !self.last_copies.acknowledged.contains(&key) {
+            return false;
+        }
+
+        let is_excused = match place {
+            Place::Log { broker, .. } => {
+                self.is_tiered(id, batch)
+                    || was_unsynced_in_a_power_loss(partition, broker, batch)
+                    || was_safe_on_the_isr(partition, broker, batch)
+            }
+            Place::SetAside { since, was_full, .. } => {
+                let retention_ms = self.last_copies.set_aside_retention_ms;
+                was_full
+                    || retention_ms.is_some_and(|ms| now.0 - since.0 >= ms)
+                    || self.is_tiered(id, batch)
+            }
+            // `remote-log-complete` guards the remote log of a topic that exists, and a user may disable it.
+            Place::Bucket => partition.decided.is_some(),
+        };
+        !is_excused && !self.is_due_for_retention(id, batch, now)
+    }
+
+    /// Whether a manifest has had the batch. The checks of the bucket keep it there until it is due.
+    fn is_tiered(&self, id: PartitionId, batch: &BatchHeader) -> bool {
+        let last = batch.last_offset();
+        let manifest = self.remote_log(id).and_then(|(_, log)| log).map(|log| &log.manifest);
+        let covering = manifest.filter(|it| (it.start_offset..it.end_offset).contains(&last));
+        let epoch = covering.and_then(|manifest| manifest.epoch_for_offset(last));
+
+        last < self.partitions[&id].tiered_end_max
+            && epoch.is_none_or(|epoch| epoch == batch.partition_leader_epoch)
+    }
+
+    fn is_due_for_retention(&self, id: PartitionId, batch: &BatchHeader, now: Timestamp) -> bool {
+        let (partition, topic) = (&self.partitions[&id], &self.topics[&id.topic]);
+
+        // The model has no sizes of compacted batches.
+        let is_excess = |bytes: u64| {
+            topic.is_compacted || partition.batches.size_from(batch.next_offset()) >= bytes
+        };
+        let is_expired = |ms: i64| now.0.saturating_sub(batch.max_timestamp.0) >= ms;
+
+        // `safe-retention` has checked the start of a remote log.
+        batch.next_offset() <= partition.log_start_max
+            || topic.retention.ms.is_some_and(is_expired)
+            || topic.retention.bytes.is_some_and(is_excess)
+    }
+}
+
+/// Whether recovery drops a batch that the power loss could as well have destroyed.
+fn was_unsynced_in_a_power_loss(
+    partition: &Partition,
+    broker: BrokerId,
+    batch: &BatchHeader,
+) -> bool {
+    let replica = partition.replicas.get(&broker);
+    replica.is_some_and(|replica| replica.power_lost && batch.next_offset() > replica.synced_end)
+}
+
+/// Whether a replica outside the ISR and the ELR drops a batch that was committed in the leader epoch
+/// on which it acts. It cannot know of a fault that has destroyed the other copies since.
+fn was_safe_on_the_isr(partition: &Partition, broker: BrokerId, batch: &BatchHeader) -> bool {
+    let acts_in = match partition.replicas.get(&broker).map(|replica| &replica.role) {
+        Some(Role::Follower { leader_epoch, .. }) => Some(*leader_epoch),
+        _ => partition.removed.get(&broker).copied(),
+    };
+    let Some(acts_in) = acts_in else { return false };
+
+    let (end, epoch) = (batch.next_offset(), batch.partition_leader_epoch);
+    let is_committed = partition.committed.before(end).is_some_and(|known| known.epoch == epoch);
+    let was_committed = if is_committed {
+        partition.losses.pending_since().is_none_or(|since| since > acts_in)
+    } else {
+        partition.lost_in.get(&(end, epoch)).is_some_and(|lost_in| *lost_in > acts_in)
+    };
+
+    was_committed && !partition.may_elect(broker) && end > partition.local_start_max
+}
+
+/// The headers of the batches with a valid CRC, also of those after damaged bytes.
+fn intact_batches(mut bytes: &[u8]) -> impl Iterator<Item = BatchHeader> {
+    std::iter::from_fn(move || {
+        while !bytes.is_empty() {
+            let header = BatchHeader::parse(bytes).ok();
+            let batch = header.and_then(|header| bytes.get(..header.size_in_bytes()));
+            if let Some(batch) = batch.filter(|batch| validate(batch).is_ok()) {
+                bytes = &bytes[batch.len()..];
+                return header;
+            }
+            bytes = &bytes[1..];
+        }
+        None
+    })
+}
+
+#[cfg(test)]
+mod tests;

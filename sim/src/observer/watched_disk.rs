@@ -1,0 +1,225 @@
+//! The disk of a node's process, which reports each removal of records to the observer. Faults use
+//! the [`SimDisk`] directly, so what they destroy is not reported.
+//!
+//! The reports neither trigger nor consume an injected fault.
+
+use std::{
+    io,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use protocol::{BrokerId, Timestamp};
+use simdisk::SimDisk;
+use storage::disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
+
+use super::{
+    Observer,
+    disk::{is_segment, segments_below},
+    invariant::last_copy::{Place, Removal},
+};
+
+/// Only a fault leaves less free space than this.
+const AMPLE_BYTES: u64 = 1 << 30;
+
+/// The start of the name of a file that ends with the time at which its directory was set aside.
+const SET_ASIDE_AT: &str = "set-aside-at-";
+
+/// One process's handle to a watched disk.
+#[derive(Clone, Debug)]
+pub(crate) struct WatchedDisk {
+    disk: SimDisk,
+    broker: BrokerId,
+    observer: Observer,
+    /// Whether the process has found the disk full. An eviction may come much later.
+    was_full: Arc<AtomicBool>,
+}
+
+impl WatchedDisk {
+    pub(crate) fn new(disk: SimDisk, broker: BrokerId, observer: &Observer) -> Self {
+        Self { disk, broker, observer: observer.clone(), was_full: Arc::default() }
+    }
+
+    /// Makes a change that removes the segments at or below `path`, from the position `start` on.
+    fn remove(
+        &self,
+        path: &Path,
+        start: u64,
+        change: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        if !self.observer.watches_last_copies() {
+            return change();
+        }
+
+        let read = |path: PathBuf| {
+            let bytes = self.disk.look_at(&path)?.get(usize::try_from(start).ok()?..)?.to_vec();
+            Some(Removal { place: self.place_of(&path), name: path.display().to_string(), bytes })
+        };
+        let removals: Vec<_> =
+            segments_below(&self.disk, path).into_iter().filter_map(read).collect();
+
+        change()?;
+        for removal in &removals {
+            self.observer.records_removed(removal);
+        }
+        Ok(())
+    }
+
+    fn place_of(&self, segment: &Path) -> Place {
+        let directory = segment.parent().unwrap_or(segment);
+        let names: Option<Vec<String>> =
+            self.disk.look_at_names(directory, |names| names.map(str::to_owned).collect());
+        let names = names.unwrap_or_default();
+
+        let time = |name: &String| name.strip_prefix(SET_ASIDE_AT)?.parse().ok().map(Timestamp);
+        if let Some(since) = names.iter().find_map(time) {
+            let was_full = self.was_full.load(Ordering::SeqCst) || self.disk.has_failed();
+            return Place::SetAside { broker: self.broker, since, was_full };
+        }
+
+        let is_swap = names.iter().any(|name| name.ends_with(".log.swap"));
+        Place::Log { broker: self.broker, is_swap }
+    }
+}
+
+impl Disk for WatchedDisk {
+    fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>> {
+        let file = self.disk.open(path, mode)?;
+
+        // A temporary file may become a segment while it is open.
+        if mode == Mode::Read || !path.to_string_lossy().contains(".log") {
+            return Ok(file);
+        }
+        let (opened_as, id) = (path.to_owned(), self.disk.boot_scoped_id(path));
+        Ok(Arc::new(WatchedFile { file, disk: self.clone(), opened_as, id }))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        // A segment is gone once it is renamed to `.deleted`, or another file replaces it.
+        let removed = if is_segment(from) && !is_segment(to) { from } else { to };
+        self.remove(removed, 0, || self.disk.rename(from, to))
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.remove(path, 0, || self.disk.remove_file(path))
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.disk.create_dir_all(path)
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.remove(path, 0, || self.disk.remove_dir_all(path))
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<Entry>> {
+        self.disk.list(dir)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.disk.exists(path)
+    }
+
+    fn file_len(&self, path: &Path) -> io::Result<u64> {
+        self.disk.file_len(path)
+    }
+
+    fn boot_scoped_id(&self, path: &Path) -> Option<String> {
+        self.disk.boot_scoped_id(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.disk.sync_dir(dir)
+    }
+
+    fn can_sync_file_system(&self, dir: &Path) -> bool {
+        self.disk.can_sync_file_system(dir)
+    }
+
+    fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
+        self.disk.sync_file_system(dir)
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        self.disk.lock(path)
+    }
+
+    fn space(&self, dir: &Path) -> io::Result<Space> {
+        let space = self.disk.space(dir)?;
+        self.was_full
+            .fetch_or(space.free < AMPLE_BYTES || self.disk.has_failed(), Ordering::SeqCst);
+        Ok(space)
+    }
+}
+
+/// An open file that is a segment, or may become one.
+#[derive(Debug)]
+struct WatchedFile {
+    file: Arc<dyn File>,
+    disk: WatchedDisk,
+    opened_as: PathBuf,
+    /// Identifies the file after a rename.
+    id: Option<String>,
+}
+
+impl WatchedFile {
+    /// The present path; `None` if the file is unlinked.
+    fn path(&self) -> Option<PathBuf> {
+        let disk = &self.disk.disk;
+        let is_own = |path: &PathBuf| disk.boot_scoped_id(path) == self.id;
+        if is_own(&self.opened_as) {
+            return Some(self.opened_as.clone());
+        }
+        segments_below(disk, Path::new("/")).into_iter().find(is_own)
+    }
+}
+
+impl File for WatchedFile {
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.read_at(buffer, position)
+    }
+
+    fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.try_read_at(buffer, position)
+    }
+
+    fn is_cached(&self, range: &Range<u64>) -> Option<bool> {
+        self.file.is_cached(range)
+    }
+
+    fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.file.write_all_at(bytes, position)
+    }
+
+    fn truncate(&self, len: u64) -> io::Result<()> {
+        let shrinks = self.file.len().is_ok_and(|before| before > len);
+        match shrinks.then(|| self.path()).flatten() {
+            Some(path) => self.disk.remove(&path, len, || self.file.truncate(len)),
+            None => self.file.truncate(len),
+        }
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn evict(&self) -> io::Result<()> {
+        self.file.evict()
+    }
+
+    fn pin(&self) -> io::Result<Box<dyn Pin>> {
+        self.file.pin()
+    }
+
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        Arc::clone(&self.file).hold_open()
+    }
+}
