@@ -6,6 +6,7 @@
 //! does not count as a copy until the cluster is fully replicated again.
 //!
 //! Kills are unlimited, and so are power losses if every write is synced before it is acknowledged.
+//! Some seeds of the swarm ignore the budget for the brokers' logs.
 
 use protocol::BrokerId;
 
@@ -34,7 +35,7 @@ pub(super) fn allows(
     let costs =
         fault.impact() == Impact::SyncedLoss || fault.impact() == Impact::UnsyncedLoss && !is_free;
     // A swarm gives a single node only the faults that its checks allow for.
-    if !costs || target.is_alone() {
+    if !costs || target.is_alone() || world.observer.ignores_fault_budget() {
         return true;
     }
     // No other fault can target the machine that the caller has reserved.

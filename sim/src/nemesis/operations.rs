@@ -8,6 +8,7 @@ mod addresses;
 mod decommission;
 mod elections;
 mod replicas;
+mod slips;
 mod voters;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -60,6 +61,10 @@ pub(crate) enum Operation {
     SlowDown,
     /// Sets or deletes a dynamic key of a broker, of all brokers or of a topic.
     Reconfigure,
+    /// Unregisters the broker with the only replica of a partition during its move.
+    UnregisterMovingBroker,
+    /// Removes the replica that has the records which an unclean election has lost.
+    RemoveLostReplica,
 }
 
 impl Operation {
@@ -76,6 +81,8 @@ impl Operation {
             Self::Elect,
             Self::SlowDown,
             Self::Reconfigure,
+            Self::UnregisterMovingBroker,
+            Self::RemoveLostReplica,
         ])
     }
 
@@ -88,7 +95,9 @@ impl Operation {
         let pause_max = match self {
             Self::Reassign | Self::MoveLogDir => Duration::from_secs(8),
             Self::Throttle | Self::ChangeVoters | Self::Misdirect => Duration::from_secs(15),
-            Self::Decommission => Duration::from_secs(40),
+            Self::Decommission | Self::UnregisterMovingBroker | Self::RemoveLostReplica => {
+                Duration::from_secs(40)
+            }
             Self::Elect | Self::Reconfigure => Duration::from_secs(2),
             Self::SlowDown => Duration::from_secs(5),
         };
@@ -117,9 +126,18 @@ impl Operation {
             Self::Reconfigure => operator.reconfigure().await,
             Self::Elect => elections::elect(operator).await,
             Self::SlowDown => elections::slow_down(operator.world),
+            Self::UnregisterMovingBroker => slips::unregister_moving_broker(operator).await,
+            Self::RemoveLostReplica => slips::remove_lost_replica(operator).await,
         }
         Ok(())
     }
+}
+
+/// Holds unclean elections in the partitions of a healed cluster that stay offline.
+pub(crate) async fn give_up_lost_replicas(world: &World, flush: Flush) -> Result<()> {
+    let operator = Operator { world, admin: Admin::new(world.client().await?), flush };
+    slips::give_up_lost_replicas(&operator).await;
+    Ok(())
 }
 
 /// Whether an operation has this name in a schedule.

@@ -27,7 +27,7 @@ use crate::{
     convergence,
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
-    nemesis::{self, Fault, Impact, schedule::FaultPlan},
+    nemesis::{self, Fault, Impact, operations::give_up_lost_replicas, schedule::FaultPlan},
     property::ACKED_RECORDS_PRESENT,
     workload::churn,
     workload::{Flush, consume::read_log, create, small_topic},
@@ -222,7 +222,8 @@ pub(super) async fn lost_broker_returns_and_sets_its_records_aside(world: World)
 }
 
 /// Loses the quorum and recovers it, with faults during the rewrite and while the brokers report their logs.
-/// A stale survivor misses a period of faults, and with it any change that an admin makes.
+/// A stale survivor misses a period of faults, and with it any change that an admin makes. Without the fault
+/// budget, the operator also gives up a broker that has the only copy of its last records, and it returns later.
 pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: bool) -> Result<()> {
     // With corrupt or unreadable logs the operator has to decide which brokers to give up on.
     let mut faults = faults.clone();
@@ -230,9 +231,16 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
         *it == Fault::Wipe || it.impact() < Impact::SyncedLoss && *it != Fault::FullDisk
     });
     convergence::wait_for_replication(world.clone()).await?;
-    lose_quorum_and_recover(world, is_stale.then_some(&faults)).await?;
+    let given_up = world.observer.ignores_fault_budget().then(|| world.any_broker());
+    let reservation = given_up.as_ref().and_then(Machine::try_reserve);
+    let missed = (is_stale && given_up.is_none()).then_some(&faults);
+    lose_quorum_and_recover(world, missed, given_up.as_ref()).await?;
     faults.run(world, FAULT_TIME).await?;
+    drop(reservation);
     nemesis::heal(world).await?;
+    if given_up.is_some() {
+        Box::pin(give_up_lost_replicas(world, faults.flush)).await?;
+    }
     // The brokers may have missed a topic's deletion. Its kept logs then block its name.
     for kept in wait_for_reports(world)
         .await?
@@ -248,7 +256,15 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
 }
 
 /// Leaves the survivor running, and the other controllers ready to join it.
-async fn lose_quorum_and_recover(world: &World, missed: Option<&FaultPlan>) -> Result<()> {
+async fn lose_quorum_and_recover(
+    world: &World,
+    missed: Option<&FaultPlan>,
+    given_up: Option<&Machine>,
+) -> Result<()> {
+    if let Some(broker) = given_up {
+        leave_only_copies_on(world, broker).await;
+    }
+
     let (survivor, lost) = survivor_and_others(world);
     world
         .wait_for("the survivor", || world.cast.applied_by(survivor.id()) == world.cast.applied())
@@ -265,7 +281,8 @@ async fn lose_quorum_and_recover(world: &World, missed: Option<&FaultPlan>) -> R
     drop(reservation);
 
     let mut options = RecoverOptions::default();
-    options.use_own_store = task_rng().gen_bool(0.7);
+    options.use_own_store = task_rng().gen_bool(0.7) || given_up.is_some();
+    options.lost_brokers.extend(given_up.map(Machine::id));
     if task_rng().gen_bool(0.3) {
         // The rewrite loses power, unless the command ends first. It is run again in either case.
         survivor.disk().crash_after(task_rng().gen_range(0..4));
@@ -280,6 +297,17 @@ async fn lose_quorum_and_recover(world: &World, missed: Option<&FaultPlan>) -> R
         old.start();
     }
     Ok(())
+}
+
+/// Lets a broker acknowledge records alone for a while, and leaves all brokers stopped.
+async fn leave_only_copies_on(world: &World, broker: &Machine) {
+    world.brokers().filter(|other| other.id() != broker.id()).for_each(Machine::kill);
+    sleep_up_to(3_000).await;
+    broker.kill();
+
+    for (at, _) in world.cast.partitions() {
+        world.observer.unclean_election_requested(&at.topic);
+    }
 }
 
 /// A random one of the controllers that every node's configuration names, and the others.

@@ -53,6 +53,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("Compaction", |part| Box::pin(records::overwrite_keys(part))),
     ("Retention", |part| Box::pin(records::delete_records(part))),
     ("UncleanTopic", |part| Box::pin(records::write_unsafely(part))),
+    ("NoBudget", |part| Box::pin(records::write_to_few_replicas(part))),
     ("TopicChurn", |part| Box::pin(records::recreate_topic(part))),
     ("TopicAdmin", |part| Box::pin(records::change_topics(part))),
     ("Transactions Pipeline", |part| Box::pin(transactions::run(part))),

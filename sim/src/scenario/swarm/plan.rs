@@ -26,6 +26,8 @@ macro_rules! features {
 
 features! {
     SingleNode = 8,
+    /// Faults may destroy any number of copies. Only the observer checks the records.
+    NoBudget = 10,
     SeveralDisks = 20,
     Security = 15,
     Tiering = 25,
@@ -83,6 +85,10 @@ const IMPLIED: &[(&str, &str)] = &[
     ("Restore", "Tiering"),
     ("MoveLogDir", "SeveralDisks"),
     ("SecondQuorum", "Misdirect"),
+    ("UnregisterMovingBroker RemoveLostReplica", "NoBudget"),
+    ("NoBudget", "UnregisterMovingBroker"),
+    ("NoBudget", "RemoveLostReplica"),
+    ("NoBudget", "ClockJump"),
 ];
 
 /// The pairs for which the product promises nothing: any choice on the left with any on the right.
@@ -99,6 +105,12 @@ const CONFLICTS: &[(&str, &str)] = &[
     ("ExpiringIds", "Transactions"),
     // A node with an empty disk or store cannot tell two quorums of one cluster id apart.
     ("SecondQuorum", "Wipe BitRot FileDamage IoError StoreError Decommission Divergence Recovery"),
+    // These expect records to survive, or partitions to stay online.
+    ("NoBudget", NEED_DURABILITY),
+    ("NoBudget", "Records ChangingQueues TopicChurn HealthProbe Monitoring"),
+    ("NoBudget", "SingleNode SecondQuorum Divergence"),
+    // Damage needs an intact copy for its repair.
+    ("NoBudget", "BitRot FileDamage IoError FileSlip DecayEverywhere ForgottenDisk"),
 ];
 
 /// The workloads whose checks allow for no lost record.
@@ -149,7 +161,8 @@ impl Plan {
             }
         }
         let lacks_records = plan.has(Feature::ShareGroup) && !plan.has(Feature::Transactions);
-        let is_idle = !plan.has_any(NEED_DURABILITY) && !plan.has_any("Retention Divergence");
+        let is_idle =
+            !plan.has_any(NEED_DURABILITY) && !plan.has_any("Retention Divergence NoBudget");
         if lacks_records || is_idle { plan.with("Records") } else { plan }
     }
 
@@ -230,8 +243,10 @@ impl Plan {
         }
         let is_suitable = |spec: &ClusterSpec| {
             let controllers = || spec.nodes.iter().filter(|node| node.is_controller);
+            let stops_most_brokers = self.has(Feature::Divergence)
+                || self.has(Feature::Recovery) && self.has(Feature::NoBudget);
             (!self.has(Feature::Recovery) || controllers().count() > 1)
-                && (!self.has(Feature::Divergence) || controllers().all(|node| !node.is_broker))
+                && (!stops_most_brokers || controllers().all(|node| !node.is_broker))
         };
         let spec = std::iter::repeat_with(ClusterSpec::random).find(is_suitable);
         let mut spec = with_any_bootstrap(spec.expect("the iterator is endless"));

@@ -80,6 +80,10 @@ presets! {
         slip_swarm: [30] [CLUSTER, "Journal? Retention? Transactions?", SLIPS] }
     ADDRESS_SWARMS { address_swarm: [30] [CLUSTER, "Misdirect SecondQuorum?", FAULTS] }
     RECOVERY_SWARMS { recovery_swarm: [12] ["Records Recovery Journal?", FAULTS] }
+    LAST_COPY_SWARMS {
+        last_copy_swarm: [30] ["NoBudget Reassign? Tiering? Retention? SeveralDisks?", FAULTS]
+        last_copy_recovery_swarm: [10] ["NoBudget Recovery Kill? PowerLoss? ShortFaults"]
+    }
     DIVERGENCE_SWARMS { divergence_swarm: [0] ["Divergence"] }
     JOURNAL_SWARMS {
         journal_swarm: [30] [CLUSTER, "Journal PowerLossWithinChange WidePowerLoss", FAULTS]

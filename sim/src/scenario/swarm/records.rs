@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use client::{
     Acks, Admin, ConfigResource, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset,
     OffsetSpec, admin::ConfigChange,
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::{Feature, Part, Stage};
 use crate::{
-    entity::{Rng, task_rng},
+    entity::{self, Rng, task_rng},
     history::DurabilityGuarantee,
     invariant::{self, AckGuarantee},
     nemesis::operations::Operation,
@@ -29,11 +29,13 @@ use crate::{
         StopSignal,
         churn::TopicChurn,
         consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
+        create,
         latest::{self, CompactedTopicWriter},
         produce::{Addressing, ProducerWorkload, Writer},
         producer_ids::ProducerIdWorkload,
         shared_topics::ConcurrentAdmins,
-        tiered_topics::TieredTopics,
+        small_topic,
+        tiered_topics::{TieredTopics, tiered_if_possible, write},
         topics::{TopicAdminWorkload, describe_all},
         transactions::readers::read_from,
         unclean_topic::{self, UncleanTopicWriter},
@@ -204,6 +206,32 @@ pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
         Ok(())
     };
     eventually(READS_MATCH_LOG, Duration::from_secs(30), has_final_records).await
+}
+
+/// Writes with acks=all to topics in which one broker often has the only copy. Any record may be lost
+/// to a fault, and the observer checks that no node deletes one.
+pub(super) async fn write_to_few_replicas(part: &Part<'_>) -> Result<()> {
+    let mut writers = Vec::new();
+    for (name, replicas) in [("one-replica", 1), ("two-replicas", 2), ("three-replicas", 3)] {
+        let topic = small_topic(name, 3, part.faults.flush)
+            .replication_factor(replicas)
+            .config("min.insync.replicas", "1")
+            .config("unclean.leader.election.enable", task_rng().gen_bool(0.2).to_string())
+            // Most jumps of a clock exceed this.
+            .config("retention.ms", "120000")
+            // With `retention.bytes` set, the checks allow replicas to start at different offsets.
+            .config("retention.bytes", "1000000000");
+        let partitions = create(&part.cluster, tiered_if_possible(&part.world, topic)).await?;
+
+        let writer = write(part.cluster.clone(), move || partitions.clone(), part.stop.clone());
+        writers.push(entity::spawn_as(&format!("writer of {name}"), writer));
+    }
+
+    part.wait_for(Stage::Healed).await;
+    for writer in writers {
+        writer.await.context("a writer was cancelled")?;
+    }
+    Ok(())
 }
 
 pub(super) async fn recreate_topic(part: &Part<'_>) -> Result<()> {

@@ -15,7 +15,7 @@ use crate::{
     entity::{Entity, Rng, Stream, task_rng},
     nemesis::{
         Fault,
-        operations::{Operation, Operations},
+        operations::{Operation, Operations, give_up_lost_replicas},
         schedule::FaultPlan,
     },
     scenario::{
@@ -79,6 +79,9 @@ impl Site {
             .config("message.timestamp.type", time_type);
 
         world.observer.watch_last_copies();
+        if plan.has(Feature::NoBudget) {
+            world.observer.ignore_fault_budget();
+        }
         world.start().await?;
         // With an empty store, a spare controller would join any quorum of this cluster id.
         let have_joined = || world.controllers().all(|it| world.cast.applied_by(it.id()) > 0);
@@ -118,7 +121,11 @@ impl Site {
         }
         choices::allow_rare_paths(!faults.faults.is_empty());
         let operations = Operations(Operation::all().filter(|it| plan.has(it)).collect());
-        Box::pin(operations.run_with_faults(world, faults, duration)).await
+        Box::pin(operations.run_with_faults(world, faults, duration)).await?;
+        if plan.has(Feature::NoBudget) {
+            Box::pin(give_up_lost_replicas(world, faults.flush)).await?;
+        }
+        Ok(())
     }
 
     /// The first period, and the disasters that the workloads must outlast.
