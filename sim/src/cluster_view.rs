@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, MutexGuard},
 };
 
-use broker::observer::{Event, Observer, ReplicaId};
+use broker::observer::{Event, Observer, ReplicaId, TrashEvent};
 use controller::{HardState, Milestone};
 use metadata::{ClusterImage, MetadataRecord};
 use protocol::{
@@ -401,6 +401,10 @@ impl Observer for ViewRecorder {
     fn journaled(&self, replica: ReplicaId, synced_end: Offset) {
         self.view.state().progress.record(replica, &Event::Synced { synced_end });
         self.observer.journaled(replica, synced_end);
+    }
+
+    fn saw_trash(&self, replica: ReplicaId, event: &TrashEvent<'_>) {
+        self.observer.saw_trash(replica, event);
     }
 
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {

@@ -21,6 +21,7 @@ use protocol::{
 use storage::{
     disk::{Disk, Mode},
     formats,
+    trash::TrashClass,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -28,7 +29,7 @@ pub(crate) use self::tiered_storage::wait_for_tiering;
 use crate::{
     cluster_view::ClusterView,
     machine::Machine,
-    observer::transactions::Transactions,
+    observer::{transactions::Transactions, trash::EntryName},
     property::{
         CONTROLLER_ELECTED, DELETION_COMPLETES, LEADERS_ELECTED, LSO_ADVANCES,
         NO_CORRUPTION_REPLICATED, PUBLISHED_PREFIX, REPLICAS_CONVERGE, Violation,
@@ -181,10 +182,9 @@ pub(crate) fn check_all_committed(view: &ClusterView) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that the logs of deleted topics and moved replicas are gone, also on brokers that were
-/// offline at the time, and that every move between log directories has ended.
-///
-/// As in Kafka, the log of a topic that was deleted while its broker was down is kept as stray.
+/// Checks that the logs of deleted topics and moved replicas are out of service, also on brokers that
+/// were offline at the time, and that every move between log directories has ended. No log of an
+/// existing topic may wait in the trash for an operator.
 fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
     let (image, partitions) = (world.cast.image(), world.cast.partitions());
     for machine in world.brokers() {
@@ -194,14 +194,20 @@ fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
             let name = log.file_name().unwrap_or_default().to_string_lossy();
             match name.rsplit_once('-').map_or("", |(_, suffix)| suffix) {
                 "delete" | "future" | "source" => true,
-                // So is the older copy on a disk that was left out.
-                "stray" if machine.has_left_out_a_log_dir() => false,
-                "stray" => topic_id(machine, log)
-                    .is_some_and(|id| image.topics().iter().any(|topic| topic.id == id)),
                 index => index.parse::<u32>().is_ok() && !assigned.contains(&*name),
             }
         };
-        if let Some(log) = machine.logs().into_iter().find(is_left_over) {
+        // The older copy on a disk that was left out does wait there.
+        let is_stray = |entry: &PathBuf| {
+            let awaits_command = EntryName::of(entry).is_some_and(|name| {
+                name.class() == TrashClass::UntilCommand && name.reason != "kept_by_recovery"
+            });
+            awaits_command
+                && !machine.has_left_out_a_log_dir()
+                && topic_id(machine, entry).is_some_and(|id| image.topics().by_id(id).is_some())
+        };
+        let left_over = machine.logs().into_iter().find(is_left_over);
+        if let Some(log) = left_over.or_else(|| machine.trash().into_iter().find(is_stray)) {
             let (id, log) = (machine.id(), log.display());
             let details = format!("node {id} still has log {log}, which is not assigned to it");
             return Err(Violation { property: DELETION_COMPLETES, partition: None, details });

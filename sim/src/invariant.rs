@@ -14,6 +14,7 @@ pub mod records;
 pub mod shared_topics;
 pub mod topics;
 pub(crate) mod transactions;
+pub(crate) mod undeletes;
 
 #[allow(deprecated)]
 pub use crate::deprecated::invariant::*;

@@ -28,7 +28,10 @@ use madsim::{
 };
 use protocol::{BrokerId, Timestamp, TopicPartition, sometimes, sync::Mutex};
 use simdisk::{Call, Crash, SimDisk};
-use storage::disk::{CachedDisk, Disk};
+use storage::{
+    disk::{CachedDisk, Disk},
+    trash,
+};
 use store::RocksStores;
 use tokio::{
     select,
@@ -46,7 +49,7 @@ use crate::{
     latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
     object_store::SimBucket,
-    observer::{DiskFiles, ExitKind, Observer, WatchedDisk},
+    observer::{DiskFiles, ExitKind, Observer, WatchedDisk, trash::EntryName},
     store::SimStores,
     trace::{Trace, now},
 };
@@ -640,16 +643,28 @@ impl Machine {
         self.shared.disk.reopen()
     }
 
-    /// The partition directories in all log directories, including those being deleted.
+    /// The partition directories in all log directories, including those being deleted, but not those in
+    /// the trash.
     #[must_use]
     pub fn logs(&self) -> Vec<PathBuf> {
-        let files = self.files();
-        let logs = |log_dir: &PathBuf| {
-            let entries = files.list(log_dir).unwrap_or_default().into_iter();
-            let directories = entries.filter(|entry| entry.is_dir);
-            directories.map(|entry| log_dir.join(entry.name)).collect::<Vec<_>>()
-        };
-        self.shared.config.log_dirs.iter().flat_map(logs).collect()
+        let log_dirs = self.shared.config.log_dirs.iter();
+        let all = log_dirs.flat_map(|log_dir| self.directories_in(log_dir));
+        all.filter(|path| !path.ends_with(trash::DIRECTORY) && EntryName::of(path).is_none())
+            .collect()
+    }
+
+    /// The directories of the trash's entries. On a full disk, an entry stays beside the logs.
+    pub(crate) fn trash(&self) -> Vec<PathBuf> {
+        let log_dirs = self.shared.config.log_dirs.iter();
+        let parents =
+            log_dirs.flat_map(|log_dir| [log_dir.clone(), log_dir.join(trash::DIRECTORY)]);
+        let all = parents.flat_map(|parent| self.directories_in(&parent));
+        all.filter(|path| EntryName::of(path).is_some()).collect()
+    }
+
+    fn directories_in(&self, parent: &Path) -> Vec<PathBuf> {
+        let entries = self.files().list(parent).unwrap_or_default().into_iter();
+        entries.filter(|entry| entry.is_dir).map(|entry| parent.join(entry.name)).collect()
     }
 
     /// The directory of a partition's log.

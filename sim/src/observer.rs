@@ -15,6 +15,7 @@
 //! | `transactions` | the committed state of every transaction, and its checks |
 //! | `bucket`, `answers` | the objects of tiered storage; the checks of a tiered partition's answers |
 //! | `mirrors` | mirror topics, and the link to the model of their source |
+//! | `trash` | the entries of the trash, and deleted topics that may come back |
 //! | `disk` | reading a replica's files |
 //! | `watched_disk` | reporting the records that a process removes from its disk |
 //! | `coverage` | counters of rare situations that a run has reached |
@@ -35,6 +36,7 @@ pub(crate) mod quorum;
 pub(crate) mod replica;
 mod tiered_storage;
 pub(crate) mod transactions;
+pub(crate) mod trash;
 mod watched_disk;
 
 use std::{
@@ -44,7 +46,7 @@ use std::{
     time::Duration,
 };
 
-use broker::observer::{Event, ReplicaId};
+use broker::observer::{Event, ReplicaId, TrashEvent};
 use controller::{HardState, Milestone, rebuild::RebuiltQuorum};
 use metadata::{ClusterImage, MetadataRecord, config::Overrides};
 use protocol::{
@@ -380,12 +382,17 @@ impl ProcessObserver {
     fn read_log(&self, replica: ReplicaId) -> Option<DiskLog> {
         let files = self.files.partition(&self.directory(replica)?, replica.topic)?;
         disk::segments(&files).for_each(|segment| self.decode_contents(replica, segment));
-        Some(DiskLog::read(&files))
+        let found = DiskLog::read(&files);
+
+        // A broker may not know yet that an undelete has given the topic another name.
+        let was_deleted = self.transactional_name(replica).is_none();
+        let is_another = found.topic.is_some_and(|topic| topic != replica.topic);
+        (!(was_deleted && is_another)).then_some(found)
     }
 
     /// Reads an appended batch from the disk, if the model needs more than its header.
     fn read_appended(&self, replica: ReplicaId, header: &BatchHeader) -> Option<()> {
-        let name = self.name(replica)?;
+        let name = self.transactional_name(replica)?;
         if self.observer.model().transactions.contents.lacks(&name, header) {
             let segment =
                 self.files.segment(&name.to_string(), replica.topic, header.base_offset)?;
@@ -395,7 +402,7 @@ impl ProcessObserver {
     }
 
     fn decode_contents(&self, replica: ReplicaId, segment: &[u8]) {
-        if let Some(name) = self.name(replica) {
+        if let Some(name) = self.transactional_name(replica) {
             self.observer.model().transactions.contents.decode(&name, segment, now());
         }
     }
@@ -461,6 +468,11 @@ impl ProcessObserver {
         let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
         self.observer.model().name(partition_id)
     }
+
+    fn transactional_name(&self, replica: ReplicaId) -> Option<TopicPartition> {
+        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
+        self.observer.model().transactional_name(partition_id)
+    }
 }
 
 impl broker::observer::Observer for ProcessObserver {
@@ -475,6 +487,18 @@ impl broker::observer::Observer for ProcessObserver {
     fn journaled(&self, replica: ReplicaId, synced_end: Offset) {
         let read = || self.read_journaled_log(replica, synced_end);
         self.check_event(replica, &Event::Synced { synced_end }, read);
+    }
+
+    fn saw_trash(&self, replica: ReplicaId, event: &TrashEvent<'_>) {
+        let seconds = now().as_secs_f64();
+        tracing::debug!(target: "sim::replicas", "{seconds:.6} node {}: {event:?}", self.broker);
+
+        if let TrashEvent::Erasing { path, cause } = *event {
+            self.check(|model| {
+                model.erasing(replica, path, cause);
+                Ok(())
+            });
+        }
     }
 
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {

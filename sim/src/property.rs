@@ -74,7 +74,7 @@ properties! {
     EPOCHS_INCREASE: "epochs-increase" = "M4",
     /// A broker's image is the result of a prefix of the metadata log.
     PUBLISHED_PREFIX: "published-prefix" = "M5",
-    /// No topic id is used twice.
+    /// No topic id is used for two topics.
     UNIQUE_TOPIC_IDS: "unique-topic-ids" = "M6",
     /// A node that has applied a revocation, or has started since, enforces it. Before it has the
     /// current ACLs, it gives only super users a result.
@@ -164,7 +164,7 @@ properties! {
     /// do not return.
     SAFE_RETENTION: "safe-retention" = "K1",
     /// No node deletes the last copy of an acknowledged record, except by due retention, compaction, a
-    /// user's deletion, or the expiry or eviction of what it has set aside.
+    /// user's deletion, or the expiry or eviction of an entry of the trash.
     LAST_COPY_KEPT: "last-copy-kept" = "last-copy-kept",
     /// Compaction keeps the latest committed value of every key.
     COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",
@@ -213,7 +213,7 @@ properties! {
     REPLICAS_CONVERGE: "replicas-converge" = "V3",
     /// A producer that retries for long enough succeeds.
     RETRIES_SUCCEED: "retries-succeed" = "V5",
-    /// The logs of deleted topics are removed from all brokers.
+    /// The logs of deleted topics are removed from all brokers, and leave the trash when they are due.
     DELETION_COMPLETES: "deletion-completes" = "V6",
     /// An unresponsive broker, or one with a slow disk, loses its leaderships within the documented time.
     TIMELY_FAILOVER: "timely-failover" = "timely-failover",
@@ -242,6 +242,9 @@ properties! {
     UNIQUE_PRODUCER_IDS: "unique-producer-ids" = "producer ids",
     /// A recreated topic holds no record of the deleted one.
     RECREATED_TOPIC_IS_CLEAN: "recreated-topic-is-clean" = "recreated topic",
+    /// An undeleted topic has its acknowledged records at their offsets, the true outcomes of its
+    /// transactions, and the positions of its groups.
+    UNDELETE_RESTORES: "undelete-restores" = "undelete-restores",
     /// The balancer moves nothing in an even cluster, during a restart, or during a large outage.
     BALANCER_RESTRAINT: "balancer-restraint" = "balancer-restraint",
     /// A response, and the state after it, are those that the protocol prescribes.

@@ -59,6 +59,7 @@ mod throttles;
 mod tiered_storage;
 mod transaction_failover;
 mod transaction_fixture;
+mod trash;
 mod unclean;
 mod upgrade;
 mod voter_changes;
@@ -146,6 +147,15 @@ scenarios! {
         awaited_brokers::unclean_election_gives_up_an_unregistered_broker,
         awaited_brokers::election_waits_for_brokers_that_recover_their_logs,
         awaited_brokers::time_limit_starts_when_a_hung_broker_is_stopped,
+    }
+    TRASH on (transaction_fixture::three_brokers_with_transactions) {
+        trash::undelete_waits_for_the_best_copy,
+        trash::undelete_applies_the_outcomes_of_transactions,
+        trash::undelete_returns_the_positions_of_groups,
+        trash::trash_keeps_lost_and_deleted_records_until_they_expire,
+    }
+    TIERED_TRASH on (tiered_storage::three_brokers_with_bucket) {
+        trash::deleted_topic_keeps_its_objects_until_its_purge,
     }
     STRANGERS on (strangers::three_controllers) {
         strangers::stranger_at_a_controllers_address_stops_no_node,
@@ -480,6 +490,7 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
     ("mirroring", &[MIRROR_SWARMS, MIRRORS]),
     ("journal", &[JOURNAL, JOURNAL_SWARMS, JOURNAL_DIVERGENCE_SWARMS]),
     ("operations", &[CLUSTER_OPERATIONS, GROUP_OPERATIONS, TRANSACTION_OPERATIONS, RECOVERY_SWARMS]),
+    ("trash", &[UNDELETE_SWARMS, LAST_COPY_SWARMS, UNDELETE_SWARMS, TRASH, TIERED_TRASH]),
     ("security", &[CLUSTER_SECURITY, GROUP_SECURITY, TRANSACTION_SECURITY]),
     ("elections", &[
         CLUSTER_ELECTIONS, GROUP_ELECTIONS, TRANSACTION_ELECTIONS, SHARE_ELECTIONS, TIERED_ELECTIONS,
@@ -497,7 +508,7 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
 
 /// Returns the named scenario, or the swarm. With the name of a campaign the seed picks one of its scenarios:
 /// `transactions`, `shares`, `tiering`, `mirroring`, `journal`, `operations`, `security`, `elections`,
-/// `conformance`, or `directed` for all but the swarms and the large clusters.
+/// `trash`, `conformance`, or `directed` for all but the swarms and the large clusters.
 ///
 /// # Errors
 /// No scenario has that name.

@@ -21,7 +21,9 @@ pub(crate) mod streams;
 pub(crate) mod tiered_topics;
 pub mod topics;
 pub(crate) mod transactions;
+pub(crate) mod trash;
 pub mod unclean_topic;
+pub(crate) mod undeletes;
 
 use std::{
     sync::{

@@ -19,8 +19,9 @@ const FRAME_BYTES_MAX: usize = 64 << 10;
 /// The APIs that are never duplicated, because the server cannot distinguish a late duplicate from
 /// a new request: OffsetCommit, CreateTopics, DeleteTopics, AlterConfigs, CreatePartitions,
 /// IncrementalAlterConfigs, UpdateFeatures, Envelope, ShareFetch, ShareAcknowledge,
-/// StreamsGroupHeartbeat, AlterShareGroupOffsets, DeleteShareGroupOffsets and ManageMirror.
-const NON_IDEMPOTENT_APIS: &[i16] = &[8, 19, 20, 33, 37, 44, 57, 58, 78, 79, 88, 91, 92, 10060];
+/// StreamsGroupHeartbeat, AlterShareGroupOffsets, DeleteShareGroupOffsets, ManageMirror and ManageTrash.
+const NON_IDEMPOTENT_APIS: &[i16] =
+    &[8, 19, 20, 33, 37, 44, 57, 58, 78, 79, 88, 91, 92, 10060, 10100];
 
 /// A captured request.
 #[derive(Clone, Debug, PartialEq, Eq)]

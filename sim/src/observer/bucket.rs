@@ -2,7 +2,7 @@
 //!
 //! A manifest is checked when it becomes the highest, because a restore or a new leader may load it from then
 //! on. Only the segments that its predecessor lacks are read. The others still exist, since every deletion is
-//! checked too.
+//! checked too, also while the topic is in the trash.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +15,7 @@ use protocol::{
 use tiering::{Entry, Kind, Manifest, ObjectKey, Page, SegmentIndex, log_prefix, unseal};
 
 use super::{
-    invariant::{
-        last_copy::{Place, Removal},
-        remote_log,
-    },
+    invariant::remote_log,
     log::{BatchInfo, Log},
     model::{CheckResult, Model},
     partition::PartitionId,
@@ -133,7 +130,8 @@ impl Model {
         &self,
         id: PartitionId,
     ) -> Option<(&RemoteLogRecord, Option<&RemoteLog>)> {
-        let record = self.quorum.image.remote_logs().active(id.topic)?;
+        let logs = self.quorum.image.remote_logs();
+        let record = logs.active(id.topic).or_else(|| logs.trashed(id.topic))?;
         Some((record, self.bucket.logs.get(&(self.prefix_of(record), id.partition))))
     }
 
@@ -141,18 +139,24 @@ impl Model {
         log_prefix(self.cluster_id(), record.topic_id, record.generation)
     }
 
+    /// The remote logs whose objects must stay: those of existing topics, and of those in the trash.
+    fn kept_logs(&self) -> impl Iterator<Item = &RemoteLogRecord> {
+        let logs = self.quorum.image.remote_logs();
+        logs.all_active().chain(logs.all_trashed()).map(|record| &**record)
+    }
+
     /// The partition of an object, unless its remote log is deleted.
     fn partition_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
-        let mut active = self.quorum.image.remote_logs().all_active();
-        let record = active.find(|record| self.prefix_of(record) == key.directory.prefix)?;
+        let record =
+            self.kept_logs().find(|record| self.prefix_of(record) == key.directory.prefix)?;
         Some(PartitionId { topic: record.topic_id, partition: key.directory.partition })
     }
 
     /// The partition whose highest manifest names an object.
     fn user_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
-        let active = self.quorum.image.remote_logs().all_active();
-        let mut ids =
-            active.map(|it| PartitionId { topic: it.topic_id, partition: key.directory.partition });
+        let mut ids = self
+            .kept_logs()
+            .map(|it| PartitionId { topic: it.topic_id, partition: key.directory.partition });
         ids.find(|id| {
             self.remote_log(*id).and_then(|(_, log)| log).is_some_and(|log| log.names(key))
         })
@@ -161,7 +165,8 @@ impl Model {
     pub(crate) fn object_sent(&mut self, key: &str) {
         let Some(parsed) = ObjectKey::parse(key) else { return };
         let partition = self.partition_of(&parsed).and_then(|id| self.partitions.get(&id));
-        if partition.is_none_or(|partition| partition.leader_epoch() > parsed.id.leader_epoch) {
+        let existing = partition.filter(|partition| partition.decided.is_some());
+        if existing.is_none_or(|partition| partition.leader_epoch() > parsed.id.leader_epoch) {
             self.bucket.sent_by_deposed.insert(key.to_owned());
         }
     }
@@ -224,19 +229,14 @@ impl Model {
     }
 
     /// Checks and records a deletion.
-    pub(crate) fn object_deleted(&mut self, key: &str, now: Timestamp) -> CheckResult {
-        let bytes = self.bucket.objects.remove(key);
-        let Some(parsed) = ObjectKey::parse(key) else { return Ok(()) };
-        if let Some(id) = self.user_of(&parsed) {
-            return Err(self.violation(incomplete(key, "it is deleted while in use"), Some(id)));
+    pub(crate) fn object_deleted(&mut self, key: &str) -> CheckResult {
+        self.bucket.objects.remove(key);
+        match ObjectKey::parse(key).and_then(|key| self.user_of(&key)) {
+            Some(id) => {
+                Err(self.violation(incomplete(key, "it is deleted while in use"), Some(id)))
+            }
+            None => Ok(()),
         }
-
-        // The last manifest of a remote log that is no longer active may name the object.
-        let name = (parsed.directory.prefix.to_owned(), parsed.directory.partition);
-        let is_named = self.bucket.logs.get(&name).is_some_and(|log| log.names(&parsed));
-        let Some(bytes) = bytes.filter(|_| is_named) else { return Ok(()) };
-        let removal = Removal { place: Place::Bucket, name: key.to_owned(), bytes: bytes.to_vec() };
-        self.records_removed(&removal, now)
     }
 
     /// Checks that the bucket has the records that replicas lack.
@@ -267,9 +267,11 @@ impl Model {
             return;
         }
         // The model has not seen the transactions of adopted batches.
-        match self.name(id).filter(|_| !batches.iter().any(BatchInfo::is_transactional)) {
-            Some(name) => self.transactions.committed_records_lost_in(&name),
-            None => self.transactions.committed_records_lost(),
+        let Some(name) = self.transactional_name(id) else { return };
+        if batches.iter().any(BatchInfo::is_transactional) {
+            self.transactions.committed_records_lost();
+        } else {
+            self.transactions.committed_records_lost_in(&name);
         }
     }
 
@@ -279,8 +281,14 @@ impl Model {
         let Bucket { objects, foreign, sent_by_deposed, .. } = &self.bucket;
         let is_excused =
             |key| foreign.contains(key) || !outlasts_faults && sent_by_deposed.contains(key);
-        let is_unused =
-            |key: &str| ObjectKey::parse(key).is_some_and(|key| self.user_of(&key).is_none());
+        // A topic in the trash has no leader that could sweep its orphans.
+        let is_trashed =
+            |id: PartitionId| self.quorum.image.deleted_topics().is_restorable(id.topic);
+        let is_unused = |key: &str| {
+            ObjectKey::parse(key).is_some_and(|key| {
+                self.user_of(&key).is_none() && !self.partition_of(&key).is_some_and(is_trashed)
+            })
+        };
         objects.keys().find(|key| !is_excused(*key) && is_unused(key)).map_or(Ok(()), |key| {
             let details = format!("no manifest names {key}, but it is not deleted");
             Err(Violation { property: TIERING_SETTLES, partition: None, details })

@@ -66,6 +66,8 @@ coverage_points! {
     BROKER_RETURNED = "a broker registers again";
     /// A deleted topic's name is reused.
     TOPIC_RECREATED = "a topic is created again under its name";
+    /// A deleted topic comes back from the trash.
+    TOPIC_UNDELETED = "a topic is undeleted";
     /// A topic is deleted while one of its replicas is offline.
     TOPIC_DELETED_BEHIND_A_BROKER = "a topic is deleted while a replica is down";
     /// A coordinator commits a PrepareCommit record.

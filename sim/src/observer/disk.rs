@@ -83,8 +83,8 @@ impl DiskFiles {
     }
 
     /// The contents of the segments that are about to replace the one at `original`.
-    pub(super) fn swapped_segments(&self, original: &str) -> impl Iterator<Item = Vec<u8>> {
-        let mut paths = segments_below(&self.disk, &Path::new(original).with_file_name(""));
+    pub(super) fn swapped_segments(&self, original: &Path) -> impl Iterator<Item = Vec<u8>> {
+        let mut paths = segments_below(&self.disk, &original.with_file_name(""));
         paths.retain(|path| path.to_string_lossy().ends_with(SWAP));
         paths.into_iter().map(|path| self.content(&path))
     }
@@ -208,10 +208,18 @@ pub(super) fn is_segment(path: &Path) -> bool {
     [LOG, SWAP].iter().any(|extension| base_offset_of(name, extension).is_some())
 }
 
+/// Whether a path is that of a directory which only awaits its removal.
+pub(super) fn is_deleted_directory(path: &Path) -> bool {
+    path.to_string_lossy().ends_with("-delete")
+}
+
 /// The segments in a directory and its subdirectories, or the path itself if it is that of a segment.
 pub(super) fn segments_below(disk: &SimDisk, path: &Path) -> Vec<PathBuf> {
     if is_segment(path) {
         return vec![path.to_owned()];
+    }
+    if is_deleted_directory(path) {
+        return Vec::new();
     }
 
     let entries: Option<Vec<PathBuf>> =

@@ -10,7 +10,7 @@ use metadata::{
     ClusterImage, MetadataRecord,
     record::{
         BrokerRegistrationChangeRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord,
-        ProducerIdsRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+        ProducerIdsRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, TrashTopicRecord,
     },
 };
 use protocol::{
@@ -255,6 +255,12 @@ impl Fixture {
 
     pub(crate) fn delete_topic(&mut self) -> &mut Self {
         self.commit(vec![RemoveTopicRecord { topic_id: self.topic }.into()])
+    }
+
+    pub(crate) fn trash_topic(&mut self) -> &mut Self {
+        let topic_id = self.topic;
+        let trashed = TrashTopicRecord { topic_id, ..TrashTopicRecord::default() };
+        self.commit(vec![trashed.into(), RemoveTopicRecord { topic_id }.into()])
     }
 
     pub(crate) fn request_unclean(&mut self) -> &mut Self {

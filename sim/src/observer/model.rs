@@ -3,15 +3,16 @@
 
 mod clocks;
 mod generations;
+mod transitions;
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{
-    ClusterImage, ConfigResource, MetadataRecord, Partition as Decided,
+    ClusterImage, ConfigResource, MetadataRecord,
     config::{Overrides, TopicConfig},
-    record::{LeaderRecoveryState, LogComparison, MirrorTopicRecord, QuorumGeneration},
+    record::{MirrorTopicRecord, QuorumGeneration},
 };
 use protocol::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition,
@@ -28,7 +29,7 @@ use super::{
     invariant::{self, Entry, EventContext, PartitionTransition, last_copy::LastCopies},
     log::{BatchInfo, Log},
     losses::Election,
-    partition::{Appender, Partition, PartitionId, apply_change},
+    partition::{Appender, Partition, PartitionId},
     quorum::{Outcome, Quorum},
     replica::{Replica, Role},
     transactions::Transactions,
@@ -46,7 +47,7 @@ pub(crate) type CheckResult = Result<(), Violation>;
 #[derive(Debug, Default)]
 pub(crate) struct Model {
     /// The static configuration, which is the same on all nodes.
-    static_config: Overrides,
+    pub(super) static_config: Overrides,
     pub(crate) quorum: Quorum,
     former: Vec<generations::FormerHistory>,
     pub(crate) machines: BTreeMap<BrokerId, Machine>,
@@ -88,7 +89,8 @@ pub(crate) struct Machine {
 /// A topic, with the weakest configuration that it ever had, since brokers apply changes late.
 #[derive(Clone, Debug)]
 pub(crate) struct Topic {
-    name: TopicName,
+    /// Its present name, or its last.
+    pub(super) name: TopicName,
     pub(crate) min_insync_replicas: usize,
     /// Whether the topic has always had `flush.messages=1`.
     pub(crate) is_synced: bool,
@@ -102,8 +104,10 @@ pub(crate) struct Topic {
     pub(crate) is_unclean_allowed: bool,
     /// Whether an operator has requested an unclean election.
     is_unclean_requested: bool,
-    /// Whether the metadata has ever lacked the topic. A disaster recovery may bring it back.
+    /// Whether it has ever been deleted. An undelete or a disaster recovery may have brought it back.
     pub(crate) was_deleted: bool,
+    /// Whether the metadata has ever had it neither as a topic nor in the trash.
+    pub(crate) is_purged: bool,
     /// Set if the topic is or was a mirror.
     pub(crate) mirror: Option<Arc<MirrorTopicRecord>>,
 }
@@ -251,6 +255,7 @@ impl Model {
                 !excluded.contains(broker)
                     && !self.is_under_repair(*broker)
                     && !decided.adding_replicas.contains(broker)
+                    && !partition.erased.contains(broker)
                     && copy.is_some_and(|copy| {
                         partition.committed_end_in(&copy.log) == partition.committed.end()
                     })
@@ -353,10 +358,9 @@ impl Model {
 
     /// Checks and applies the batches from `from` on, which have just been committed.
     fn commit_transactions(&mut self, partition_id: PartitionId, from: Offset) -> CheckResult {
-        // The name of a deleted topic may be another's by now.
         let existing = self.partitions.get(&partition_id).filter(|it| it.decided.is_some());
         for batch in existing.into_iter().flat_map(|partition| partition.committed.beyond(from)) {
-            let Some(name) = self.name(partition_id) else { break };
+            let Some(name) = self.transactional_name(partition_id) else { break };
             let result =
                 match self.source.as_ref().filter(|_| self.is_mirrored(partition_id, batch)) {
                     Some(source) => self.transactions.commit_mirrored(&name, batch, |offset| {
@@ -371,7 +375,7 @@ impl Model {
 
     /// The first offset of the oldest transaction that is open in the committed log.
     pub(crate) fn first_unstable_offset(&self, id: PartitionId) -> Option<Offset> {
-        self.transactions.first_unstable_offset(&self.name(id)?)
+        self.transactions.first_unstable_offset(&self.transactional_name(id)?)
     }
 
     /// The last stable offset of the committed log.
@@ -394,6 +398,10 @@ impl Model {
         name: &TopicPartition,
         response: &PartitionData,
     ) -> CheckResult {
+        if self.id_of(name).is_some_and(|id| self.transactional_name(id).is_none()) {
+            return Ok(());
+        }
+
         // A mirror's log start offset follows its source's into an open transaction, and the last stable offset with it.
         let image = &self.quorum.image;
         let topic = image.topics().get(name.topic.as_str());
@@ -567,130 +575,9 @@ impl Model {
         }
     }
 
-    /// Computes the partition changes of an entry from its records alone.
-    fn steps(&self, records: &[MetadataRecord], image: &ClusterImage) -> Vec<PartitionTransition> {
-        let mut now: BTreeMap<PartitionId, Option<Decided>> = BTreeMap::new();
-        let mut steps = Vec::new();
-        let reregisters = |broker| {
-            records.iter().any(|record| {
-                matches!(record, MetadataRecord::RegisterBroker(record) if record.broker_id == broker)
-            })
-        };
-        let mut step =
-            |at: usize,
-             partition_id: PartitionId,
-             change: &dyn Fn(Option<&Decided>) -> Option<Decided>| {
-                let known =
-                    || self.partitions.get(&partition_id).and_then(|known| known.decided.clone());
-                let state = now.entry(partition_id).or_insert_with(known);
-                let after = change(state.as_ref());
-                let before = std::mem::replace(state, after.clone());
-                steps.push(PartitionTransition::new(
-                    at,
-                    partition_id,
-                    before,
-                    after,
-                    image,
-                    reregisters,
-                ));
-            };
-        for (at, record) in records.iter().enumerate() {
-            match record {
-                MetadataRecord::Partition(record) => {
-                    let partition_id =
-                        PartitionId { topic: record.topic_id, partition: record.partition };
-                    step(at, partition_id, &|_| {
-                        Some(Decided::from(record).at_level(image.metadata_version()))
-                    });
-                }
-                MetadataRecord::PartitionChange(record) => {
-                    let partition_id =
-                        PartitionId { topic: record.topic_id, partition: record.partition };
-                    step(at, partition_id, &|before| {
-                        before.map(|before| apply_change(before, record))
-                    });
-                }
-                MetadataRecord::FeatureLevel(_) => {
-                    for partition_id in self.partitions.keys() {
-                        step(at, *partition_id, &|before| {
-                            before.map(|it| it.at_level(image.metadata_version()))
-                        });
-                    }
-                }
-                MetadataRecord::RemoveTopic(record) => {
-                    let removed = self.partitions.keys().copied();
-                    for partition_id in
-                        removed.filter(|partition_id| partition_id.topic == record.topic_id)
-                    {
-                        step(at, partition_id, &|_| None);
-                    }
-                }
-                _ => {}
-            }
-        }
-        for step in &mut steps {
-            if let MetadataRecord::PartitionChange(change) = &records[step.record] {
-                step.comparison = change.comparison;
-            }
-        }
-        steps
-    }
-
-    /// Adopts an image whose last entries were never reported as applied, because the first
-    /// controller to apply them died.
-    fn adopt(&mut self, image: &ClusterImage) {
-        let mut steps = Vec::new();
-        let may_have_reregistered = |broker: BrokerId| !image.brokers().is_active(broker);
-        for topic in image.topics().iter() {
-            for (index, decided) in topic.partitions() {
-                let partition_id = PartitionId { topic: topic.id, partition: index };
-                let known =
-                    self.partitions.get(&partition_id).and_then(|known| known.decided.clone());
-                let after = Some(decided.clone());
-                let step = PartitionTransition::new(
-                    0,
-                    partition_id,
-                    known,
-                    after,
-                    image,
-                    may_have_reregistered,
-                );
-                // The elections of a recovery and of a topic that allows unclean ones are lossy too.
-                let allows_unclean =
-                    self.topics.get(&topic.id).is_some_and(|known| known.is_unclean_allowed);
-                let is_unclean = allows_unclean
-                    || step.before.as_ref().is_some_and(|before| image.awaits_log_reports(before));
-                let comparison = match decided.leader_recovery_state {
-                    LeaderRecoveryState::Recovered if image.compares_logs() => {
-                        LogComparison::Complete
-                    }
-                    _ if decided.lossy_epoch == decided.leader_epoch && !is_unclean => {
-                        LogComparison::Incomplete
-                    }
-                    _ => LogComparison::None,
-                };
-                steps.push(step.with_comparison(comparison));
-            }
-        }
-        let is_gone = |partition_id: &&PartitionId| {
-            image.topics().partition(partition_id.topic, partition_id.partition).is_none()
-        };
-        for partition_id in self.partitions.keys().filter(is_gone) {
-            let known = self.partitions[partition_id].decided.clone();
-            steps.push(PartitionTransition::new(
-                0,
-                *partition_id,
-                known,
-                None,
-                image,
-                may_have_reregistered,
-            ));
-        }
-        steps.iter().filter(|step| step.before != step.after).for_each(|step| self.decided(step));
-    }
-
     /// Updates the configuration of each topic from an image.
     fn configure(&mut self, image: &ClusterImage) {
+        self.follow_trash(image);
         for topic in image.topics().iter() {
             let layers = image.configs().layers(topic.name.as_str(), &self.static_config);
             let config = TopicConfig::resolve(&layers);
@@ -704,8 +591,10 @@ impl Model {
                 is_unclean_allowed: false,
                 is_unclean_requested: false,
                 was_deleted: false,
+                is_purged: false,
                 mirror: None,
             });
+            known.name.clone_from(&topic.name);
             known.mirror = image.mirrors().topic(topic.id).cloned();
             known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
             let is_overridden = |it: &ConfigResource| {
@@ -736,6 +625,7 @@ impl Model {
                     let known = self.quorum.image.brokers().get(record.broker_id);
                     self.coverage.reach_if(known.is_some(), point::BROKER_RETURNED);
                 }
+                MetadataRecord::RestoredTopic(_) => self.coverage.reach(point::TOPIC_UNDELETED),
                 MetadataRecord::Topic(record) => {
                     let mut others = self.topics.iter().filter(|(id, _)| **id != record.topic_id);
                     let known = others.any(|(_, topic)| topic.name == record.name);
@@ -757,8 +647,10 @@ impl Model {
                 .keys()
                 .any(|broker| !self.machines.get(broker).is_some_and(|machine| machine.is_up));
             self.coverage.reach_if(is_down, point::TOPIC_DELETED_BEHIND_A_BROKER);
-            self.topics.entry(partition_id.topic).and_modify(|topic| topic.was_deleted = true);
-            self.name(*partition_id).inspect(|name| self.transactions.forget(name));
+            for broker in partition.replicas.keys() {
+                partition.losses.stopped_uncleanly(*broker, false);
+            }
+            self.topic_deleted(partition_id.topic);
             return;
         };
         partition.replicas_decided(before.as_ref(), after);
@@ -803,6 +695,7 @@ impl Model {
         let replica = partition.replicas.entry(id).or_default();
         match *event {
             Event::Opened { log_start_offset, log_end_offset, high_watermark } => {
+                partition.erased.remove(&id);
                 partition.batches.mark_deleted(&replica.log, log_start_offset);
                 partition.local_start_max = partition.local_start_max.max(log_start_offset);
                 let mut log = log_of(replica, found, log_start_offset..log_end_offset);
@@ -917,7 +810,7 @@ impl Model {
                 partition.commit(id, partition.replicas[&id].high_watermark);
             }
             if lost > 0
-                && let Some(name) = self.name(partition_id)
+                && let Some(name) = self.transactional_name(partition_id)
             {
                 self.transactions.committed_records_lost_in(&name);
             }

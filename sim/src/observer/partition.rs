@@ -1,6 +1,10 @@
 //! The model of one partition: its replicas, its committed log and its history of leaders.
 
-use std::{collections::BTreeMap, fmt, iter::successors};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    iter::successors,
+};
 
 use metadata::{Partition as Decided, record::PartitionChangeRecord};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
@@ -44,7 +48,7 @@ pub(crate) struct Partition {
     pub(crate) elected: BTreeMap<LeaderEpoch, Option<BrokerId>>,
     /// The log end offset at which the leader of each epoch took over.
     pub(crate) epoch_starts: BTreeMap<LeaderEpoch, Offset>,
-    /// The controller's latest state of the partition. `None` once the topic is deleted.
+    /// The controller's latest state of the partition. `None` while the topic is deleted.
     pub(crate) decided: Option<Decided>,
     pub(crate) losses: Losses,
     /// The lowest replication factor that it ever had, since brokers apply changes late.
@@ -52,6 +56,8 @@ pub(crate) struct Partition {
     /// The brokers that a reassignment removed, and that have not been in the ISR since, with the
     /// leader epoch of the removal. Each may delete its log at any time.
     pub(super) removed: BTreeMap<BrokerId, LeaderEpoch>,
+    /// The brokers that have erased their log from the trash, and have opened none since.
+    pub(super) erased: BTreeSet<BrokerId>,
     /// The leader epoch in which each committed batch was lost, by its end offset and its own epoch.
     pub(super) lost_in: BTreeMap<(Offset, LeaderEpoch), LeaderEpoch>,
     /// The highest tiered offset, and the highest log start offset, of any manifest so far.
@@ -90,9 +96,9 @@ impl Partition {
         self.losses.former_replicas = former.copied().collect();
     }
 
-    /// A broker opens an empty log. If it was removed before, it has rightly deleted its old one.
+    /// A broker opens an empty log. If it was removed before, or has erased its old one, it rightly has none.
     pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
-        if self.removed.contains_key(&broker) {
+        if self.removed.contains_key(&broker) || self.erased.contains(&broker) {
             self.replicas.remove(&broker);
         }
     }

@@ -30,7 +30,7 @@ impl Observer {
     }
 
     pub(crate) fn object_deleted(&self, key: &str) {
-        self.check(|model| model.object_deleted(key, true_time()));
+        self.check(|model| model.object_deleted(key));
     }
 
     /// Records that a client is about to send DeleteRecords.

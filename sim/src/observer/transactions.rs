@@ -143,6 +143,11 @@ impl Transactions {
         &self.decisions
     }
 
+    /// Whether the transaction of this id is ongoing or prepared.
+    pub(crate) fn is_running(&self, id: &TransactionalId) -> bool {
+        self.states.get(id).is_some_and(is_unfinished)
+    }
+
     /// Checks that no transaction is ongoing, prepared or open in a partition.
     pub(crate) fn check_all_ended(&self) -> Result<(), Violation> {
         if let Some((id, state)) = self.states.iter().find(|(_, state)| is_unfinished(state)) {

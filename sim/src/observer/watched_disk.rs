@@ -13,21 +13,18 @@ use std::{
     },
 };
 
-use protocol::{BrokerId, Timestamp};
+use protocol::BrokerId;
 use simdisk::SimDisk;
 use storage::disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
 
 use super::{
     Observer,
-    disk::{is_segment, segments_below},
-    invariant::last_copy::{Place, Removal},
+    disk::{is_deleted_directory, is_segment, segments_below},
+    invariant::last_copy::Removal,
 };
 
 /// Only a fault leaves less free space than this.
 const AMPLE_BYTES: u64 = 1 << 30;
-
-/// The start of the name of a file that ends with the time at which its directory was set aside.
-const SET_ASIDE_AT: &str = "set-aside-at-";
 
 /// One process's handle to a watched disk.
 #[derive(Clone, Debug)]
@@ -55,9 +52,11 @@ impl WatchedDisk {
             return change();
         }
 
+        let was_full = self.was_full.load(Ordering::SeqCst) || self.disk.has_failed();
         let read = |path: PathBuf| {
             let bytes = self.disk.look_at(&path)?.get(usize::try_from(start).ok()?..)?.to_vec();
-            Some(Removal { place: self.place_of(&path), name: path.display().to_string(), bytes })
+            let is_swap = self.has_swap_beside(&path);
+            Some(Removal { broker: self.broker, path, bytes, is_swap, was_full })
         };
         let removals: Vec<_> =
             segments_below(&self.disk, path).into_iter().filter_map(read).collect();
@@ -69,20 +68,12 @@ impl WatchedDisk {
         Ok(())
     }
 
-    fn place_of(&self, segment: &Path) -> Place {
+    fn has_swap_beside(&self, segment: &Path) -> bool {
         let directory = segment.parent().unwrap_or(segment);
-        let names: Option<Vec<String>> =
-            self.disk.look_at_names(directory, |names| names.map(str::to_owned).collect());
-        let names = names.unwrap_or_default();
-
-        let time = |name: &String| name.strip_prefix(SET_ASIDE_AT)?.parse().ok().map(Timestamp);
-        if let Some(since) = names.iter().find_map(time) {
-            let was_full = self.was_full.load(Ordering::SeqCst) || self.disk.has_failed();
-            return Place::SetAside { broker: self.broker, since, was_full };
-        }
-
-        let is_swap = names.iter().any(|name| name.ends_with(".log.swap"));
-        Place::Log { broker: self.broker, is_swap }
+        let swaps = self.disk.look_at_names(directory, |names| {
+            names.filter(|name| name.ends_with(".log.swap")).count()
+        });
+        swaps.is_some_and(|count| count > 0)
     }
 }
 
@@ -99,8 +90,9 @@ impl Disk for WatchedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        // A segment is gone once it is renamed to `.deleted`, or another file replaces it.
-        let removed = if is_segment(from) && !is_segment(to) { from } else { to };
+        // A segment is gone once it or its directory is renamed for deletion, or another file replaces it.
+        let is_deletion = is_deleted_directory(to) || is_segment(from) && !is_segment(to);
+        let removed = if is_deletion { from } else { to };
         self.remove(removed, 0, || self.disk.rename(from, to))
     }
 

@@ -20,7 +20,7 @@ use crate::{
 };
 
 const DAY_MS: i64 = 86_400_000;
-const WEEK_MS: i64 = 7 * DAY_MS;
+pub(super) const WEEK_MS: i64 = 7 * DAY_MS;
 const MONTH_MS: i64 = 30 * DAY_MS;
 
 /// The number of records that each partition starts with.
@@ -81,7 +81,7 @@ fn skew_all(world: &World, skew_ms: i64) {
     }
 }
 
-async fn stop_all(world: &World) -> Result<()> {
+pub(super) async fn stop_all(world: &World) -> Result<()> {
     for machine in world.machines() {
         machine.stop().await?;
     }

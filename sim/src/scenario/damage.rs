@@ -5,7 +5,10 @@ use std::{path::PathBuf, slice, time::Duration};
 use anyhow::{Context, Result, ensure};
 use client::Admin;
 use protocol::{Offset, TopicPartition, TransactionProtocol::V2};
-use storage::disk::{Disk, Mode};
+use storage::{
+    disk::{Disk, Mode},
+    trash::TrashClass,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -27,6 +30,7 @@ use crate::{
         file_damage::{self, Damage},
         offline_damage,
     },
+    observer::trash::EntryName,
     property::{DAMAGE_REPAIRED, TIMELY_FAILOVER, TRANSACTION_ATOMICITY},
     workload::{Flush, consume::read_log, create, small_topic},
     world::World,
@@ -205,7 +209,9 @@ pub(super) async fn only_replica_leads_without_its_damaged_end(world: World) -> 
 }
 
 pub(super) fn has_set_records_aside(machine: &Machine) -> bool {
-    machine.logs().iter().any(|log| log.to_string_lossy().ends_with("-truncated"))
+    let entries = machine.trash();
+    let mut names = entries.iter().filter_map(|entry| EntryName::of(entry));
+    names.any(|name| name.class() == TrashClass::PossibleLastCopy)
 }
 
 /// A consumer meets damage on the leader. For half of the seeds, every replica has damage elsewhere.

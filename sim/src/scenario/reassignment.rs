@@ -278,14 +278,10 @@ fn crash(machine: &Machine) {
     if task_rng().gen_bool(0.5) { machine.kill() } else { machine.lose_power() }
 }
 
-/// Checks that no other broker has a directory of the partition, not even one renamed as stray.
+/// Checks that no other broker has a directory of the partition outside its trash.
 fn expect_no_other_copies(world: &World, at: &TopicPartition) -> Result<()> {
     let (_, others) = replicas_and_others(world, at)?;
-    // The tail that a power loss has torn stays set aside until it expires.
-    let mut logs = others
-        .iter()
-        .flat_map(|id| world.machine(*id).logs())
-        .filter(|it| !it.to_string_lossy().ends_with("-truncated"));
+    let mut logs = others.iter().flat_map(|id| world.machine(*id).logs());
     match logs.find(|log| log.to_string_lossy().contains(&at.to_string())) {
         Some(log) if !world.is_blind => {
             let details = format!("a removed replica left {}", log.display());

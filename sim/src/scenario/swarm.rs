@@ -18,6 +18,7 @@ mod schemas;
 mod security;
 mod site;
 mod transactions;
+mod trash;
 
 use std::{cell::Cell, ops::Deref, time::Duration};
 
@@ -55,6 +56,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("UncleanTopic", |part| Box::pin(records::write_unsafely(part))),
     ("NoBudget", |part| Box::pin(records::write_to_few_replicas(part))),
     ("TopicChurn", |part| Box::pin(records::recreate_topic(part))),
+    ("Undelete", |part| Box::pin(records::undelete_topics(part))),
     ("TopicAdmin", |part| Box::pin(records::change_topics(part))),
     ("Transactions Pipeline", |part| Box::pin(transactions::run(part))),
     ("ClassicGroup ConsumerGroup", |part| Box::pin(groups::consume(part))),
@@ -111,7 +113,11 @@ impl Deref for Part<'_> {
 async fn run(world: World, plan: Plan) -> Result<()> {
     choices::vary_product();
     let site = &Site::start(world.clone(), plan).await?;
-    probed(&world, run_workloads(site)).await?;
+    let workloads = async {
+        Box::pin(run_workloads(site)).await?;
+        Entity::named("trash").run(trash::wait_until_empty(&world)).await
+    };
+    probed(&world, workloads).await?;
     if world.is_blind {
         return Ok(());
     }

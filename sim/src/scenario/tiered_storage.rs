@@ -49,14 +49,14 @@ pub(super) fn three_brokers_with_bucket() -> ClusterSpec {
     three_brokers_and_controllers(1).with("broker.session.timeout.ms=2000").with_tiering()
 }
 
-fn tiered_topic(world: &World) -> NewTopic {
+pub(super) fn tiered_topic(world: &World) -> NewTopic {
     tiered_if_possible(world, topic(Flush::Sometime))
         .config("internal.segment.bytes", "2500")
         .config("local.retention.bytes", "2000")
 }
 
 /// Starts the cluster, and writes records of which the first ones are only in the bucket.
-async fn start(world: &World, topic: NewTopic) -> Result<PartitionFixture> {
+pub(super) async fn start(world: &World, topic: NewTopic) -> Result<PartitionFixture> {
     let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
     write_and_tier(&mut fixture).await?;
     Ok(fixture)

@@ -1,22 +1,26 @@
 //! `last-copy-kept`: no node removes the last copy of a batch that was acknowledged with acks=all,
-//! except by due retention, compaction, a user's deletion, or the expiry or eviction of what it has
-//! set aside. Faults may destroy copies; the product may not.
+//! except by due retention, compaction, DeleteRecords, a purge, the recorded expiry of an entry of the
+//! trash, or its eviction from a full disk. Faults may destroy copies; the product may not.
 //!
 //! Unlike `acked-durable`, this also holds after an unsafe election and without a fault budget. A copy
 //! is an intact batch in a segment on any disk, whatever its directory and whether or not its node
 //! runs, or in the highest manifest of a remote log. The disks are searched only for a batch whose
-//! removal has no reason.
+//! removal has no reason. `remote-log-complete` checks the deletion of objects.
 //!
 //! Only the scenarios that report their DeleteRecords requests to the observer turn this check on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
-use broker::observer::Event;
+use broker::observer::{EraseCause, Event};
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
     records::{BatchHeader, validate},
 };
 use replica::Acks;
+use storage::trash::TrashClass;
 
 use crate::{
     observer::{
@@ -24,6 +28,7 @@ use crate::{
         model::{CheckResult, Model},
         partition::{Partition, PartitionId},
         replica::Role,
+        trash::EntryName,
     },
     property::{Finding, LAST_COPY_KEPT},
 };
@@ -31,24 +36,16 @@ use crate::{
 /// Bytes of a segment that a node has just removed.
 #[derive(Debug)]
 pub(crate) struct Removal {
-    pub(crate) place: Place,
-    /// The path or the key.
-    pub(crate) name: String,
+    pub(crate) broker: BrokerId,
+    pub(crate) path: PathBuf,
     pub(crate) bytes: Vec<u8>,
+    /// Whether compaction or a repair has written a new segment beside it.
+    pub(crate) is_swap: bool,
+    /// Whether the process has found its disk full.
+    pub(crate) was_full: bool,
 }
 
-/// Where a removed segment was.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Place {
-    /// In a log. In a swap, compaction or a repair has written a new segment beside it.
-    Log { broker: BrokerId, is_swap: bool },
-    /// Among the records that a broker has set aside, at the recorded time.
-    SetAside { broker: BrokerId, since: Timestamp, was_full: bool },
-    /// In the bucket.
-    Bucket,
-}
-
-/// Identifies a batch by its bytes, since a directory that is set aside may not name its topic id.
+/// Identifies a batch by its bytes, since an entry of the trash may not name its topic id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct BatchId {
     end: Offset,
@@ -69,6 +66,10 @@ pub(crate) struct LastCopies {
     pub(crate) disks: BTreeMap<BrokerId, DiskFiles>,
     /// `ottla.set.aside.retention.ms`; `None` for ever.
     pub(crate) set_aside_retention_ms: Option<i64>,
+    /// The shortest `ottla.deleted.topic.retention.ms` so far.
+    pub(crate) deleted_topic_retention_ms: Option<i64>,
+    /// The cause that a broker has announced for the erasure of each entry of its trash.
+    pub(crate) erase_causes: BTreeMap<(BrokerId, PathBuf), EraseCause>,
     /// The partition of each batch that a leader has appended. Several may have the same bytes.
     partitions: BTreeMap<BatchId, BTreeSet<PartitionId>>,
     /// The end offset and the leader epoch of each acknowledged batch.
@@ -105,20 +106,18 @@ impl Model {
             let batch = BatchId::from(&header);
             let Some(owners) = self.last_copies.partitions.get(&batch) else { continue };
 
-            let is_swap = matches!(removal.place, Place::Log { is_swap: true, .. });
-            if is_swap && owners.iter().any(|id| self.is_compacted(*id)) {
+            if removal.is_swap && owners.iter().any(|id| self.is_compacted(*id)) {
                 compacted.insert(batch);
-            } else if owners.iter().all(|id| self.must_keep(*id, &header, removal.place, now)) {
+            } else if owners.iter().all(|id| self.must_keep(*id, &header, removal, now)) {
                 needed.insert(batch, (header, owners.first().copied()));
             }
         }
 
         // Once a cleaner has rewritten or dropped a batch, no replica needs to keep the original.
-        if let Place::Log { broker, .. } = removal.place
-            && let Some(disk) =
-                self.last_copies.disks.get(&broker).filter(|_| !compacted.is_empty())
+        if !compacted.is_empty()
+            && let Some(disk) = self.last_copies.disks.get(&removal.broker)
         {
-            for segment in disk.swapped_segments(&removal.name) {
+            for segment in disk.swapped_segments(&removal.path) {
                 for kept in intact_batches(&segment) {
                     compacted.remove(&BatchId::from(&kept));
                 }
@@ -134,10 +133,10 @@ impl Model {
 
         let Some((_, (first, id))) = needed.first_key_value() else { return Ok(()) };
         let details = format!(
-            "the removal of {} ({:?}) destroys the last copy of {} acknowledged batches, from offset \
+            "node {} removes {}, and with it the last copy of {} acknowledged batches, from offset \
              {} of epoch {} on",
-            removal.name,
-            removal.place,
+            removal.broker,
+            removal.path.display(),
             needed.len(),
             first.base_offset,
             first.partition_leader_epoch
@@ -168,7 +167,7 @@ impl Model {
         &self,
         id: PartitionId,
         batch: &BatchHeader,
-        place: Place,
+        removal: &Removal,
         now: Timestamp,
     ) -> bool {
         let key = (id, batch.next_offset(), batch.partition_leader_epoch);
@@ -177,27 +176,44 @@ impl Model {
             return false;
         };
 
-        let is_deleted = topic.was_deleted || batch.base_offset < partition.deletion_requested;
+        let is_deleted = topic.is_purged || batch.base_offset < partition.deletion_requested;
         if is_deleted || !self.last_copies.acknowledged.contains(&key) {
             return false;
         }
 
-        let is_excused = match place {
-            Place::Log { broker, .. } => {
-                self.is_tiered(id, batch)
-                    || was_unsynced_in_a_power_loss(partition, broker, batch)
-                    || was_safe_on_the_isr(partition, broker, batch)
-            }
-            Place::SetAside { since, was_full, .. } => {
-                let retention_ms = self.last_copies.set_aside_retention_ms;
-                was_full
-                    || retention_ms.is_some_and(|ms| now.0 - since.0 >= ms)
-                    || self.is_tiered(id, batch)
-            }
-            // `remote-log-complete` guards the remote log of a topic that exists, and a user may disable it.
-            Place::Bucket => partition.decided.is_some(),
-        };
+        let is_excused = self.is_tiered(id, batch)
+            || match removal.path.parent().and_then(EntryName::of) {
+                Some(entry) => self.may_erase(entry, removal, now),
+                None => {
+                    was_unsynced_in_a_power_loss(partition, removal.broker, batch)
+                        || was_safe_on_the_isr(partition, removal.broker, batch)
+                }
+            };
         !is_excused && !self.is_due_for_retention(id, batch, now)
+    }
+
+    /// Whether an entry may leave the trash, whatever it holds.
+    fn may_erase(&self, entry: EntryName<'_>, removal: &Removal, now: Timestamp) -> bool {
+        let copies = &self.last_copies;
+        let directory = removal.path.parent().map(PathBuf::from).unwrap_or_default();
+        let cause = copies.erase_causes.get(&(removal.broker, directory)).copied();
+
+        let is_due = |retention_ms: Option<i64>| {
+            entry.time.zip(retention_ms).is_some_and(|(time, ms)| now.0 - time.0 >= ms)
+        };
+        let has_reason = match entry.class() {
+            TrashClass::DeletedTopic => {
+                is_due(copies.deleted_topic_retention_ms)
+                    || removal.was_full
+                    || cause == Some(EraseCause::EntryLimit)
+            }
+            TrashClass::PossibleLastCopy => {
+                is_due(copies.set_aside_retention_ms)
+                    || removal.was_full && cause == Some(EraseCause::DiskFull)
+            }
+            TrashClass::UntilCommand => false,
+        };
+        has_reason || cause == Some(EraseCause::Command)
     }
 
     /// Whether a manifest has had the batch. The checks of the bucket keep it there until it is due.

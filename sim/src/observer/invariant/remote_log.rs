@@ -85,7 +85,7 @@ fn check_entry(manifest: &Manifest, entry: &Entry, Segment { batches, .. }: &Seg
 }
 
 fn check_committed(model: &Model, id: PartitionId, entry: &Entry, segment: &Segment) -> Verdict {
-    let (partition, name) = (&model.partitions[&id], model.name(id).expect("the topic exists"));
+    let (partition, name) = (&model.partitions[&id], model.transactional_name(id));
     // A leader that an unclean election has deposed commits by itself. Its successor adopts these records.
     if !partition.is_epoch_valid(entry.id.leader_epoch) {
         return Ok(());
@@ -107,7 +107,8 @@ fn check_committed(model: &Model, id: PartitionId, entry: &Entry, segment: &Segm
             it.producer_id == batch.producer
                 && (it.first_offset..it.last_offset).contains(&batch.base)
         });
-        let is_committed = model.transactions.outcome(&name, batch.base);
+        let is_committed =
+            name.as_ref().and_then(|name| model.transactions.outcome(name, batch.base));
         demand!(
             is_committed != Some(is_listed),
             REMOTE_LOG_COMMITTED,

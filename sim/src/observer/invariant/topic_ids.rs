@@ -1,8 +1,9 @@
-//! `unique-topic-ids`: a topic id is never reused, even after the topic is deleted.
+//! `unique-topic-ids`: a topic id is never reused, even after the topic is deleted. Only an undelete
+//! brings it back, from the trash.
 //!
 //! KIP-516: the id distinguishes a topic from an earlier one with the same name.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use metadata::MetadataRecord;
 
@@ -14,14 +15,30 @@ use crate::{
 
 /// Checks the topics that an entry creates.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
-    let mut created = BTreeSet::new();
+    let quorum = &entry.model.quorum;
+    // Whether each topic that the entry has changed so far is in the trash.
+    let mut is_trashed = BTreeMap::new();
     for record in entry.records {
-        let MetadataRecord::Topic(record) = record else { continue };
+        let record = match record {
+            MetadataRecord::Topic(record) => record,
+            MetadataRecord::TrashTopic(record) => {
+                is_trashed.insert(record.topic_id, true);
+                continue;
+            }
+            MetadataRecord::PurgedTopic(record) => {
+                is_trashed.insert(record.topic_id, false);
+                continue;
+            }
+            _ => continue,
+        };
+
         let id = record.topic_id;
-        let is_new = created.insert(id) && !entry.model.quorum.topic_ids.contains(&id);
+        let is_free = is_trashed.insert(id, false).unwrap_or_else(|| {
+            !quorum.topic_ids.contains(&id) || quorum.image.deleted_topics().is_restorable(id)
+        });
         let verdict = || {
             demand!(
-                is_new,
+                is_free,
                 UNIQUE_TOPIC_IDS,
                 "topic {} gets the id {id}, which was already used",
                 record.name
@@ -44,6 +61,13 @@ mod tests {
         fixture.delete_topic().create_topic(2);
         assert_eq!(fixture.violated(), None);
         assert_eq!(fixture.reached("a topic is created again under its name"), 1);
+    }
+
+    #[test]
+    fn id_of_a_topic_in_the_trash_may_return() {
+        let mut fixture = Fixture::new();
+        fixture.trash_topic().create_topic(1);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]

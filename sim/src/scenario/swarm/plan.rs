@@ -57,6 +57,8 @@ features! {
     Retention = 22,
     UncleanTopic = 15,
     TopicChurn = 13,
+    /// Topics are deleted amid transactions and offset commits, and undeleted or purged.
+    Undelete = 20,
     TopicAdmin = 13,
     HealthProbe = 20,
     /// An admin lists and describes everything, and the admin port is probed.
@@ -115,7 +117,7 @@ const CONFLICTS: &[(&str, &str)] = &[
 
 /// The workloads whose checks allow for no lost record.
 const NEED_DURABILITY: &str = "Transactions Pipeline ClassicGroup ConsumerGroup ShareGroup StreamsGroup \
-                               Offsets Compaction InvalidRequests Restore Registry";
+                               Offsets Compaction InvalidRequests Restore Registry Undelete";
 
 /// The choices of one cluster.
 #[derive(Clone, Debug, Default)]

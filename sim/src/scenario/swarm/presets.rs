@@ -84,6 +84,10 @@ presets! {
         last_copy_swarm: [30] ["NoBudget Reassign? Tiering? Retention? SeveralDisks?", FAULTS]
         last_copy_recovery_swarm: [10] ["NoBudget Recovery Kill? PowerLoss? ShortFaults"]
     }
+    UNDELETE_SWARMS {
+        undelete_swarm: [30] ["Undelete Journal? SeveralDisks? Reassign? Elect?", REQUESTS, FAULTS]
+        tiered_undelete_swarm: [30] ["Undelete Tiering Reassign?", REQUESTS, FAULTS]
+    }
     DIVERGENCE_SWARMS { divergence_swarm: [0] ["Divergence"] }
     JOURNAL_SWARMS {
         journal_swarm: [30] [CLUSTER, "Journal PowerLossWithinChange WidePowerLoss", FAULTS]

@@ -19,7 +19,7 @@ use crate::{
     nemesis::operations::Operation,
     property::{
         ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
-        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS,
+        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNDELETE_RESTORES, UNIQUE_PRODUCER_IDS,
     },
     scenario::{
         checks::{as_violation, eventually},
@@ -39,11 +39,15 @@ use crate::{
         topics::{TopicAdminWorkload, describe_all},
         transactions::readers::read_from,
         unclean_topic::{self, UncleanTopicWriter},
+        undeletes::Undeletes,
     },
 };
 
 /// An upper bound on any outage, including the time to converge.
 const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
+
+/// The time limit for all deleted topics to be back in a healed cluster.
+const UNDELETE_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
 const LONG_TIMEOUT: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
@@ -238,6 +242,24 @@ pub(super) async fn recreate_topic(part: &Part<'_>) -> Result<()> {
     let churn = TopicChurn::start(&part.world, part.stop);
     part.wait_for(Stage::Healed).await;
     as_violation(RECREATED_TOPIC_IS_CLEAN, churn.finish().await?.check())
+}
+
+/// Every topic that is not purged comes back whole.
+pub(super) async fn undelete_topics(part: &Part<'_>) -> Result<()> {
+    let (world, cluster) = (&part.world, &part.cluster);
+    let mut workload = Undeletes::new(world, cluster, part.faults.flush);
+    part.wait_for(Stage::Faults).await;
+    join(Box::pin(workload.run(part.stop)), part.wait_for(Stage::Healed)).await;
+
+    // A late request may delete a topic again, and a new leader has yet to end the restored transactions.
+    let is_restored = async || -> Result<()> {
+        workload.undelete_all().await?;
+        for (id, generation) in &workload.generations {
+            invariant::undeletes::check(world, cluster, *id, generation).await?;
+        }
+        Ok(())
+    };
+    eventually(UNDELETE_RESTORES, UNDELETE_TIME_MAX, is_restored).await
 }
 
 pub(super) async fn change_topics(part: &Part<'_>) -> Result<()> {

@@ -46,6 +46,9 @@ const RESTORE_TIME_MAX: Duration = Duration::from_secs(300);
 /// The difference between the node ids of a restored cluster and those of its source.
 const RESTORED_IDS: i32 = 20;
 
+/// A restored cluster's deletions skip the trash, so that they take their objects with them.
+const PURGES_AT_ONCE: &str = "ottla.deleted.topic.retention.ms=0";
+
 /// A cluster is destroyed amid transactions and faults. A new one, with faults of its own, serves exactly the
 /// committed records of the bucket. It deletes the old objects with its topic only if it owns them.
 pub(super) async fn run(site: &Site) -> Result<()> {
@@ -54,7 +57,7 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     objects.retain(|key, _| {
         ObjectKey::parse(key).is_none_or(|it| it.directory.prefix == partitions[0].manifest.prefix)
     });
-    let mut spec = three_brokers_and_controllers(1).with_tiering();
+    let mut spec = three_brokers_and_controllers(1).with_tiering().with(PURGES_AT_ONCE);
     spec.nodes.iter_mut().for_each(|node| node.id = BrokerId(node.id.0 + RESTORED_IDS));
     let directory = world.directory.join("restored");
     fs::create_dir(&directory)?;

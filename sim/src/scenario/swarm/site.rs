@@ -49,7 +49,7 @@ const FAULTY_APIS: [(&[ApiKey], f64); 8] = [
 
 /// The choices that change the metadata and rely on the result, which a stale store would lack.
 const METADATA_CHANGES: &str = "TopicAdmin TopicChurn Retention Security StreamsGroup Balancer \
-                                ChangeVoters MirrorPromotion MirrorFailover";
+                                ChangeVoters MirrorPromotion MirrorFailover Undelete";
 
 pub(super) struct Site {
     pub(super) plan: Plan,
@@ -89,8 +89,11 @@ impl Site {
         let cluster = world.client().await?;
         let readers = "ClassicGroup ConsumerGroup ShareGroup ChangingQueues StreamsGroup Offsets InvalidRequests";
         let internal = [
-            (OFFSETS, plan.has_any(readers) || plan.has(Feature::Pipeline) || plan.has_mirror()),
-            (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore")),
+            (
+                OFFSETS,
+                plan.has_any(readers) || plan.has_any("Pipeline Undelete") || plan.has_mirror(),
+            ),
+            (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore Undelete")),
             (SHARE_STATE, plan.has_any("ShareGroup ChangingQueues MirrorPromotion")),
         ];
         let internal: Vec<_> = internal.iter().filter(|it| it.1).map(|it| it.0).collect();

@@ -1,0 +1,73 @@
+//! `deletion-completes`: deleted topics and the entries of the trash leave when they are due.
+
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+
+use anyhow::{Result, bail, ensure};
+use client::{Admin, ConfigResource, admin::ConfigChange};
+use metadata::config::DELETED_TOPIC_RETENTION_MS;
+use protocol::Timestamp;
+use storage::trash::TrashClass;
+
+use crate::{
+    env::true_time, observer::trash::EntryName, property::DELETION_COMPLETES,
+    scenario::checks::eventually, workload::trash::purge, world::World,
+};
+
+/// The value of `ottla.deleted.topic.retention.ms` with which everything is due.
+const RETENTION_MS: i64 = 1;
+
+/// The time limit for the controller and the brokers to act.
+const TIME_MAX: Duration = Duration::from_secs(90);
+
+/// Ends the retention of the deleted topics in a healed cluster, and waits until they and all due entries
+/// are gone. A topic that a clock which was ahead has stamped is purged instead.
+pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
+    let now = true_time();
+    if world.is_blind || check_empty(world, now).is_ok() {
+        return Ok(());
+    }
+
+    let cluster = world.client().await?;
+    let change = ConfigChange::set(DELETED_TOPIC_RETENTION_MS, RETENTION_MS.to_string());
+    let changes = BTreeMap::from([(ConfigResource::EveryBroker, vec![change])]);
+    let results = Admin::new(cluster.clone()).incremental_alter_configs(&changes, false).await?;
+    results.into_values().collect::<Result<(), _>>()?;
+
+    let is_empty = async || -> Result<()> {
+        let image = world.cast.image();
+        let ahead = image.deleted_topics().restorable().filter(|topic| topic.deleted_at > now);
+        let ahead: Vec<_> = ahead.map(|topic| topic.id).collect();
+        if !ahead.is_empty() {
+            purge(world, &cluster, ahead).await?;
+        }
+        check_empty(world, now)
+    };
+    eventually(DELETION_COMPLETES, TIME_MAX, is_empty).await
+}
+
+/// Checks that no topic can be undeleted, and that no entry is left that was due at `now`.
+fn check_empty(world: &World, now: Timestamp) -> Result<()> {
+    let image = world.cast.image();
+    let restorable = image.deleted_topics().restorable().next().map(|topic| topic.name.clone());
+    ensure!(restorable.is_none(), "the deleted topic {restorable:?} does not expire");
+
+    for machine in world.brokers() {
+        let set_aside = machine.config().set_aside_retention;
+        let is_due = |entry: &PathBuf| {
+            let Some(name) = EntryName::of(entry) else { return false };
+            let retention_ms = match name.class() {
+                TrashClass::DeletedTopic => Some(RETENTION_MS),
+                TrashClass::PossibleLastCopy => {
+                    set_aside.and_then(|kept| i64::try_from(kept.as_millis()).ok())
+                }
+                TrashClass::UntilCommand => None,
+            };
+            name.time.zip(retention_ms).is_some_and(|(time, ms)| now.0 - time.0 > ms)
+        };
+
+        if let Some(entry) = machine.trash().into_iter().find(is_due) {
+            bail!("node {} still has {}", machine.id(), entry.display());
+        }
+    }
+    Ok(())
+}
