@@ -217,7 +217,7 @@ fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
 }
 
 /// The topic id that a log's directory records.
-fn topic_id(machine: &Machine, log: &Path) -> Option<TopicId> {
+pub(crate) fn topic_id(machine: &Machine, log: &Path) -> Option<TopicId> {
     let path = log.join(formats::PARTITION_METADATA);
     let file = machine.files().open(&path, Mode::Read).ok()?;
     let mut bytes = vec![0; usize::try_from(file.len().ok()?).ok()?];

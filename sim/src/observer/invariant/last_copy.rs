@@ -202,8 +202,10 @@ impl Model {
             entry.time.zip(retention_ms).is_some_and(|(time, ms)| now.0 - time.0 >= ms)
         };
         let has_reason = match entry.class() {
+            // An entry that an undelete has left behind expires like a possible last copy.
             TrashClass::DeletedTopic => {
                 is_due(copies.deleted_topic_retention_ms)
+                    || is_due(copies.set_aside_retention_ms) && cause == Some(EraseCause::Expired)
                     || removal.was_full
                     || cause == Some(EraseCause::EntryLimit)
             }

@@ -9,8 +9,9 @@ use protocol::Timestamp;
 use storage::trash::TrashClass;
 
 use crate::{
-    env::true_time, observer::trash::EntryName, property::DELETION_COMPLETES,
-    scenario::checks::eventually, workload::trash::purge, world::World,
+    convergence::topic_id, env::true_time, observer::trash::EntryName,
+    property::DELETION_COMPLETES, scenario::checks::eventually, workload::trash::purge,
+    world::World,
 };
 
 /// The value of `ottla.deleted.topic.retention.ms` with which everything is due.
@@ -55,9 +56,13 @@ fn check_empty(world: &World, now: Timestamp) -> Result<()> {
         let set_aside = machine.config().set_aside_retention;
         let is_due = |entry: &PathBuf| {
             let Some(name) = EntryName::of(entry) else { return false };
+
+            // The leader of an undeleted topic may lack the records of an entry that was not restored.
+            let exists =
+                topic_id(machine, entry).is_some_and(|id| image.topics().by_id(id).is_some());
             let retention_ms = match name.class() {
-                TrashClass::DeletedTopic => Some(RETENTION_MS),
-                TrashClass::PossibleLastCopy => {
+                TrashClass::DeletedTopic if !exists => Some(RETENTION_MS),
+                TrashClass::DeletedTopic | TrashClass::PossibleLastCopy => {
                     set_aside.and_then(|kept| i64::try_from(kept.as_millis()).ok())
                 }
                 TrashClass::UntilCommand => None,
