@@ -239,4 +239,5 @@ pub(crate) const ENTRY_CHECKS: &[EntryCheck] = &[
     isr_rules::check,
     reassignment::check,
     unclean_only_if_allowed::check,
+    last_copy::check_remote_logs,
 ];

@@ -5,7 +5,8 @@
 //! Unlike `acked-durable`, this also holds after an unsafe election and without a fault budget. A copy
 //! is an intact batch in a segment on any disk, whatever its directory and whether or not its node
 //! runs, or in the highest manifest of a remote log. The disks are searched only for a batch whose
-//! removal has no reason. `remote-log-complete` checks the deletion of objects.
+//! removal has no reason. `remote-log-complete` checks the deletion of objects, as long as the metadata
+//! keeps their remote log, which it must for a topic in the trash.
 //!
 //! Only the scenarios that report their DeleteRecords requests to the observer turn this check on.
 
@@ -15,6 +16,7 @@ use std::{
 };
 
 use broker::observer::{EraseCause, Event};
+use metadata::{MetadataRecord, record::RemoteLogState};
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
     records::{BatchHeader, validate},
@@ -22,6 +24,7 @@ use protocol::{
 use replica::Acks;
 use storage::trash::TrashClass;
 
+use super::Entry;
 use crate::{
     observer::{
         DiskFiles,
@@ -243,6 +246,27 @@ impl Model {
             || topic.retention.ms.is_some_and(is_expired)
             || topic.retention.bytes.is_some_and(is_excess)
     }
+}
+
+/// Checks that an entry starts no purge of the objects of a topic that stays in the trash.
+pub(crate) fn check_remote_logs(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
+    let mut trashed = BTreeSet::new();
+    for record in entry.records {
+        match record {
+            MetadataRecord::TrashTopic(record) => _ = trashed.insert(record.topic_id),
+            MetadataRecord::RemoteLog(log) if log.state == RemoteLogState::Deleting => {
+                let id = log.topic_id;
+                let was_trashed = trashed.contains(&id)
+                    || entry.model.quorum.image.deleted_topics().is_restorable(id);
+                if was_trashed && entry.image.deleted_topics().is_restorable(id) {
+                    let details = format!("the objects of topic {id} are purged before the topic");
+                    return Err((Finding { property: LAST_COPY_KEPT, details }, None));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Whether recovery drops a batch that the power loss could as well have destroyed.
