@@ -33,12 +33,6 @@ impl Observer {
         self.check(|model| model.object_deleted(key));
     }
 
-    /// Records a clock's new skew, with which retention may delete records early.
-    pub(crate) fn clock_jumped(&self, skew_ms: i64) {
-        let skew_ms_max = &mut self.model().bucket.skew_ms_max;
-        *skew_ms_max = skew_ms.max(*skew_ms_max);
-    }
-
     /// Records that a client is about to send DeleteRecords.
     pub(crate) fn deletion_requested(&self, partition: &TopicPartition, offset: Offset) {
         self.model().deletion_requested(partition, offset);

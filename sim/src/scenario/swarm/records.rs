@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use client::{
     Acks, Admin, ConfigResource, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset,
     OffsetSpec, admin::ConfigChange,
@@ -13,13 +13,13 @@ use tokio::time::sleep;
 
 use super::{Feature, Part, Stage};
 use crate::{
-    entity::{Rng, task_rng},
+    entity::{self, Rng, task_rng},
     history::DurabilityGuarantee,
     invariant::{self, AckGuarantee},
     nemesis::operations::Operation,
     property::{
         ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
-        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS,
+        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNDELETE_RESTORES, UNIQUE_PRODUCER_IDS,
     },
     scenario::{
         checks::{as_violation, eventually},
@@ -29,19 +29,25 @@ use crate::{
         StopSignal,
         churn::TopicChurn,
         consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
+        create,
         latest::{self, CompactedTopicWriter},
         produce::{Addressing, ProducerWorkload, Writer},
         producer_ids::ProducerIdWorkload,
         shared_topics::ConcurrentAdmins,
-        tiered_topics::TieredTopics,
+        small_topic,
+        tiered_topics::{TieredTopics, tiered_if_possible, write},
         topics::{TopicAdminWorkload, describe_all},
         transactions::readers::read_from,
         unclean_topic::{self, UncleanTopicWriter},
+        undeletes::Undeletes,
     },
 };
 
 /// An upper bound on any outage, including the time to converge.
 const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
+
+/// The time limit for all deleted topics to be back in a healed cluster.
+const UNDELETE_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
 const LONG_TIMEOUT: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
@@ -206,10 +212,54 @@ pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
     eventually(READS_MATCH_LOG, Duration::from_secs(30), has_final_records).await
 }
 
+/// Writes with acks=all to topics in which one broker often has the only copy. Any record may be lost
+/// to a fault, and the observer checks that no node deletes one.
+pub(super) async fn write_to_few_replicas(part: &Part<'_>) -> Result<()> {
+    let mut writers = Vec::new();
+    for (name, replicas) in [("one-replica", 1), ("two-replicas", 2), ("three-replicas", 3)] {
+        let topic = small_topic(name, 3, part.faults.flush)
+            .replication_factor(replicas)
+            .config("min.insync.replicas", "1")
+            .config("unclean.leader.election.enable", task_rng().gen_bool(0.2).to_string())
+            // Most jumps of a clock exceed this.
+            .config("retention.ms", "120000")
+            // With `retention.bytes` set, the checks allow replicas to start at different offsets.
+            .config("retention.bytes", "1000000000");
+        let partitions = create(&part.cluster, tiered_if_possible(&part.world, topic)).await?;
+
+        let writer = write(part.cluster.clone(), move || partitions.clone(), part.stop.clone());
+        writers.push(entity::spawn_as(&format!("writer of {name}"), writer));
+    }
+
+    part.wait_for(Stage::Healed).await;
+    for writer in writers {
+        writer.await.context("a writer was cancelled")?;
+    }
+    Ok(())
+}
+
 pub(super) async fn recreate_topic(part: &Part<'_>) -> Result<()> {
     let churn = TopicChurn::start(&part.world, part.stop);
     part.wait_for(Stage::Healed).await;
     as_violation(RECREATED_TOPIC_IS_CLEAN, churn.finish().await?.check())
+}
+
+/// Every topic that is not purged comes back whole.
+pub(super) async fn undelete_topics(part: &Part<'_>) -> Result<()> {
+    let (world, cluster) = (&part.world, &part.cluster);
+    let mut workload = Undeletes::new(world, cluster, part.faults.flush);
+    part.wait_for(Stage::Faults).await;
+    join(Box::pin(workload.run(part.stop)), part.wait_for(Stage::Healed)).await;
+
+    // A late request may delete a topic again, and a new leader has yet to end the restored transactions.
+    let is_restored = async || -> Result<()> {
+        workload.undelete_all().await?;
+        for (id, generation) in &workload.generations {
+            invariant::undeletes::check(world, cluster, *id, generation).await?;
+        }
+        Ok(())
+    };
+    eventually(UNDELETE_RESTORES, UNDELETE_TIME_MAX, is_restored).await
 }
 
 pub(super) async fn change_topics(part: &Part<'_>) -> Result<()> {
