@@ -12,6 +12,7 @@ mod share_groups;
 mod storage;
 mod tiered_storage;
 mod transactions;
+mod trash;
 
 use protocol::Bug;
 
@@ -133,6 +134,7 @@ const TABLES: &[&[Definition]] = &[
     tiered_storage::BUGS,
     mirrors::BUGS,
     schemas::BUGS,
+    trash::BUGS,
 ];
 
 /// All planted bugs, in the order of [`Bug::ALL`].

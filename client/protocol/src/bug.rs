@@ -322,6 +322,16 @@ bugs! {
     ControllerYieldsToDrill,
     /// A broker joins any newer quorum generation, although its own quorum works.
     BrokerJoinsDrill,
+    /// A removed replica is deleted although the leader may lack its records.
+    RemovedReplicaSkipsTrash,
+    /// A broker erases the log of a topic that can be undeleted.
+    DeletedTopicSkipsTrash,
+    /// The deletion of a tiered topic starts the purge of its objects.
+    DeletionPurgesObjects,
+    /// A restored log aborts a transaction whose commit was recorded.
+    UndeleteIgnoresOutcomes,
+    /// The deletion of a topic removes its groups' offsets for good.
+    DeletionDropsGroupOffsets,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -82,7 +82,8 @@ impl RemainingReplicas {
     /// A log with a record from after the last lossy election has matched a later leader's log.
     #[must_use]
     pub fn trash_reason(self, last_epoch: Option<LeaderEpoch>) -> Option<TrashReason> {
-        let has_matched = last_epoch.unwrap_or(LeaderEpoch(0)) >= self.complete_from;
+        let has_matched = last_epoch.unwrap_or(LeaderEpoch(0)) >= self.complete_from
+            || bug!(RemovedReplicaSkipsTrash);
         (!(self.has_intact_leader && has_matched)).then_some(TrashReason::ReplicaRemoved)
     }
 }
@@ -216,6 +217,7 @@ impl Replica {
                 truncate(Some(Truncation::FullyAndStartAt(offset)))
             }
 
+            TopicDeleted if bug!(DeletedTopicSkipsTrash) => Ok(Dropped::All(None)),
             TopicDeleted => Ok(Dropped::All(Some(TrashReason::TopicDeleted))),
             TopicPurged => Ok(Dropped::All(None)),
             Replaced => Ok(Dropped::All(Some(TrashReason::TopicReplaced))),

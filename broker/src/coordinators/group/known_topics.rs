@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use coordinator::{Topic, Topics};
 use metadata::ClusterImage;
-use protocol::{GroupId, TopicId, TopicName};
+use protocol::{GroupId, TopicId, TopicName, bug};
 
 /// The topics of one image.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Topics for KnownTopics {
     }
 
     fn is_restorable(&self, id: TopicId) -> bool {
-        self.image.deleted_topics().is_restorable(id)
+        self.image.deleted_topics().is_restorable(id) && !bug!(DeletionDropsGroupOffsets)
     }
 
     fn restorable_by_name(&self, name: &TopicName) -> Option<TopicId> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use coordinator::transaction::Ending;
 use metadata::ClusterImage;
-use protocol::{ErrorCode, ProducerId, Timestamp, TransactionProtocol, Uuid, sometimes};
+use protocol::{ErrorCode, ProducerId, Timestamp, TransactionProtocol, Uuid, bug, sometimes};
 use replica_manager::partition::{ActiveProducer, Partition, TransactionMarker};
 use tracing::{info, warn};
 
@@ -33,7 +33,7 @@ impl OpenTransaction {
         for open in partition.restored_transactions(restored.first_leader_epoch) {
             let ActiveProducer { producer_id, producer_epoch: open_epoch, .. } = open.producer;
             let ending = open.began_in.and_then(|began_in| {
-                if is_new_topic {
+                if is_new_topic || bug!(UndeleteIgnoresOutcomes) {
                     return Some(Ending::unknown(open_epoch));
                 }
                 let outcome = image.restorations().outcome(key, producer_id, began_in)?;

@@ -20,6 +20,7 @@ use protocol::{
     api::manage_trash::{
         DESCRIBE, ManageTrashRequest, ManageTrashResponse, PURGE, RESTORE_ENTRIES, UNDELETE,
     },
+    bug,
 };
 
 pub use self::expiry::ExpiredTrash;
@@ -47,7 +48,12 @@ impl ClusterImage {
         let is_internal = INTERNAL_TOPICS.contains(&topic.name.as_str());
         if !is_internal && self.deleted_topic_retention_ms(&context.settings.static_config) > 0 {
             records.push(TrashTopicRecord { topic_id, deleted_at: now }.into());
-            records.extend(remote_log.map(|log| log.in_state(RemoteLogState::Trashed).into()));
+            let state = if bug!(DeletionPurgesObjects) {
+                RemoteLogState::Deleting
+            } else {
+                RemoteLogState::Trashed
+            };
+            records.extend(remote_log.map(|log| log.in_state(state).into()));
             records.push(RemoveTopicRecord { topic_id }.into());
             return records;
         }
