@@ -429,8 +429,10 @@ impl Repairer {
         if !is_allowed {
             return abort(partition, repair, failure).await;
         }
-        let is_discarded = partition.is_discarded(&offsets);
-        let skip = move |it: &mut Repair| it.skip_to(readable_from, is_discarded);
+
+        let discarded_at =
+            partition.is_discarded(&offsets).then(|| self.cluster.clock.stamp_time());
+        let skip = move |repair: &mut Repair| repair.skip_to(readable_from, discarded_at);
         let (repair, aborted) =
             partition.repair_step(repair, skip).await.ok_or(Failure::Transient)?;
         let (name, from, to) = (partition.name(), offsets.start, offsets.end);

@@ -111,7 +111,7 @@ impl Verification {
             let leader = topic.partitions.get(&partition).and_then(|described| described.leader);
             returned.leader = leader.map(|leader| leader.0);
             returned.start_offset = starts.get(&at).copied();
-            returned.end_offset = returned.start_offset.and(ends.get(&at).copied());
+            returned.end_offset = returned.start_offset.and_then(|_| ends.get(&at).copied());
         }
         self.verified = self.partitions.iter().all(ReturnedPartition::is_back);
     }
