@@ -1,7 +1,8 @@
 //! Known classes of bugs, planted in our code behind switches. The simulator must detect each one
 //! within a limited number of seeds, which tests the simulator itself.
 //!
-//! The list is closed: mutants do the same job without a switch in the product.
+//! Add one only to show that a check finds a loss or an outage that was real, or that a new check
+//! works. Mutants cover the rest without a switch in the product.
 
 mod controllers;
 mod groups;
