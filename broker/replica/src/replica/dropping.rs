@@ -284,12 +284,21 @@ impl Replica {
             return Err(Refusal::MustKeep);
         }
 
-        // Records from before a lossy election may have been acknowledged.
-        let may_be_acknowledged = is_divergence
-            && offset < self.log.log_end_offset
+        // A log that restarts ahead of its end has not been compared with the leader's, so any of its
+        // records may diverge.
+        let from = match (reason, requested) {
+            (DropReason::Diverged { .. }, _) | (_, Truncation::To(_)) => offset,
+            (_, Truncation::FullyAndStartAt(_)) => self.log.log_start_offset,
+        };
+
+        // Records from before a lossy election may have been acknowledged. Only a follower whose log
+        // matches the leader's learns of missed tombstones.
+        let has_matched = matches!(reason, DropReason::MissedTombstones { .. });
+        let may_be_acknowledged = !has_matched
+            && from < self.log.log_end_offset
             && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
 
-        let first_lost = if matches!(reason, DropReason::MissedTombstones { .. }) {
+        let first_lost = if has_matched {
             // Nothing is lost: the leader has all records that still count.
             None
         } else {
@@ -309,7 +318,7 @@ impl Replica {
             truncation,
             last_epoch: self.epoch_of_emptied_log(reason, requested),
             trashed: (may_be_acknowledged || drops_committed).then_some(TrashedTail {
-                from: offset,
+                from,
                 reason: TrashReason::LossyTruncation,
                 // An election counts on the records of a member of the ISR or the ELR.
                 may_refetch: !is_electable,

@@ -74,8 +74,9 @@ impl Context {
         let (mut log, is_held) = partition.local_log(term, manifest.end_offset)?;
         if let Some(start) = manifest.start_for_leader(&log).filter(|_| is_held) {
             self.is_behind_bucket.store(true, Ordering::Relaxed);
+            let now = self.context.manager.cluster.clock.stamp_time();
             partition
-                .restart_as_leader(term, self.storage(), start)
+                .restart_as_leader(term, self.storage(), start, now)
                 .await
                 .map_err(Failure::Problem)?;
             (log, _) = partition.local_log(term, manifest.end_offset)?;

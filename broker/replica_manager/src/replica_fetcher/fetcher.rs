@@ -488,7 +488,8 @@ impl ReplicaFetcher {
             }
             ErrorCode::OffsetMovedToTieredStorage => {
                 // The restart runs on its own task, and the partition backs off meanwhile.
-                partition.restart_as_follower(requested.position, data.tiered_start);
+                let now = self.context.cluster.clock.stamp_time();
+                partition.restart_as_follower(requested.position, data.tiered_start, now);
                 FetchOutcome::Failed
             }
             // One of the two brokers has stale metadata, or the leader has a failure.

@@ -89,6 +89,32 @@ fn committed_records_are_truncated_only_after_a_lossy_election_and_then_set_asid
 }
 
 #[test]
+fn log_that_restarts_after_a_lossy_election_goes_to_the_trash() {
+    let epochs = LeaderEpochCache::default();
+    let log = LogView {
+        epochs: &epochs,
+        last_epoch: Some(LeaderEpoch(0)),
+        holes: Vec::new(),
+        tombstone_retention_ms: None,
+    };
+    let trashed_from = |lossy_epoch| {
+        let mut replica = follower(&[2]);
+        let mut partition =
+            metadata::Partition::from(&metadata::record::PartitionRecord::default());
+        partition.lossy_epoch = LeaderEpoch(lossy_epoch);
+        replica.damage.apply_metadata(LOCAL, &partition, true);
+
+        let reason =
+            OutOfRange { fetch: replica.fetch_position().unwrap(), leader_start: Offset(100) };
+        let Ok(Dropped::Truncated(plan)) = replica.decide_drop(&reason, &log) else { panic!() };
+        plan.trashed.map(|tail| tail.from)
+    };
+
+    assert_eq!(trashed_from(0), None);
+    assert_eq!(trashed_from(1), Some(Offset(0)));
+}
+
+#[test]
 fn follower_requires_a_reason_for_its_leaders_start() {
     let reason = LeaderStart(Offset(3), StartReason::Missing);
     assert_eq!(decide(&protected_follower(&[2], 0), reason.clone()), Err(Refusal::MustKeep));

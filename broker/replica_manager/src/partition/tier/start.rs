@@ -37,6 +37,7 @@ impl Partition {
         self: &Arc<Self>,
         fetch: FetchPosition,
         start: Option<Bytes>,
+        now: Timestamp,
     ) {
         let Some(Ok(start)) = start.map(TieredStart::from_bytes) else { return };
         let mut state = self.state();
@@ -46,7 +47,7 @@ impl Partition {
         tokio::spawn(async move {
             let tiered_end = EpochEnd { epoch: start.last_epoch, end_offset: start.offset };
             let reason = DropReason::MovedToTier { fetch, tiered_end };
-            let restarted = this.restart_at(&storage, start, reason).await;
+            let restarted = this.restart_at(&storage, start, reason, now).await;
             if let Err(error) = &restarted {
                 warn!(partition = %this.name, leader = fetch.leader.0, error, "failed to start at the tiered offset; retrying");
             }
@@ -62,11 +63,13 @@ impl Partition {
         term: &Term,
         storage: &Arc<RemoteStorage>,
         start: TieredStart,
+        now: Timestamp,
     ) -> Result<(), String> {
         sometimes!("an elected replica restarts at the tiered offset");
         let term = term.clone();
         let tiered_end = EpochEnd { epoch: start.last_epoch, end_offset: start.offset };
-        self.restart_at(storage, start, DropReason::ElectedBehindTier { term, tiered_end }).await
+        let reason = DropReason::ElectedBehindTier { term, tiered_end };
+        self.restart_at(storage, start, reason, now).await
     }
 
     async fn restart_at(
@@ -74,6 +77,7 @@ impl Partition {
         storage: &Arc<RemoteStorage>,
         TieredStart { offset, snapshot, .. }: TieredStart,
         reason: DropReason,
+        now: Timestamp,
     ) -> Result<(), String> {
         let producers = match snapshot.filter(|_| !bug!(TieredStartOmitsProducers)) {
             Some(snapshot) => {
@@ -81,7 +85,7 @@ impl Partition {
             }
             None => Box::new(Vec::new()),
         };
-        match self.truncate(reason, Some(producers), storage.clock.now()).await.into() {
+        match self.truncate(reason, Some(producers), now).await.into() {
             FetchOutcome::Processed => Ok(()),
             FetchOutcome::Failed => {
                 Err(format!("failed to restart the local log at offset {offset}"))

@@ -8,8 +8,9 @@ use std::{
 use coordinator::{CommittedOffsets, GroupConfig};
 use proptest::prelude::*;
 use protocol::{
-    GroupId, PartitionIndex, Timestamp, api::list_groups::ListGroupsRequest,
-    group_record::OffsetCommitValue,
+    GroupId, PartitionIndex, Timestamp, TopicPartition,
+    api::list_groups::ListGroupsRequest,
+    group_record::{OffsetCommitKey, OffsetCommitValue},
 };
 
 use super::*;
