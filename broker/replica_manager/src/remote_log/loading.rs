@@ -74,7 +74,7 @@ impl Context {
         let (mut log, is_held) = partition.local_log(term, manifest.end_offset)?;
         if let Some(start) = manifest.start_for_leader(&log).filter(|_| is_held) {
             self.is_behind_bucket.store(true, Ordering::Relaxed);
-            let now = self.context.manager.cluster.clock.stamp_time();
+            let now = self.manager.cluster.clock.stamp_time();
             partition
                 .restart_as_leader(term, self.storage(), start, now)
                 .await

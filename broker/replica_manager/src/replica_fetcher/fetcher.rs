@@ -488,7 +488,6 @@ impl ReplicaFetcher {
             }
             ErrorCode::OffsetMovedToTieredStorage => {
                 // The restart runs on its own task, and the partition backs off meanwhile.
-                let now = self.context.cluster.clock.stamp_time();
                 partition.restart_as_follower(requested.position, data.tiered_start, now);
                 FetchOutcome::Failed
             }
