@@ -22,6 +22,6 @@ pub use effects::{Effects, Markers, Outcome, Write};
 pub use metadata::{ProducerIdAndEpoch, TransactionMetadata, TransactionState};
 pub use record::TransactionRecord;
 pub use request::{ConnectionId, Request, Response};
-pub use restored::{Ending, RunningTransaction, may_precede_undelete};
+pub use restored::{Ending, RunningTransaction};
 pub use stored::StoredTransactions;
 pub use transactions::{OpenCounts, Transactions};

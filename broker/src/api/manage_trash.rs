@@ -89,5 +89,5 @@ pub(super) async fn record_txn_outcomes(
     };
     recorded
         .await
-        .unwrap_or_else(|error_code| RecordTxnOutcomesResponse { error_code, ..Default::default() })
+        .unwrap_or_else(|error_code| RecordTxnOutcomesResponse { error_code })
 }

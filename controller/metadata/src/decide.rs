@@ -55,7 +55,7 @@ pub use mirrors::MirrorAclPlan;
 pub use remote_logs::Purge;
 pub use schemas::{REGISTRY_FEATURE, SCHEMAS_TOPIC};
 pub use scram_credentials::{DeriveScramKeys, ScramKeys, scram_credential_record};
-pub use trash::ExpiredTrash;
+pub use trash::{ExpiredTrash, MissedPartition};
 pub use unresponsive::EarlyFencing;
 
 /// The result of deciding a request, like Kafka's `ControllerResult`.

@@ -308,11 +308,14 @@ impl ClusterImage {
     fn trash_topic(&mut self, record: &TrashTopicRecord) {
         let id = record.topic_id;
         let topic = self.topics.by_id(id).unwrap_or_else(|| panic!("trashed unknown topic {id}"));
+        let restored = self.restorations.topic(id);
 
         let state = TopicState {
             topic: Arc::clone(&self.topics.shared()[&topic.name]),
             configs: self.configs.of(&ConfigResource::topic(topic.name.as_str())).clone(),
             mirror: self.mirrors.topic(id).cloned(),
+            former_names: restored.map(|topic| topic.former_names.clone()).unwrap_or_default(),
+            next_producer_id: self.next_producer_id(),
         };
         let deleted = DeletedTopic::restorable(state, record.deleted_at);
         Arc::make_mut(&mut self.deleted_topics).set(deleted);

@@ -42,9 +42,9 @@ pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
-    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, NewToken, Purge, REGISTRY_FEATURE,
-    Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes, UpgradeType,
-    scram_credential_record,
+    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, MissedPartition, NewToken, Purge,
+    REGISTRY_FEATURE, Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes,
+    UpgradeType, scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use disk_usage::DiskUsage;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::{Timestamp, TopicPartition, TransactionProtocol, TransactionalId};
+use protocol::{TopicPartition, TransactionProtocol, TransactionalId};
 
 use super::{ProducerIdAndEpoch, Response, TransactionMetadata, TransactionRecord};
 use crate::RequestId;
@@ -49,8 +49,6 @@ pub struct Markers {
     pub committed: bool,
     /// The protocol by which the transaction ended.
     pub protocol: TransactionProtocol,
-    /// When the transaction began.
-    pub started_at: Timestamp,
     /// The partitions that need a marker.
     pub partitions: BTreeSet<TopicPartition>,
 }
@@ -62,7 +60,6 @@ impl Markers {
             producer: prepared.producer,
             committed: prepared.state.is_committed() == Some(true),
             protocol: prepared.protocol,
-            started_at: prepared.started_at,
             partitions: prepared.partitions.clone(),
         }
     }

@@ -5,16 +5,6 @@
 
 use protocol::{ProducerEpoch, Timestamp};
 
-/// The allowance for the difference between a coordinator's clock and the controller's.
-const CLOCK_SKEW_MAX_MS: i64 = 60_000;
-
-/// Whether a transaction may be open in a topic that was undeleted at `restored_at`, possibly under a
-/// name that the transaction does not know. A wrong `true` only records an outcome that nobody needs.
-#[must_use]
-pub fn may_precede_undelete(started_at: Timestamp, restored_at: Timestamp) -> bool {
-    started_at.0 <= restored_at.0.saturating_add(CLOCK_SKEW_MAX_MS)
-}
-
 /// The part of a marker that ends a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ending {
@@ -22,13 +12,15 @@ pub struct Ending {
     pub producer_epoch: ProducerEpoch,
     /// False = abort.
     pub committed: bool,
+    /// Whether it is the transaction's true outcome.
+    pub is_known: bool,
 }
 
 impl Ending {
     /// The ending of a transaction that is over, and whose outcome is unknown.
     #[must_use]
     pub fn unknown(open_epoch: ProducerEpoch) -> Self {
-        Self { producer_epoch: open_epoch, committed: false }
+        Self { producer_epoch: open_epoch, committed: false, is_known: false }
     }
 
     /// The effect of this recorded ending on a transaction that is open in `open_epoch`. A
@@ -68,7 +60,11 @@ mod tests {
     #[test]
     fn only_a_transactions_own_marker_commits_it() {
         let open = ProducerEpoch(5);
-        let commit = |epoch| Ending { producer_epoch: ProducerEpoch(epoch), committed: true };
+        let commit = |epoch| Ending {
+            producer_epoch: ProducerEpoch(epoch),
+            committed: true,
+            is_known: true,
+        };
 
         assert_eq!(commit(4).for_transaction_in(open), None);
         assert_eq!(commit(5).for_transaction_in(open), Some(commit(5)));
@@ -84,13 +80,5 @@ mod tests {
         assert!(!transaction.is_over(Some(Timestamp(10))));
         assert!(!transaction.is_over(Some(Timestamp(10))));
         assert!(transaction.is_over(Some(Timestamp(20))));
-    }
-
-    #[test]
-    fn transaction_that_begins_long_after_an_undelete_is_not_open_in_it() {
-        let restored_at = Timestamp(1_000_000);
-        assert!(may_precede_undelete(Timestamp(0), restored_at));
-        assert!(may_precede_undelete(Timestamp(1_001_000), restored_at));
-        assert!(!may_precede_undelete(Timestamp(2_000_000), restored_at));
     }
 }

@@ -23,7 +23,8 @@ impl OpenTransaction {
     /// Those of a partition that this broker leads.
     pub(crate) fn all(image: &ClusterImage, partition: &Partition) -> Vec<Self> {
         let key @ (topic_id, index) = partition.key();
-        let Some(restored) = image.restorations().partition(topic_id, index) else {
+        let restorations = image.restorations();
+        let Some(restored) = restorations.partition(topic_id, index) else {
             return Vec::new();
         };
         // `trash restore` creates another topic, which no transaction has joined.
@@ -36,9 +37,18 @@ impl OpenTransaction {
                 if is_new_topic {
                     return Some(Ending::unknown(open_epoch));
                 }
-                let outcome = image.restorations().outcome(key, producer_id, began_in)?;
-                Ending { producer_epoch: outcome.producer_epoch, committed: outcome.is_committed }
-                    .for_transaction_in(open_epoch)
+
+                let own = restorations.outcome(key, producer_id, began_in).and_then(|outcome| {
+                    let (producer_epoch, committed) =
+                        (outcome.producer_epoch, outcome.is_committed);
+                    Ending { producer_epoch, committed, is_known: true }
+                        .for_transaction_in(open_epoch)
+                });
+
+                // If outcomes are missing, a running transaction may be a later one, whose commit
+                // would include the aborted records of this one.
+                let lacks_outcomes = restorations.lacks_outcomes(topic_id);
+                own.or_else(|| lacks_outcomes.then(|| Ending::unknown(open_epoch)))
             });
             all.push(Self { producer: open.producer, ending });
         }
@@ -62,7 +72,7 @@ impl OpenTransaction {
         now: Timestamp,
     ) -> Result<(), ErrorCode> {
         let ActiveProducer { producer_id, producer_epoch: open_epoch, .. } = self.producer;
-        let Ending { producer_epoch, committed } =
+        let Ending { producer_epoch, committed, is_known } =
             self.ending.unwrap_or_else(|| Ending::unknown(open_epoch));
         let marker = TransactionMarker {
             producer_id,
@@ -78,7 +88,7 @@ impl OpenTransaction {
         sometimes!("a restored log commits a transaction", committed);
         let partition = partition.name();
         let first_offset = self.producer.transaction_first_offset.unwrap_or_default();
-        if self.ending.is_some() {
+        if is_known {
             info!(%partition, %producer_id, %first_offset, committed, "ended a transaction of a restored log");
         } else {
             warn!(%partition, %producer_id, %first_offset, "aborted a transaction of a restored log: its outcome is unknown");

@@ -16,9 +16,9 @@ use base::{
 };
 use client::{backoff::Backoff, env::Entropy};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use metadata::ClusterImage;
+use metadata::{ClusterImage, MissedPartition};
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Timestamp, TopicId, TopicPartition,
+    BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicPartition,
     api::write_txn_markers::{
         WritableTxnMarker, WritableTxnMarkerResult, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
     },
@@ -28,10 +28,7 @@ use replica_manager::partition::TransactionMarker;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use super::{
-    MarkerWriter,
-    outcomes::{MissedPartition, OutcomeRecorder},
-};
+use super::{MarkerWriter, outcomes};
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =
@@ -44,7 +41,6 @@ const ATTEMPTS_PER_WARNING: u32 = 60;
 #[derive(Clone, Debug)]
 pub(crate) struct EndedTransaction {
     pub(crate) marker: TransactionMarker,
-    pub(crate) started_at: Timestamp,
     /// Its partition of `__transaction_state`.
     pub(crate) coordinator: TopicPartition,
 }
@@ -85,7 +81,6 @@ struct Unacknowledged {
 pub(crate) struct MarkerSender {
     cluster: Arc<ClusterView>,
     local: Arc<MarkerWriter>,
-    outcomes: OutcomeRecorder,
     channel: BrokerChannel,
     entropy: Arc<dyn Entropy>,
     next_sequence: AtomicI64,
@@ -101,7 +96,6 @@ impl MarkerSender {
         let net = Arc::clone(&env.net);
         Self {
             channel: BrokerChannel::new(config, Arc::clone(&cluster), net, "txn-marker-sender"),
-            outcomes: OutcomeRecorder::new(Arc::clone(&cluster)),
             cluster,
             local,
             entropy: Arc::clone(&env.entropy),
@@ -146,13 +140,12 @@ impl MarkerSender {
         attempts: u32,
     ) -> Result<Unacknowledged, ErrorCode> {
         let marker = transaction.marker;
-        let names: BTreeSet<_> = targets.keys().cloned().collect();
-        let missed = self.outcomes.unrecorded(&image, transaction, &names);
+        let missed = outcomes::unrecorded(&image, transaction, targets.keys());
 
         // A partition is complete only with the outcomes that the same image calls for.
         let recorded = match missed.is_empty() {
             true => Ok(()),
-            false => Box::pin(self.outcomes.record(&image, transaction, &missed)).await,
+            false => Box::pin(outcomes::record(&self.cluster, &image, transaction, &missed)).await,
         };
         drop(image);
 
@@ -212,7 +205,7 @@ impl MarkerSender {
         let names: BTreeSet<_> = targets.keys().cloned().collect();
 
         // The current metadata may show a further topic in the trash.
-        if self.outcomes.unrecorded(&image, transaction, &names).is_subset(recorded) {
+        if outcomes::unrecorded(&image, transaction, names.iter()).is_subset(recorded) {
             let deleted = route(&image, names).remove(&Destination::Deleted).unwrap_or_default();
             targets.retain(|name, _| !deleted.contains_key(name));
         }

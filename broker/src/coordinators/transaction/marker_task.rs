@@ -39,7 +39,7 @@ impl<M: StateMachine> MarkerTasks<M> {
     /// Starts a task, which calls `written` when all partitions have the marker.
     pub(super) fn spawn(
         &self,
-        Markers { id, producer, committed, protocol, started_at, partitions }: Markers,
+        Markers { id, producer, committed, protocol, partitions }: Markers,
         written: fn(&mut M, &TransactionalId, Now) -> Effects<M>,
     ) {
         let Some(coordinator) = self.shard.upgrade().map(|shard| shard.partition().name().clone())
@@ -55,7 +55,7 @@ impl<M: StateMachine> MarkerTasks<M> {
             coordinator_epoch: self.coordinator_epoch.0,
             protocol,
         };
-        let transaction = EndedTransaction { marker, started_at, coordinator };
+        let transaction = EndedTransaction { marker, coordinator };
 
         tokio::spawn(async move {
             let is_written = tokio::select! {

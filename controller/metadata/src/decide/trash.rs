@@ -22,7 +22,7 @@ use protocol::{
     },
 };
 
-pub use self::expiry::ExpiredTrash;
+pub use self::{expiry::ExpiredTrash, outcomes::MissedPartition};
 use super::{DecideContext, Decision, Refusal};
 use crate::{
     ClusterImage, DeletedTopic, MetadataRecord, MetadataVersion, Topic,

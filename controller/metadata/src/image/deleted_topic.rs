@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{BrokerId, Timestamp, TopicId, TopicName, Uuid};
+use protocol::{BrokerId, ProducerId, Timestamp, TopicId, TopicName, Uuid};
 use rpds::RedBlackTreeMapSync as Tree;
 
 use super::{ConfigResource, Partition, Topic};
@@ -45,6 +45,10 @@ pub struct TopicState {
     pub configs: Overrides,
     /// Its record, if a mirror had created it.
     pub mirror: Option<Arc<MirrorTopicRecord>>,
+    /// The names that it had before an earlier undelete, by which a running transaction may know it.
+    pub former_names: Vec<TopicName>,
+    /// The first producer id that was unallocated. Only lower ones can have a transaction in it.
+    pub next_producer_id: ProducerId,
 }
 
 impl DeletedTopic {
@@ -109,6 +113,8 @@ impl DeletedTopic {
                     .records(&state.configs)
                     .collect(),
                 mirror: state.mirror.as_deref().cloned(),
+                former_names: state.former_names.clone(),
+                next_producer_id: state.next_producer_id,
             }
             .into(),
         }
@@ -127,6 +133,8 @@ impl From<&DeletedTopicRecord> for DeletedTopic {
             topic: Arc::new(Topic::new(record.name.clone(), record.topic_id, partitions)),
             configs: configs.collect(),
             mirror: record.mirror.clone().map(Arc::new),
+            former_names: record.former_names.clone(),
+            next_producer_id: record.next_producer_id,
         };
         Self::restorable(state, record.deleted_at)
     }
@@ -159,6 +167,8 @@ pub struct DeletedTopics {
     restorable: Tree<(Timestamp, TopicId), Arc<DeletedTopic>>,
     /// The restorable topics.
     by_name: Tree<(TopicName, Timestamp, TopicId), Arc<DeletedTopic>>,
+    /// The restorable topics, by each of their former names.
+    by_former_name: Tree<(TopicName, TopicId), Arc<DeletedTopic>>,
     /// The purged topics, by the time of the purge.
     purged: Tree<(Timestamp, TopicId), Arc<DeletedTopic>>,
     /// The number of partitions of the restorable topics.
@@ -187,6 +197,15 @@ impl DeletedTopics {
         let first = (name.clone(), Timestamp(i64::MIN), Uuid::ZERO);
         let last = (name, Timestamp(i64::MAX), Uuid([u8::MAX; 16]));
         self.by_name.range(first..=last).rev().map(|(_, topic)| &**topic)
+    }
+
+    /// The restorable topics that had this name before an earlier undelete.
+    pub(crate) fn by_former_name<'a>(
+        &'a self,
+        name: &TopicName,
+    ) -> impl Iterator<Item = &'a DeletedTopic> + use<'a> {
+        let all_ids = (name.clone(), Uuid::ZERO)..=(name.clone(), Uuid([u8::MAX; 16]));
+        self.by_former_name.range(all_ids).map(|(_, topic)| &**topic)
     }
 
     /// The restorable topics, the earliest deletion first.
@@ -254,6 +273,9 @@ impl DeletedTopics {
                 self.partition_count += state.topic.partition_count();
                 self.restorable.insert_mut((topic.deleted_at, id), Arc::clone(&topic));
                 self.by_name.insert_mut((name, topic.deleted_at, id), Arc::clone(&topic));
+                for name in &state.former_names {
+                    self.by_former_name.insert_mut((name.clone(), id), Arc::clone(&topic));
+                }
             }
             Stage::Purged { purged_at, .. } => {
                 self.purged.insert_mut((*purged_at, id), Arc::clone(&topic));
@@ -274,6 +296,9 @@ impl DeletedTopics {
                 self.partition_count -= state.topic.partition_count();
                 self.restorable.remove_mut(&(topic.deleted_at, id));
                 self.by_name.remove_mut(&(topic.name.clone(), topic.deleted_at, id));
+                for name in &state.former_names {
+                    self.by_former_name.remove_mut(&(name.clone(), id));
+                }
             }
             Stage::Purged { purged_at, .. } => {
                 self.purged.remove_mut(&(*purged_at, id));

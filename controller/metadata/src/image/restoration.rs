@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use protocol::{LeaderEpoch, PartitionIndex, ProducerId, TopicId};
+use protocol::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName, Uuid};
 use rpds::RedBlackTreeMapSync as Tree;
 
 use crate::{
@@ -19,6 +19,7 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restorations {
     topics: Tree<TopicId, Arc<RestoredTopicRecord>>,
+    by_former_name: Tree<(TopicName, TopicId), Arc<RestoredTopicRecord>>,
     outcomes: Tree<TopicId, TopicOutcomes>,
     outcome_count: usize,
 }
@@ -46,6 +47,15 @@ impl Restorations {
     /// The restored topics, sorted by id.
     pub fn iter(&self) -> impl Iterator<Item = &RestoredTopicRecord> {
         self.topics.values().map(|topic| &**topic)
+    }
+
+    /// The undeleted topics that had this name, and have another now.
+    pub(crate) fn by_former_name<'a>(
+        &'a self,
+        name: &TopicName,
+    ) -> impl Iterator<Item = &'a RestoredTopicRecord> + use<'a> {
+        let all_ids = (name.clone(), Uuid::ZERO)..=(name.clone(), Uuid([u8::MAX; 16]));
+        self.by_former_name.range(all_ids).map(|(_, topic)| &**topic)
     }
 
     /// The outcome of the producer's transaction whose first batch has the leader epoch `began_in`.
@@ -100,10 +110,20 @@ impl Restorations {
     }
 
     pub(super) fn set_topic(&mut self, record: &RestoredTopicRecord) {
-        self.topics.insert_mut(record.topic_id, Arc::new(record.clone()));
+        self.remove_topic(record.topic_id);
+
+        let topic = Arc::new(record.clone());
+        for name in &record.former_names {
+            self.by_former_name.insert_mut((name.clone(), record.topic_id), Arc::clone(&topic));
+        }
+        self.topics.insert_mut(record.topic_id, topic);
     }
 
     pub(super) fn remove_topic(&mut self, id: TopicId) {
+        let Some(topic) = self.topics.get(&id) else { return };
+        for name in &topic.former_names {
+            self.by_former_name.remove_mut(&(name.clone(), id));
+        }
         self.topics.remove_mut(&id);
     }
 

@@ -26,6 +26,8 @@ protocol::stored! {
         partitions: Vec<PartitionRecord> { 0.. },
         configs: Vec<ConfigRecord> { 0.. },
         mirror: Option<MirrorTopicRecord> { 0.. },
+        former_names: Vec<TopicName> { 0.. },
+        next_producer_id: ProducerId { 0.. },
     }
 
     /// Gives up a deleted topic, which lets brokers erase its logs. If a deletion skips the trash,
@@ -54,6 +56,10 @@ protocol::stored! {
         restored_at: Timestamp { 0.. },
         /// Indexed by partition number. Partitions that were added later are not listed.
         partitions: Vec<RestoredPartition> { 0.. },
+        /// The other names by which a running transaction may know the topic, sorted.
+        former_names: Vec<TopicName> { 0.. },
+        /// The first producer id that was unallocated at the topic's latest deletion.
+        next_producer_id: ProducerId { 0.. },
     }
 
     /// Adds outcomes of transactions that have ended while their topic was deleted.

@@ -21,8 +21,7 @@ fn outcome_is_committed_before_the_response_and_the_markers() {
             assert_eq!(coordinator.machine.open_counts(), OpenCounts { ongoing: 0, prepared: 1 });
 
             let partitions = partitions(&[0]);
-            let (id, started_at) = (ID.into(), coordinator.now.timestamp);
-            let markers = Markers { id, producer, committed, protocol, started_at, partitions };
+            let markers = Markers { id: ID.into(), producer, committed, protocol, partitions };
             assert_eq!(coordinator.write_markers(), [markers]);
             assert_eq!(coordinator.state(), (complete, producer));
             assert_eq!(coordinator.machine.ids_in_memory(), 0);

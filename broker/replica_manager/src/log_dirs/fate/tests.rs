@@ -79,7 +79,12 @@ impl Cluster {
         entry_id: Uuid,
     ) -> Self {
         let partitions = vec![RestoredPartition { first_leader_epoch: LeaderEpoch(0), entry_id }];
-        let restored = RestoredTopicRecord { topic_id, restored_at: DELETED_AT, partitions };
+        let restored = RestoredTopicRecord {
+            topic_id,
+            restored_at: DELETED_AT,
+            partitions,
+            ..Default::default()
+        };
         self.create(name, topic_id, &[LOCAL.0]).with(restored)
     }
 

@@ -2,11 +2,14 @@
 //!
 //! A producer has at most one open transaction in a partition. It is the first of the producer's to end
 //! after the deletion; later ones belong to a topic that has taken over the name.
+//!
+//! A transaction knows its partitions by name. So it concerns the topics in the trash that had one of
+//! its names, and the undeleted topics that have another name now.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, LeaderEpoch, PartitionIndex, TopicId,
+    ErrorCode, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicPartition,
     api::record_txn_outcomes::{
         OUTCOMES_PER_REQUEST_MAX, RecordTxnOutcomesRequest, RecordTxnOutcomesResponse,
     },
@@ -22,7 +25,50 @@ pub(super) const OUTCOMES_PER_TOPIC_MAX: usize = 50_000;
 /// The most outcomes in the metadata.
 const OUTCOMES_MAX: usize = 250_000;
 
+/// A partition that may have a transaction open, but does not get the marker that is sent by name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MissedPartition {
+    /// A topic in the trash, or one that was undeleted under another name.
+    pub topic_id: TopicId,
+    /// The partition's index.
+    pub index: PartitionIndex,
+    /// Its leader epoch at the latest deletion.
+    pub deleted_in: LeaderEpoch,
+}
+
 impl ClusterImage {
+    /// The partitions for which a producer's transaction on `name` has yet to record its outcome.
+    #[must_use]
+    pub fn partitions_without_outcome(
+        &self,
+        name: &TopicPartition,
+        producer_id: ProducerId,
+    ) -> Vec<MissedPartition> {
+        let (deleted, restorations) = (self.deleted_topics(), self.restorations());
+        if deleted.restorable_count() == 0 && restorations.iter().next().is_none() {
+            return Vec::new();
+        }
+
+        let trashed =
+            deleted.by_name(name.topic.as_str()).chain(deleted.by_former_name(&name.topic));
+        let trashed = trashed.filter_map(|topic| Some((topic.id, topic.state()?.next_producer_id)));
+        let renamed = restorations.by_former_name(&name.topic);
+        let renamed = renamed.map(|topic| (topic.topic_id, topic.next_producer_id));
+
+        let mut missed = Vec::new();
+        for (topic_id, next_producer_id) in trashed.chain(renamed) {
+            let key @ (_, index) = (topic_id, name.partition);
+            if producer_id < next_producer_id
+                && !restorations.lacks_outcomes(topic_id)
+                && let Some(deleted_in) = self.epoch_at_deletion(key)
+                && restorations.outcome(key, producer_id, deleted_in).is_none()
+            {
+                missed.push(MissedPartition { topic_id, index, deleted_in });
+            }
+        }
+        missed
+    }
+
     /// Decides a RecordTxnOutcomes request. A limit never fails it, because the transaction has to
     /// end anyway: the topic is marked as lacking outcomes instead.
     pub fn record_txn_outcomes(
@@ -42,10 +88,12 @@ impl ClusterImage {
 
         for reported in &request.outcomes {
             let key @ (topic_id, partition) = (reported.topic_id, reported.partition_index);
-            let producer_id = reported.producer_id;
-            let Some(leader_epoch) = self.epoch_at_deletion(key) else { continue };
+            let (producer_id, leader_epoch) = (reported.producer_id, reported.leader_epoch);
+            if self.epoch_at_deletion(key).is_none_or(|latest| leader_epoch > latest) {
+                continue;
+            }
 
-            let is_first = listed.insert((key, producer_id))
+            let is_first = listed.insert((key, producer_id, leader_epoch))
                 && restorations.outcome(key, producer_id, leader_epoch).is_none();
             if !is_first || restorations.lacks_outcomes(topic_id) {
                 continue;
@@ -71,14 +119,10 @@ impl ClusterImage {
             });
         }
 
-        let topics = BTreeSet::from_iter(request.outcomes.iter().map(|outcome| outcome.topic_id));
-        response.undeleted_topics =
-            topics.into_iter().filter(|id| self.topics().by_id(*id).is_some()).collect();
         Decision { records: records.into_values().map(MetadataRecord::from).collect(), response }
     }
 
-    /// A partition's leader epoch at its latest deletion. An undeleted topic counts too, because an
-    /// outcome may be on its way during the undelete, and still arrive before the election.
+    /// The leader epoch of a deleted or undeleted partition at its latest deletion.
     fn epoch_at_deletion(&self, (id, index): (TopicId, PartitionIndex)) -> Option<LeaderEpoch> {
         if let Some(restored) = self.restorations().partition(id, index) {
             return Some(LeaderEpoch(restored.first_leader_epoch.0 - 1));

@@ -68,7 +68,10 @@ impl ClusterImage {
         }
 
         let topic_id = created.topic_id;
-        records.push(RestoredTopicRecord { topic_id, restored_at: context.now, partitions }.into());
+        let restored_at = context.now;
+        let restored =
+            RestoredTopicRecord { topic_id, restored_at, partitions, ..Default::default() };
+        records.push(restored.into());
         Ok(Decision { records, response: ManageTrashResponse { topic_id, ..Default::default() } })
     }
 

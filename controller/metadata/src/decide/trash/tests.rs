@@ -1,5 +1,6 @@
 use protocol::{
-    BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Stored, Uuid,
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Stored,
+    TopicPartition, Uuid,
     api::{
         delete_topics::DeleteTopicsRequest,
         manage_trash::EntryToRestore,
@@ -10,6 +11,7 @@ use protocol::{
 use super::{
     expiry::{LIMITS, PURGED_TOPIC_LINGER_MS, RESTORATION_LINGER_MS, TrashLimits},
     outcomes::OUTCOMES_PER_TOPIC_MAX,
+    undelete::FORMER_NAMES_MAX,
     *,
 };
 use crate::{
@@ -18,7 +20,7 @@ use crate::{
     generation::{
         EPOCH_MARGIN, LogPosition, LogReports, NewGeneration, RecoveryAction, ReportedLog,
     },
-    record::{MirrorTopicRecord, QuorumGeneration},
+    record::{MirrorTopicRecord, ProducerIdsRecord, QuorumGeneration},
     test_cluster::{CLUSTER_ID, TestCluster, brokers, directory},
 };
 
@@ -120,9 +122,21 @@ impl TestCluster {
         elected.map(|(leader, kind)| (leader.0, kind))
     }
 
+    /// Records outcomes for a topic's first deletion.
     fn end_transactions(&mut self, topic_id: TopicId, producers: &[i64], is_committed: bool) {
+        self.end_transactions_at((topic_id, 0), producers, is_committed);
+    }
+
+    /// Records outcomes for the deletion in a leader epoch.
+    fn end_transactions_at(
+        &mut self,
+        (topic_id, deleted_in): (TopicId, i32),
+        producers: &[i64],
+        is_committed: bool,
+    ) {
         let outcomes = producers.iter().map(|id| TxnOutcome {
             topic_id,
+            leader_epoch: LeaderEpoch(deleted_in),
             producer_id: ProducerId(*id),
             producer_epoch: ProducerEpoch(3),
             is_committed,
@@ -131,8 +145,18 @@ impl TestCluster {
         let request = RecordTxnOutcomesRequest { outcomes: outcomes.collect() };
         let response = self.decide(|image, _| image.record_txn_outcomes(&request));
         assert_eq!(response.error_code, ErrorCode::None);
-        let exists = self.image.topics().by_id(topic_id).is_some();
-        assert_eq!(response.undeleted_topics, Vec::from_iter(exists.then_some(topic_id)));
+    }
+
+    fn allocate_producer_ids_below(&mut self, end: i64) {
+        let record = ProducerIdsRecord { next_producer_id: ProducerId(end), ..Default::default() };
+        self.commit(vec![record.into()]);
+    }
+
+    /// The topics, with the epochs of their deletions, that a transaction on `name` concerns.
+    fn missed(&self, name: &str, producer: i64) -> Vec<(TopicId, i32)> {
+        let name = TopicPartition { topic: name.into(), partition: FIRST };
+        let missed = self.image.partitions_without_outcome(&name, ProducerId(producer));
+        missed.iter().map(|missed| (missed.topic_id, missed.deleted_in.0)).collect()
     }
 
     fn is_committed(&self, id: TopicId, producer: i64, began_in: i32) -> Option<bool> {
@@ -379,13 +403,68 @@ fn first_outcome_after_each_deletion_counts() {
 
     cluster.elect(id, &[(1, 9), (2, 9), (3, 9)]).unwrap();
     cluster.delete("t");
+
+    // Neither a late request for the first deletion nor one for an unknown deletion counts.
+    cluster.end_transactions(id, &[7], true);
+    cluster.end_transactions_at((id, 3), &[7], true);
     assert_eq!(cluster.is_committed(id, 7, 2), None);
-    cluster.end_transactions(id, &[7], false);
+    cluster.end_transactions_at((id, 2), &[7], false);
     assert_eq!([0, 2].map(|epoch| cluster.is_committed(id, 7, epoch)), [Some(true), Some(false)]);
 
     cluster.manage_trash(&request(PURGE, id));
     cluster.end_transactions(id, &[11], true);
     assert_eq!(cluster.image.restorations().outcome_count(), 0);
+}
+
+#[test]
+fn transaction_finds_a_topic_by_each_name_that_it_had() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.allocate_producer_ids_below(1000);
+    let id = cluster.create_and_delete("t", &[]);
+    assert_eq!((cluster.missed("t", 7), cluster.missed("u", 7)), (vec![(id, 0)], vec![]));
+
+    // Under its present name, it gets an ordinary marker.
+    cluster.undelete(id, Some("u"));
+    assert_eq!((cluster.missed("t", 7), cluster.missed("u", 7)), (vec![(id, 0)], vec![]));
+
+    cluster.delete("u");
+    assert_eq!((cluster.missed("t", 7), cluster.missed("u", 7)), (vec![(id, 1)], vec![(id, 1)]));
+
+    cluster.undelete(id, Some("t"));
+    assert_eq!((cluster.missed("t", 7), cluster.missed("u", 7)), (vec![], vec![(id, 1)]));
+
+    cluster.end_transactions_at((id, 1), &[7], true);
+    assert_eq!((cluster.missed("u", 7), cluster.is_committed(id, 7, 0)), (vec![], Some(true)));
+
+    cluster.delete("t");
+    cluster.manage_trash(&request(PURGE, id));
+    assert_eq!((cluster.missed("t", 8), cluster.missed("u", 8)), (vec![], vec![]));
+}
+
+#[test]
+fn producer_that_is_newer_than_the_deletion_records_no_outcome() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.allocate_producer_ids_below(1000);
+    let id = cluster.create_and_delete("t", &[]);
+    cluster.allocate_producer_ids_below(2000);
+    assert_eq!((cluster.missed("t", 999), cluster.missed("t", 1000)), (vec![(id, 0)], vec![]));
+
+    cluster.undelete(id, Some("u"));
+    assert_eq!((cluster.missed("t", 999), cluster.missed("t", 1000)), (vec![(id, 0)], vec![]));
+}
+
+#[test]
+fn topic_with_too_many_former_names_comes_back_only_under_one_of_them() {
+    let mut cluster = TestCluster::with_brokers(3);
+    let id = cluster.create_and_delete("t", &[]);
+    for number in 0..FORMER_NAMES_MAX {
+        let name = format!("t{number}");
+        assert_eq!(cluster.undelete(id, Some(&name)), ErrorCode::None);
+        cluster.delete(&name);
+    }
+
+    assert_eq!(cluster.undelete(id, Some("u")), ErrorCode::PolicyViolation);
+    assert_eq!(cluster.undelete(id, Some("t")), ErrorCode::None);
 }
 
 #[test]

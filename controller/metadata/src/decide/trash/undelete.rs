@@ -3,6 +3,8 @@
 //! Each broker may have erased or lost its logs meanwhile. So the partitions start without a leader,
 //! an ISR and an ELR, and [`crate::log_comparison`] elects the best copy.
 
+use std::collections::BTreeSet;
+
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId, TopicName,
     api::{
@@ -21,6 +23,9 @@ use crate::{
         TopicRecord,
     },
 };
+
+/// The most former names of a topic. They are dropped with its restoration.
+pub(super) const FORMER_NAMES_MAX: usize = 32;
 
 impl ClusterImage {
     pub(super) fn undelete_topic(
@@ -48,8 +53,13 @@ impl ClusterImage {
         image.check_as_new_topic(name, &state.configs, context)?;
 
         records.extend(self.topic_revival(state, name));
-        let mut restored =
-            RestoredTopicRecord { topic_id, restored_at: context.now, partitions: Vec::new() };
+        let mut restored = RestoredTopicRecord {
+            topic_id,
+            restored_at: context.now,
+            partitions: Vec::new(),
+            former_names: former_names(state, name)?,
+            next_producer_id: state.next_producer_id,
+        };
         for (index, partition) in state.topic.partitions() {
             let record = self.undeleted_partition((topic_id, index), partition);
             restored.partitions.push(RestoredPartition {
@@ -229,4 +239,21 @@ impl ClusterImage {
         }
         replicas
     }
+}
+
+/// The former names of a topic that comes back as `name`. None is dropped for the limit, because a
+/// transaction that knows the topic by it would be aborted although it commits.
+fn former_names(state: &TopicState, name: &TopicName) -> Result<Vec<TopicName>, Refusal> {
+    let all = state.former_names.iter().chain([&state.topic.name]);
+    let others: BTreeSet<_> = all.filter(|former| *former != name).cloned().collect();
+    if others.len() > FORMER_NAMES_MAX {
+        let message = format!(
+            "The topic has recently had {} names, which is the limit. Undelete it under one of \
+             those, such as '{}'.",
+            others.len(),
+            state.topic.name
+        );
+        return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+    }
+    Ok(others.into_iter().collect())
 }
