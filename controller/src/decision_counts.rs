@@ -67,6 +67,7 @@ impl DecisionCounter {
             | Event::Reassignment(_)
             | Event::Damage(_)
             | Event::Mirror(_)
+            | Event::Trash(_)
             | Event::Unregistered(_) => {}
         }
     }

@@ -84,10 +84,14 @@ impl ClusterEventsRequest {
 }
 
 impl ClusterEvent {
-    /// The topic that the event names, if any. That of a reassignment or a replica is only in its
+    /// The topic that the event names, if any. Except for a leader change, it is only in the
     /// `reason`.
     #[must_use]
     pub fn named_topic(&self) -> Option<TopicName> {
+        if self.kind.starts_with("topic-") {
+            return self.reason.as_deref()?.split(':').next().map(TopicName::from);
+        }
+
         if !self.kind.starts_with("reassignment-") && !self.kind.starts_with("replica-") {
             return self.topic.clone();
         }
@@ -136,7 +140,7 @@ impl EventLog {
         for event in &events {
             let because = if let Event::LeaderChanged(change) = event {
                 causes.iter().rev().find_map(|earlier| cause(earlier, change))
-            } else if matches!(event, Event::Reassignment(_)) {
+            } else if matches!(event, Event::Reassignment(_) | Event::Trash(_)) {
                 None
             } else {
                 // Damage can cause only the leader change that follows it.
@@ -211,6 +215,9 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
         }
         Event::Mirror(event) => {
             broker_event(event.kind, &BrokerId::default(), Some(event.description.clone()))
+        }
+        Event::Trash(event) => {
+            broker_event(event.kind, &BrokerId::default(), Some(event.to_string()))
         }
         Event::Damage(event) => {
             let kind = match (event.is_over, event.damage.kind) {
@@ -359,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn reassignment_names_its_topic_in_the_reason() {
+    fn reassignment_and_undelete_name_their_topic_in_the_reason() {
         let event = |kind: &str, reason: &str| ClusterEvent {
             kind: kind.to_owned(),
             reason: Some(reason.to_owned()),
@@ -367,6 +374,9 @@ mod tests {
         };
         let started = event("reassignment-started", "eu-orders-1-12 from 1,2 to 2,3");
         assert_eq!(started.named_topic(), Some("eu-orders-1".into()));
+        let undeleted = event("topic-undeleted", "eu-orders-1: id AQ");
+        assert_eq!(undeleted.named_topic(), Some("eu-orders-1".into()));
+        assert_eq!(undeleted.line(), "topic eu-orders-1 is undeleted: id AQ");
         assert_eq!(event("broker-fenced", "it was silent").named_topic(), None);
     }
 

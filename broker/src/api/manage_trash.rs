@@ -87,7 +87,5 @@ pub(super) async fn record_txn_outcomes(
     let recorded = async {
         controller_for_cluster_action(&broker, &context)?.record_txn_outcomes(request).await
     };
-    recorded
-        .await
-        .unwrap_or_else(|error_code| RecordTxnOutcomesResponse { error_code })
+    recorded.await.unwrap_or_else(|error_code| RecordTxnOutcomesResponse { error_code })
 }

@@ -43,6 +43,8 @@ pub enum Event {
     Damage(crate::DamageEvent),
     /// A mirror was created, changed, stopped or deleted.
     Mirror(crate::MirrorEvent),
+    /// A topic was deleted, came back from the trash, or was purged.
+    Trash(crate::TrashEvent),
 }
 
 impl ClusterImage {
@@ -64,7 +66,10 @@ impl ClusterImage {
                 let moves = change.from != change.to.map(|(leader, _)| leader);
                 moves.then_some(Event::LeaderChanged(change))
             }
-            _ => self.mirror_event(record).map(Event::Mirror),
+            _ => {
+                let mirror = self.mirror_event(record).map(Event::Mirror);
+                mirror.or_else(|| self.trash_event(record).map(Event::Trash))
+            }
         }
     }
 

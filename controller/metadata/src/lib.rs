@@ -30,6 +30,7 @@ pub mod record;
 mod redaction;
 mod summary;
 mod topic_name;
+mod trash_event;
 mod version;
 
 #[cfg(test)]
@@ -63,4 +64,5 @@ pub use reassignment_event::{ReassignmentEvent, ReassignmentStage};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
 pub use summary::PartitionSummary;
 pub use topic_name::{InvalidTopicName, TOPIC_NAME_LENGTH_MAX, validate_topic_name};
+pub use trash_event::TrashEvent;
 pub use version::MetadataVersion;

@@ -51,7 +51,7 @@ pub use producer_ids::ProducerIdsRecord;
 pub use remote_log::{RecordedManifest, RemoteLogRecord, RemoteLogState};
 pub use topic::{RemoveTopicRecord, TopicRecord};
 pub use trash::{
-    DeletedTopicRecord, ForgetTrashRecord, PurgedTopicRecord, RestoredPartition,
+    DeletedTopicRecord, ForgetTrashRecord, PurgeReason, PurgedTopicRecord, RestoredPartition,
     RestoredTopicRecord, TrashTopicRecord, TxnOutcome, TxnOutcomesRecord,
 };
 

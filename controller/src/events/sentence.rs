@@ -4,9 +4,9 @@ use protocol::BrokerId;
 
 use super::ClusterEvent;
 
-/// Each kind that is no leader change, with its line and its headline. `{}` is the broker or the mirror.
+/// Each kind that is no leader change, with its line and its headline. `{}` is the broker, the mirror or the topic.
 #[rustfmt::skip]
-const SENTENCES: [(&str, &str, &str); 24] = [
+const SENTENCES: [(&str, &str, &str); 31] = [
     ("broker-registered", "broker {} registered and is catching up", "Broker {} registered"),
     ("broker-unfenced", "broker {} is unfenced", "Broker {} was unfenced"),
     ("broker-fenced", "broker {} is fenced", "Broker {} was fenced"),
@@ -31,6 +31,13 @@ const SENTENCES: [(&str, &str, &str); 24] = [
     ("mirror-promoted", "mirror {} is promoted", "Mirror {} was promoted"),
     ("mirror-failed-over", "mirror {} is failed over", "Mirror {} was failed over"),
     ("mirror-deleted", "mirror {} is deleted", "Mirror {} was deleted"),
+    ("topic-deleted", "topic {} is deleted, and in the trash", "Topic {} was moved to the trash"),
+    ("topic-erased", "topic {} is deleted, and skips the trash", "Topic {} was deleted without the trash"),
+    ("topic-undeleted", "topic {} is undeleted", "Topic {} was undeleted"),
+    ("topic-restored", "topic {} is restored from trash entries", "Topic {} was restored from trash entries"),
+    ("topic-purged", "deleted topic {} is purged", "Deleted topic {} was purged"),
+    ("topic-expired", "deleted topic {} has expired", "Deleted topic {} expired"),
+    ("topic-purged-early", "deleted topic {} is purged, because the trash has too many topics", "Deleted topic {} was purged before its expiry"),
 ];
 
 impl ClusterEvent {
@@ -71,10 +78,11 @@ impl ClusterEvent {
         SENTENCES.iter().find(|it| it.0 == self.kind).map(|it| (it.1, it.2))
     }
 
-    /// Adds the subject and the reason. The reason of a mirror's event starts with its name.
+    /// Adds the subject and the reason. The reason of a mirror's or a topic's event starts with its name.
     fn fill(&self, sentence: &str) -> String {
+        let is_named = self.kind.starts_with("mirror-") || self.kind.starts_with("topic-");
         let (subject, details) = match &self.reason {
-            Some(reason) if self.kind.starts_with("mirror-") && self.sentences().is_some() => {
+            Some(reason) if is_named && self.sentences().is_some() => {
                 let (name, details) = reason.split_at(reason.find(':').unwrap_or(reason.len()));
                 (name.to_owned(), details.to_owned())
             }

@@ -50,7 +50,8 @@ pub(super) async fn list(
     };
     events.retain(|event| event.named_topic().is_none_or(|it| source.viewer.sees_topic(&it)));
     events.retain(|event| {
-        let is_of_partition = event.topic.is_some() || event.kind.starts_with("reassignment-");
+        let is_of_partition = event.topic.is_some()
+            || ["reassignment-", "topic-"].iter().any(|prefix| event.kind.starts_with(prefix));
         let is_shown = show == "all" || (show == "partitions") == is_of_partition;
         let partition = partition_of(event).map(|at| at.to_string()).unwrap_or_default();
         let because = event.because.as_deref().unwrap_or_default();

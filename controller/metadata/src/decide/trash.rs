@@ -27,7 +27,7 @@ use super::{DecideContext, Decision, Refusal};
 use crate::{
     ClusterImage, DeletedTopic, MetadataRecord, MetadataVersion, Topic,
     generation::reports::INTERNAL_TOPICS,
-    record::{PurgedTopicRecord, RemoteLogState, RemoveTopicRecord, TrashTopicRecord},
+    record::{PurgeReason, PurgedTopicRecord, RemoteLogState, RemoveTopicRecord, TrashTopicRecord},
 };
 
 type TrashDecision = Result<Decision<ManageTrashResponse>, Refusal>;
@@ -61,6 +61,7 @@ impl ClusterImage {
                 deleted_at: now,
                 purged_at: now,
                 brokers: topic.brokers(),
+                reason: PurgeReason::Requested,
             };
             records.push(purged.into());
         }
@@ -68,10 +69,15 @@ impl ClusterImage {
     }
 
     /// The records that give up a restorable topic, and have its objects purged.
-    fn topic_purge(&self, topic: &DeletedTopic, now: Timestamp) -> Vec<MetadataRecord> {
+    fn topic_purge(
+        &self,
+        topic: &DeletedTopic,
+        now: Timestamp,
+        reason: PurgeReason,
+    ) -> Vec<MetadataRecord> {
         let remote_log = self.remote_logs().trashed(topic.id);
         let deleting = remote_log.map(|log| log.in_state(RemoteLogState::Deleting).into());
-        deleting.into_iter().chain([topic.purged_record(now).into()]).collect()
+        deleting.into_iter().chain([topic.purged_record(now, reason).into()]).collect()
     }
 
     /// Decides a ManageTrash request.
@@ -117,7 +123,7 @@ impl ClusterImage {
 
         let mut decision = Decision::unchanged(ManageTrashResponse::default());
         for topic in self.restorable_among(&request.topic_ids) {
-            decision.records.extend(self.topic_purge(topic, context.now));
+            decision.records.extend(self.topic_purge(topic, context.now, PurgeReason::Requested));
             let description =
                 self.describe_deleted(topic, request.include_details, context.settings);
             decision.response.topics.push(description);

@@ -15,7 +15,7 @@ use super::{ConfigResource, Partition, Topic};
 use crate::{
     MetadataRecord,
     config::Overrides,
-    record::{DeletedTopicRecord, MirrorTopicRecord, PurgedTopicRecord},
+    record::{DeletedTopicRecord, MirrorTopicRecord, PurgeReason, PurgedTopicRecord},
 };
 
 /// A topic that was deleted at `metadata.version` 7 or later.
@@ -91,19 +91,26 @@ impl DeletedTopic {
     }
 
     /// The record that purges it.
-    pub(crate) fn purged_record(&self, purged_at: Timestamp) -> PurgedTopicRecord {
+    pub(crate) fn purged_record(
+        &self,
+        purged_at: Timestamp,
+        reason: PurgeReason,
+    ) -> PurgedTopicRecord {
         PurgedTopicRecord {
             topic_id: self.id,
             name: self.name.clone(),
             deleted_at: self.deleted_at,
             purged_at,
             brokers: self.brokers(),
+            reason,
         }
     }
 
     fn to_record(&self) -> MetadataRecord {
         match &self.stage {
-            Stage::Purged { purged_at, .. } => self.purged_record(*purged_at).into(),
+            Stage::Purged { purged_at, .. } => {
+                self.purged_record(*purged_at, PurgeReason::default()).into()
+            }
             Stage::Restorable(state) => DeletedTopicRecord {
                 topic_id: self.id,
                 name: self.name.clone(),

@@ -1,8 +1,8 @@
 //! The records of deleted topics, and of the topics that come back from the trash.
 
 use protocol::{
-    BrokerId, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId,
-    TopicName, Uuid,
+    BrokerId, Context, DecodeError, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Reader,
+    Sink, Timestamp, TopicId, TopicName, Uuid, Wire,
 };
 
 use super::{ConfigRecord, MirrorTopicRecord, PartitionRecord};
@@ -40,6 +40,8 @@ protocol::stored! {
         purged_at: Timestamp { 0.. },
         /// The brokers that had a replica, ascending.
         brokers: Vec<BrokerId> { 0.. },
+        /// Only for the cluster's events. Snapshots do not keep it.
+        reason: PurgeReason { 0.. },
     }
 
     /// Drops a purged topic, or the restoration and the outcomes of an existing one.
@@ -97,6 +99,33 @@ protocol::wire_struct! {
         producer_epoch: ProducerEpoch { 0.. },
         is_committed: bool { 0.. },
         coordinator_epoch: i32 { 0.. },
+    }
+}
+
+/// Why a deleted topic is given up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PurgeReason {
+    /// A request has purged it, or its deletion has skipped the trash.
+    #[default]
+    Requested = 0,
+    /// Its time in the trash was up.
+    Expired = 1,
+    /// The trash had too many topics or partitions.
+    OverLimit = 2,
+}
+
+impl Wire for PurgeReason {
+    fn encode(&self, out: &mut impl Sink, cx: Context) {
+        (*self as i8).encode(out, cx);
+    }
+
+    fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {
+        match i8::decode(from, cx)? {
+            0 => Ok(Self::Requested),
+            1 => Ok(Self::Expired),
+            2 => Ok(Self::OverLimit),
+            _ => Err(DecodeError::Invalid("unknown reason for a purge")),
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use protocol::{Timestamp, TopicId, TopicName};
 
 use crate::{
     ClusterImage, Decision, DeletedTopic, MetadataRecord, Settings,
-    record::{ForgetTrashRecord, RestoredTopicRecord},
+    record::{ForgetTrashRecord, PurgeReason, RestoredTopicRecord},
 };
 
 /// The limits of the metadata. Beyond one, the oldest topics go first.
@@ -69,16 +69,16 @@ impl ClusterImage {
         let (mut topics, mut partitions) = (deleted.restorable_count(), deleted.partition_count());
         for topic in deleted.restorable().take(TOPICS_PER_ROUND_MAX) {
             let expires_at = self.deleted_topic_expiry(topic.deleted_at, &settings.static_config);
-            let purged = if expires_at <= expiry_time {
-                &mut decision.response.expired
+            let (purged, reason) = if expires_at <= expiry_time {
+                (&mut decision.response.expired, PurgeReason::Expired)
             } else if topics > limits.restorable_topics_max || partitions > limits.partitions_max {
-                &mut decision.response.evicted
+                (&mut decision.response.evicted, PurgeReason::OverLimit)
             } else {
                 break;
             };
 
             purged.push((topic.name.clone(), topic.id));
-            decision.records.extend(self.topic_purge(topic, now));
+            decision.records.extend(self.topic_purge(topic, now, reason));
             topics -= 1;
             partitions -= topic.state().map_or(0, |state| state.topic.partition_count());
         }

@@ -15,7 +15,8 @@ use super::{
     *,
 };
 use crate::{
-    ConfigResource, ElectionKind, FeatureUpdate, LeaderRecoveryState, RecordBatch, UpgradeType,
+    ConfigResource, ElectionKind, Event, FeatureUpdate, LeaderRecoveryState, RecordBatch,
+    UpgradeType,
     config::DELETED_TOPIC_RETENTION_MS,
     generation::{
         EPOCH_MARGIN, LogPosition, LogReports, NewGeneration, RecoveryAction, ReportedLog,
@@ -164,6 +165,26 @@ impl TestCluster {
         let outcome =
             restorations.outcome((id, FIRST), ProducerId(producer), LeaderEpoch(began_in))?;
         Some(outcome.is_committed)
+    }
+
+    /// Commits a decision, and returns the kinds and topics of its events.
+    fn events_of<T>(
+        &mut self,
+        decide: impl FnOnce(&ClusterImage, &mut DecideContext<'_>) -> Decision<T>,
+    ) -> Vec<String> {
+        let mut events = Vec::new();
+        self.decide(|before, context| {
+            let decision = decide(before, context);
+            let mut image = before.clone();
+            for record in &decision.records {
+                if let Some(Event::Trash(event)) = image.event(record) {
+                    events.push(format!("{} {}", event.kind, event.topic));
+                }
+                image.replay(record);
+            }
+            decision
+        });
+        events
     }
 
     fn remote_log_states(&self) -> Vec<RemoteLogState> {
@@ -388,6 +409,44 @@ fn limits_remove_the_oldest_topics_first() {
     cluster.expire(TrashLimits { partitions_max: 2, ..LIMITS }, 1);
     cluster.expire(TrashLimits { purged_topics_max: 1, ..LIMITS }, 1);
     assert_eq!(ids.map(|id| cluster.stage(id)), [None, Some(false), Some(true), Some(true)]);
+}
+
+#[test]
+fn each_way_into_and_out_of_the_trash_has_its_event() {
+    let mut cluster = TestCluster::with_brokers(3);
+    let ids = ["a", "b", "c"].map(|name| cluster.create_and_delete(name, &[]));
+    cluster.create_on("u", &[&[1]]);
+    let mut manage =
+        |request| cluster.events_of(|image, context| image.manage_trash(&request, context));
+
+    let name = Some("u".into());
+    let replace = ManageTrashRequest { name, replace: true, ..request(UNDELETE, ids[0]) };
+    assert_eq!(manage(replace), ["topic-deleted u", "topic-undeleted u"]);
+    assert_eq!(manage(request(PURGE, ids[1])), ["topic-purged b"]);
+
+    let entry = EntryToRestore {
+        entry_id: Uuid([7; 16]),
+        broker_id: BrokerId(1),
+        directory_id: directory(1, 1),
+        last_epoch: LeaderEpoch(0),
+    };
+    let (action, name, entries) = (RESTORE_ENTRIES, Some("r".into()), vec![entry]);
+    let restore = ManageTrashRequest { action, name, entries, ..Default::default() };
+    assert_eq!(manage(restore), ["topic-restored r"]);
+
+    let limits = TrashLimits { restorable_topics_max: 1, ..LIMITS };
+    for (after_ms, expected) in [(0, "topic-purged-early c"), (DAY_MS, "topic-expired u")] {
+        cluster.now.0 += after_ms;
+        let events = cluster.events_of(|image, context| {
+            image.expire_trash_within(limits, context.now, context.now, context.settings)
+        });
+        assert_eq!(events, [expected]);
+    }
+
+    cluster.settings.static_config.insert(DELETED_TOPIC_RETENTION_MS.into(), "0".into());
+    let delete = DeleteTopicsRequest { topic_names: vec!["r".into()], ..Default::default() };
+    let events = cluster.events_of(|image, context| image.delete_topics(&delete, context));
+    assert_eq!(events, ["topic-erased r"]);
 }
 
 #[test]

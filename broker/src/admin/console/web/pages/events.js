@@ -21,6 +21,7 @@ const TONES = {
   'broker-disk-recovered': 'good',
   'controller-changed': 'info',
   'partition-offline': 'critical',
+  'topic-purged-early': 'warning',
 }
 
 /** @type {Layout<ClusterEvent>} */
