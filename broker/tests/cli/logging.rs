@@ -83,7 +83,7 @@ fn broker_loggers_set_describe_unset() {
 
 #[test]
 fn level_decides_which_lines_are_written_and_whether_bursts_are_summarised() {
-    let node = Node::start();
+    let node = Node::start_with(&["ottla.deleted.topic.retention.ms=0"]);
     let lines_about = |topic: &str| {
         let is_wanted = |line: &&str| line.contains("leader epoch started") && line.contains(topic);
         node.log().lines().filter(is_wanted).count()

@@ -123,7 +123,7 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
     assert_eq!(column(&report["topics"], "/outcome"), json!(["already-restored"]), "{report}");
     assert_eq!(offsets(), json!([3, 2]));
 
-    cli.run("topic delete orders").unwrap();
+    cli.run("topic delete orders --purge").unwrap();
     let is_old = |path: &PathBuf| {
         old_objects.contains_key(path) || path.parent().is_some_and(|it| it.ends_with("store"))
     };
@@ -151,11 +151,11 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
     fs::rename(&first, &hidden).unwrap();
     assert_fails(&cli, &own, 1, &["does not own the old objects", "partition 0 has segments"]);
     cli.run_with_input(produce, "accepted").unwrap();
-    cli.run("topic delete orders").unwrap();
+    cli.run("topic delete orders --purge").unwrap();
     fs::rename(&hidden, &first).unwrap();
     cli.run(&restore).unwrap();
     cli.run(&own).unwrap();
     assert_eq!(cli.json(&own).unwrap()["topics"][0]["owns_objects"], true);
-    cli.run("topic delete orders").unwrap();
+    cli.run("topic delete orders --purge").unwrap();
     wait_until("the purge of the old objects", || files(first.parent().unwrap()).is_empty());
 }

@@ -11,7 +11,6 @@ use protocol::{
         },
         delete_groups::DeleteGroupsRequest,
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
-        delete_topics::DeleteTopicsRequest,
         describe_configs::{RESOURCE_GROUP, RESOURCE_TOPIC},
         describe_share_group_offsets::{
             DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -297,7 +296,7 @@ async fn deleted_records_leave_the_lag_and_are_not_delivered() {
 }
 
 #[tokio::test]
-async fn state_is_deleted_with_its_topic() {
+async fn state_is_deleted_when_its_topic_is_purged() {
     let (_node, mut client, topic) = queue(&[], &[]).await;
     assert_eq!(alter(&mut client, &topic, 0).await, ErrorCode::None);
     let topics =
@@ -309,12 +308,7 @@ async fn state_is_deleted_with_its_topic() {
         summary.start_offset
     };
     assert_eq!(start_offset(&mut client).await, Offset(0));
-    let delete = DeleteTopicsRequest {
-        topic_names: vec![topic.name],
-        timeout_ms: 10_000,
-        ..Default::default()
-    };
-    assert_eq!(client.call(5, &delete).await.responses[0].error_code, ErrorCode::None);
+    crate::topics::purge(&mut client, &topic).await;
     wait_for("the state is deleted", async || {
         (start_offset(&mut client).await == Offset(-1)).then_some(())
     })

@@ -11,6 +11,7 @@ use protocol::{
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
         list_offsets::LATEST,
+        manage_trash::{ManageTrashRequest, PURGE},
         metadata::MetadataRequest,
     },
 };
@@ -29,6 +30,17 @@ pub(crate) async fn delete(client: &mut Client, topic: &Topic) {
     let deleted = &response.responses[0];
     assert_eq!(deleted.error_code, ErrorCode::None, "{:?}", deleted.error_message);
     assert_eq!(deleted.name.as_ref(), Some(&topic.name));
+}
+
+/// Deletes a topic, and removes it from the trash.
+pub(crate) async fn purge(client: &mut Client, topic: &Topic) {
+    delete(client, topic).await;
+
+    let request =
+        ManageTrashRequest { action: PURGE, topic_ids: vec![topic.id], ..Default::default() };
+    let response = client.call(0, &request).await;
+    assert_eq!(response.error_code, ErrorCode::None, "{:?}", response.error_message);
+    assert_eq!(response.topics.len(), 1);
 }
 
 async fn partition_count(client: &mut Client, name: &str) -> usize {

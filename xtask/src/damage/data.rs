@@ -87,10 +87,10 @@ impl Data {
         Ok(())
     }
 
-    /// Deletes the topics but the first, to make the remaining cases fast.
+    /// Purges the topics but the first, to make the remaining cases fast.
     pub(super) fn keep_one_topic(&mut self) -> Result<()> {
         let deleted = self.topics.split_off(1);
-        self.cli.run(&format!("topic delete {}", deleted.join(" "))).map(drop)
+        self.cli.run(&format!("topic delete {} --purge", deleted.join(" "))).map(drop)
     }
 
     pub(super) fn check(&mut self) -> Result<()> {

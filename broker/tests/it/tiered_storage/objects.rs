@@ -91,7 +91,7 @@ async fn failed_upload_and_deleted_topic_leave_no_objects_and_idle_partition_mak
 
     store.set_fault(Some(Fault::Deny(Operation::Delete, "")));
     let before = requests();
-    topics::delete(&mut client, &topic).await;
+    topics::purge(&mut client, &topic).await;
     eventually("a deletion has failed and is retried", async || requests() > before + 10).await;
     store.set_fault(None);
     eventually("the objects are deleted", async || store.objects(&topic, "").is_empty()).await;

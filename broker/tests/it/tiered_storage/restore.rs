@@ -73,7 +73,7 @@ async fn restore_needs_alter_on_the_cluster_and_leaves_the_source_unchanged() {
 
     assert_eq!(delete_records(&mut client, &topic, 25, 10_000).await, Ok(25));
     let_tasks_run().await;
-    topics::delete(&mut client, &topic).await;
+    topics::purge(&mut client, &topic).await;
     eventually("the new objects are deleted", async || store.objects(&topic, "").is_empty()).await;
     assert_eq!(store.objects(&old, ""), objects);
 }
