@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{
-    BrokerId, ErrorCode, Offset, PartitionIndex,
+    BrokerId, ErrorCode, Offset, PartitionIndex, TopicId,
     api::{
         create_partitions::{
             CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
@@ -11,7 +11,7 @@ use protocol::{
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
         list_offsets::LATEST,
-        manage_trash::{ManageTrashRequest, PURGE},
+        manage_trash::{ManageTrashRequest, PURGE, UNDELETE},
         metadata::MetadataRequest,
     },
 };
@@ -41,6 +41,19 @@ pub(crate) async fn purge(client: &mut Client, topic: &Topic) {
     let response = client.call(0, &request).await;
     assert_eq!(response.error_code, ErrorCode::None, "{:?}", response.error_message);
     assert_eq!(response.topics.len(), 1);
+}
+
+/// Brings back a deleted topic as `name`. Its partitions get their leaders later.
+pub(crate) async fn undelete(client: &mut Client, id: TopicId, name: &str) -> Topic {
+    let request = ManageTrashRequest {
+        action: UNDELETE,
+        topic_ids: vec![id],
+        name: Some(name.into()),
+        ..Default::default()
+    };
+    let response = client.call(0, &request).await;
+    assert_eq!(response.error_code, ErrorCode::None, "{:?}", response.error_message);
+    Topic { name: name.into(), id }
 }
 
 async fn partition_count(client: &mut Client, name: &str) -> usize {

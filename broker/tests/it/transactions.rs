@@ -3,6 +3,7 @@
 
 mod bad_input;
 mod damage;
+mod deleted_topics;
 mod failover;
 mod hanging;
 mod lifecycle;
@@ -21,6 +22,7 @@ use protocol::{
     records::{Batch, Batches},
 };
 
+pub(crate) use self::offsets::fetch_offset_of;
 use crate::{
     client::{Client, Topic, fetch_request, only_partition},
     cluster::wait_for,
@@ -44,7 +46,10 @@ async fn node_with_topic(settings: &[&str]) -> (TestNode, Topic) {
 
 /// The values that a `read_committed` consumer gets from partition 0, and whether the last stable
 /// offset has reached the high watermark. `None` if the node cannot serve the partition.
-async fn read_committed(client: &mut Client, topic: &Topic) -> Option<(Vec<String>, bool)> {
+pub(crate) async fn read_committed(
+    client: &mut Client,
+    topic: &Topic,
+) -> Option<(Vec<String>, bool)> {
     let (mut aborting, mut values, mut position) = (BTreeSet::new(), Vec::new(), 0);
     // A response ends at the end of a segment.
     loop {

@@ -25,7 +25,7 @@ pub(super) async fn fetch_offset(
     fetch_offset_of(node, GROUP, topic, require_stable).await
 }
 
-pub(super) async fn fetch_offset_of(
+pub(crate) async fn fetch_offset_of(
     node: &TestNode,
     group: &str,
     topic: &Topic,
