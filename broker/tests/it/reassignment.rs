@@ -26,10 +26,12 @@ pub(crate) async fn reassign(
     results.await?.into_values().next().unwrap()
 }
 
-/// Waits until the node has no directory of the topic, also none that is stray or being deleted.
+/// Waits until the node has no directory of the topic, also none that is in the trash or being deleted.
 async fn wait_for_deletion(node: &TestNode) {
     wait_for("the log is deleted", async || {
-        let mut entries = std::fs::read_dir(node.host().log_dir()).unwrap().flatten();
+        let log_dir = node.host().log_dir();
+        let trash = std::fs::read_dir(log_dir.join("trash")).into_iter().flatten();
+        let mut entries = std::fs::read_dir(log_dir).unwrap().chain(trash).flatten();
         (!entries.any(|it| it.file_name().to_string_lossy().starts_with("orders"))).then_some(())
     })
     .await;
