@@ -30,6 +30,7 @@ pub mod record;
 mod redaction;
 mod summary;
 mod topic_name;
+mod trash_event;
 mod version;
 
 #[cfg(test)]
@@ -42,9 +43,9 @@ pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
-    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, NewToken, Purge, REGISTRY_FEATURE,
-    Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes, UpgradeType,
-    scram_credential_record,
+    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, MissedPartition, NewToken, Purge,
+    REGISTRY_FEATURE, Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes,
+    UpgradeType, scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use disk_usage::DiskUsage;
@@ -63,4 +64,5 @@ pub use reassignment_event::{ReassignmentEvent, ReassignmentStage};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
 pub use summary::PartitionSummary;
 pub use topic_name::{InvalidTopicName, TOPIC_NAME_LENGTH_MAX, validate_topic_name};
+pub use trash_event::TrashEvent;
 pub use version::MetadataVersion;
