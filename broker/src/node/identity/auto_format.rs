@@ -104,12 +104,11 @@ fn check_unused(
         if paths(config).iter().any(|configured| configured.starts_with(&child)) {
             continue;
         }
-        if is_partition_directory(&entry.name) {
+        if let Some(log) = find_log(env, &child, &entry.name)? {
             return refuse(format!(
-                "holds the log {} but no meta.properties, so its cluster is unknown: run `ottla \
+                "holds the log {log} but no meta.properties, so its cluster is unknown: run `ottla \
                  format` if the logs belong to cluster {cluster_id}, and otherwise choose another \
-                 directory",
-                entry.name
+                 directory"
             ));
         }
         if entry.name == STORE_DIRECTORY
@@ -126,11 +125,23 @@ fn check_unused(
     Ok(())
 }
 
-/// Whether a name is `topic-0`, or that of a stray, future, deleted or trashed log.
+/// The relative path of a log that the subdirectory `name`, at `path`, is or has.
+fn find_log(env: &Env, path: &Path, name: &str) -> Result<Option<String>, storage::Error> {
+    if name != storage::trash::DIRECTORY {
+        return Ok(is_partition_directory(name).then(|| name.to_owned()));
+    }
+
+    let entries = env.disk.list(path);
+    let entries = entries.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?;
+    Ok(entries.iter().find(|entry| entry.is_dir).map(|entry| format!("{name}/{}", entry.name)))
+}
+
+/// Whether a name is `topic-0`, or that of a log that is out of service.
 fn is_partition_directory(name: &str) -> bool {
-    name.rsplit_once('-').is_some_and(|(_, suffix)| {
-        suffix.parse::<u32>().is_ok() || matches!(suffix, "stray" | "future" | "delete" | "trash")
-    })
+    const SUFFIXES: [&str; 7] =
+        ["stray", "future", "source", "delete", "trash", "kept", "truncated"];
+    name.rsplit_once('-')
+        .is_some_and(|(_, suffix)| suffix.parse::<u32>().is_ok() || SUFFIXES.contains(&suffix))
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ async fn every_role_formats_itself_once() {
     for sets in [&[][..], &[THREE_VOTERS], &broker] {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("a/lost+found")).unwrap();
+        fs::create_dir_all(root.path().join("b/trash")).unwrap();
         assert_eq!(establish(root.path(), "my cluster", sets).unwrap(), "my cluster");
         assert_eq!(root.path().join("a/controller").exists(), sets != broker);
         // Formatted directories keep their id, even if `CLUSTER_ID` changes.
@@ -57,7 +58,8 @@ async fn a_new_disk_is_formatted_only_for_the_same_cluster() {
 
 #[tokio::test]
 async fn logs_of_an_unknown_cluster_are_not_formatted_over() {
-    for log in ["orders-0", "__cluster_metadata-0", "orders-0.5f-stray"] {
+    let out_of_service = ["orders-0.5f-stray", "orders-0.5f-kept", "trash/orders-0.5f-trash"];
+    for log in ["orders-0", "__cluster_metadata-0"].into_iter().chain(out_of_service) {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("b").join(log)).unwrap();
         let error = establish(root.path(), "c", &[]).unwrap_err().to_string();
