@@ -160,6 +160,14 @@ impl ClusterImage {
             return None;
         }
 
+        if self.recovery().is_open && self.metadata_version() >= MetadataVersion::TRASH {
+            return Some(
+                "A disaster recovery is open, and an older release would not find its kept logs. \
+                 Finish it first."
+                    .to_owned(),
+            );
+        }
+
         if let Some(topic) = self.deleted_topics().restorable().next_back() {
             return Some(format!(
                 "{} deleted topic(s), such as '{}', could no longer be undeleted. Undelete them, \

@@ -18,7 +18,7 @@ use crate::{
     generation::{
         EPOCH_MARGIN, LogPosition, LogReports, NewGeneration, RecoveryAction, ReportedLog,
     },
-    record::{MirrorTopicRecord, QuorumGeneration},
+    record::{MirrorTopicRecord, QuorumGeneration, RecoveryRecord},
     test_cluster::{CLUSTER_ID, TestCluster, brokers, directory},
 };
 
@@ -464,6 +464,15 @@ fn only_an_unsafe_downgrade_gives_up_deleted_topics() {
     cluster.downgrade(UpgradeType::UnsafeDowngrade).unwrap();
     assert_eq!(cluster.stage(id), None);
     assert_eq!(cluster.remote_log_states(), [RemoteLogState::Deleting]);
+}
+
+#[test]
+fn safe_downgrade_waits_for_the_end_of_a_recovery() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.commit(vec![RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into()]);
+
+    let refusal = cluster.downgrade(UpgradeType::SafeDowngrade).unwrap_err();
+    assert!(refusal.message.contains("kept logs"), "{refusal:?}");
 }
 
 #[test]
