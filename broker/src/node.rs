@@ -221,6 +221,7 @@ impl Node {
                 let metrics = Arc::clone(&metrics);
                 let listing = blocking::spawn(move || {
                     LogManager::new(found, has_missing_dirs, config, env, metrics)
+                        .inspect(LogManager::make_space_for_store)
                 });
                 listing.await.expect("listing directories doesn't panic")?
             };

@@ -8,19 +8,38 @@ use std::{
 
 use base::security::{Audit, Operation, Resource};
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, TopicId,
+    ErrorCode, LeaderEpoch, Offset, Timestamp, TopicId, Uuid,
     api::{
         describe_trash::{
             DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse, POSSIBLE_LAST_COPY,
-            TrashDirectory, TrashEntryDescription, TrashTotal, TrashedTransaction, UNTIL_COMMAND,
+            RECORDED, SCANNED, TrashDirectory, TrashEntryDescription, TrashTotal,
+            TrashedTransaction, UNTIL_COMMAND, UNVERIFIED,
         },
         purge_trash::{PurgeTrashRequest, PurgeTrashResponse, PurgedEntry},
     },
 };
 use replica_manager::log_dirs::{self, ListedEntry, PurgeError};
-use storage::trash::TrashClass;
+use storage::trash::{Certainty, TrashClass, TrashEntry};
 
 use super::{Broker, RequestContext};
+
+/// The entries that a DescribeTrash request selects.
+struct Selection {
+    topic_ids: Option<BTreeSet<TopicId>>,
+    entry_ids: BTreeSet<Uuid>,
+    scan: bool,
+}
+
+impl Selection {
+    fn contains(&self, entry: &TrashEntry) -> bool {
+        self.topic_ids.as_ref().is_none_or(|ids| ids.contains(&entry.topic_id))
+            && (self.entry_ids.is_empty() || self.entry_ids.contains(&entry.id))
+    }
+
+    fn needs_scan(&self, entry: &TrashEntry) -> bool {
+        self.scan && entry.certainty == Certainty::Unverified && self.contains(entry)
+    }
+}
 
 pub(super) async fn describe(
     broker: Arc<Broker>,
@@ -32,19 +51,19 @@ pub(super) async fn describe(
         return DescribeTrashResponse { error_code, directories: Vec::new() };
     }
 
-    let selected: Option<BTreeSet<TopicId>> = request.topic_ids.map(BTreeSet::from_iter);
+    let selection = Selection {
+        topic_ids: request.topic_ids.map(BTreeSet::from_iter),
+        entry_ids: BTreeSet::from_iter(request.entry_ids),
+        scan: request.scan,
+    };
     let mut directories = Vec::new();
     for path in &broker.config.log_dirs {
-        directories.push(describe_directory(&broker, path, selected.as_ref()).await);
+        directories.push(describe_directory(&broker, path, &selection).await);
     }
     DescribeTrashResponse { error_code: ErrorCode::None, directories }
 }
 
-async fn describe_directory(
-    broker: &Broker,
-    path: &Path,
-    selected: Option<&BTreeSet<TopicId>>,
-) -> TrashDirectory {
+async fn describe_directory(broker: &Broker, path: &Path, selection: &Selection) -> TrashDirectory {
     let mut failed = TrashDirectory {
         error_code: ErrorCode::KafkaStorageError,
         log_dir: shown_path(path),
@@ -55,7 +74,15 @@ async fn describe_directory(
     let all = broker.replicas.log_dirs.all();
     let Some(dir) = all.iter().find(|dir| dir.path() == path) else { return failed };
     failed.directory_id = dir.id();
-    let Some(listed) = broker.replicas.list_trash(dir).await else { return failed };
+    let Some(mut listed) = broker.replicas.list_trash(dir).await else { return failed };
+
+    let unverified = listed.iter().filter(|one| selection.needs_scan(&one.entry));
+    let unverified: Vec<_> = unverified.map(|one| one.entry.id).collect();
+    if !unverified.is_empty() {
+        broker.replicas.scan_trash_entries(dir, unverified).await;
+        let Some(scanned) = broker.replicas.list_trash(dir).await else { return failed };
+        listed = scanned;
+    }
 
     let totals =
         log_dirs::TrashTotal::by_class(&listed).into_iter().map(|(class, total)| TrashTotal {
@@ -63,10 +90,10 @@ async fn describe_directory(
             entries: i32::try_from(total.entries).unwrap_or(i32::MAX),
             bytes: signed(total.bytes),
         });
-    let is_selected =
-        |one: &ListedEntry| selected.is_none_or(|ids| ids.contains(&one.entry.topic_id));
+    let is_selected = |one: &ListedEntry| selection.contains(&one.entry);
     TrashDirectory {
         error_code: ErrorCode::None,
+        evicts_deleted_topics: dir.evicts_deleted_topics(),
         totals: totals.collect(),
         entries: listed.into_iter().filter(is_selected).map(describe_entry).collect(),
         ..failed
@@ -98,6 +125,11 @@ fn describe_entry(ListedEntry { entry, standing }: ListedEntry) -> TrashEntryDes
         high_watermark: extent.map_or(Offset(-1), |extent| extent.high_watermark),
         last_epoch: extent.map_or(LeaderEpoch(-1), |extent| extent.last_epoch),
         open_transactions: transactions.collect(),
+        certainty: match entry.certainty {
+            Certainty::Recorded => RECORDED,
+            Certainty::Unverified => UNVERIFIED,
+            Certainty::Scanned => SCANNED,
+        },
     }
 }
 

@@ -6,27 +6,31 @@
 //!
 //! | operation | function |
 //! |---|---|
-//! | add a whole log | [`LogDir::trash_log`] |
+//! | add a whole log | [`LogDir::trash_log`], [`LogDir::keep_log_for_rollback`] |
 //! | add a tail | [`Log::truncate_into_trash`]; recovery, for a torn tail |
 //! | add damaged segments | [`Repair::skip_to`] |
 //! | list | [`LogDir::list_trash`], [`LogDir::trash_entry`], [`LogDir::trash_entries_of`] |
-//! | make an entry a log | [`LogDir::restore_from_trash`] |
+//! | read the offsets from the batches | [`LogDir::scan_trash_entry`] |
+//! | make an entry a log | [`LogDir::restore_from_trash`], [`LogDir::restore_all_from_trash`] |
 //! | erase | [`LogDir::erase_from_trash`] |
 
+mod content;
 mod description;
 mod index;
 mod name;
 mod new_entry;
 mod operations;
+mod restore;
 
 use std::path::PathBuf;
 
 pub(crate) use index::TrashIndex;
 pub(crate) use new_entry::NewEntry;
-pub(crate) use operations::RESTORED_MARKER;
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicId, TopicPartition, Uuid,
 };
+pub(crate) use restore::RESTORED_MARKER;
+pub use restore::Restore;
 
 #[cfg(doc)]
 use crate::{Log, LogDir, Repair};
@@ -146,6 +150,20 @@ pub struct TrashEntry {
     pub extent: Option<LogExtent>,
     /// The transactions that have no marker in it. Unknown without an `extent`.
     pub open_transactions: Vec<OpenTransaction>,
+    /// The source of `extent` and `open_transactions`.
+    pub certainty: Certainty,
+}
+
+/// How far the offsets and the open transactions of an entry can be trusted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Certainty {
+    /// They are those of the open log.
+    Recorded,
+    /// They are unknown, or a power loss may have taken records since: see [`LogDir::scan_trash_entry`].
+    Unverified,
+    /// They are those of the batches. The log may have had more before a crash, so the high
+    /// watermark may exceed the end. The last epoch is the highest, also of batches after damage.
+    Scanned,
 }
 
 impl TrashEntry {

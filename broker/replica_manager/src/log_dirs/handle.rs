@@ -69,6 +69,9 @@ const REPAIRS_MAX: Limit = limit!(4, 1..=2);
 /// The most concurrent listings of the trash for clients.
 const TRASH_LISTINGS_MAX: usize = 1;
 
+/// The most concurrent scans of entries of the trash. Each reads at the device's full speed.
+const TRASH_SCANS_MAX: usize = 1;
+
 /// One log directory with its queue of partitions to sync.
 #[derive(Debug)]
 pub struct LogDirHandle {
@@ -96,6 +99,7 @@ pub struct LogDirHandle {
     pub(super) latency: Mutex<DeviceLatency>,
     pub trash: TrashState,
     trash_listings: Arc<Semaphore>,
+    trash_scans: Arc<Semaphore>,
     /// `ottla.trash.volume.percent.max`.
     trash_percent_max: u64,
 }
@@ -131,6 +135,7 @@ impl LogDirHandle {
             latency: Mutex::default(),
             trash: TrashState::default(),
             trash_listings: Arc::new(Semaphore::new(TRASH_LISTINGS_MAX)),
+            trash_scans: Arc::new(Semaphore::new(TRASH_SCANS_MAX)),
             trash_percent_max: config.trash_volume_percent_max,
             id,
             is_cordoned: AtomicBool::new(false),
@@ -264,6 +269,12 @@ impl LogDirHandle {
         permit.expect("the semaphore is never closed")
     }
 
+    /// Waits for a permit to scan an entry of the trash.
+    pub(super) async fn trash_scan_permit(&self) -> OwnedSemaphorePermit {
+        let permit = Arc::clone(&self.trash_scans).acquire_owned().await;
+        permit.expect("the semaphore is never closed")
+    }
+
     /// Waits for a permit to roll a log of this directory.
     pub(crate) async fn roll_permit(&self) -> SemaphorePermit<'_> {
         self.rolls.acquire().await.expect("the semaphore is never closed")
@@ -326,6 +337,12 @@ impl LogDirHandle {
     pub(crate) fn has_space_to_repair(&self, bytes: u64) -> bool {
         let free = self.dir.space().ok().and_then(|space| space.usable().checked_sub(bytes));
         free.is_some_and(|free| self.disk_space.state_for(free) == DiskSpaceState::Normal)
+    }
+
+    /// Whether the volume was too full to keep deleted topics at the last check.
+    pub fn evicts_deleted_topics(&self) -> bool {
+        self.disk_space.is_short()
+            || self.space().is_some_and(|space| space.used_percent() >= self.trash_percent_max)
     }
 
     /// Measures the free space, and lets the trash yield if the volume is filling up. Blocks.

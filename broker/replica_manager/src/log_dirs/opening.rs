@@ -19,7 +19,7 @@ use protocol::{Offset, TopicId, TopicPartition, bug, limit, variation::Limit};
 use replica::{ProducerStates, Replica};
 use storage::{
     Log,
-    trash::{TrashClass, TrashEntry},
+    trash::{Restore, TrashClass, TrashEntry},
 };
 use tokio::sync::Semaphore;
 
@@ -59,6 +59,8 @@ enum Directory {
     Created,
     /// It is an entry of the trash.
     Trashed(Box<TrashEntry>),
+    /// It was just restored from this entry, together with others.
+    Restored(Box<TrashEntry>),
 }
 
 type Placed = (OpenRequest, Directory);
@@ -132,6 +134,7 @@ impl LogManager {
     ) -> Vec<OpenAttempt> {
         let are_new = requests.iter().all(|(_, directory)| *directory == Directory::Missing);
         self.create_in_bulk(dir_index, &mut requests).await;
+        self.restore_in_bulk(dir_index, &mut requests).await;
 
         // Opening a clean log is faster than dispatching a job, so each job opens several. A log
         // that needs recovery delays the rest of its job, so each thread's share is split into
@@ -198,6 +201,35 @@ impl LogManager {
         }
     }
 
+    /// Restores the entries of the trash together, because each restore on its own rewrites the
+    /// checkpoints. One that fails is tried again on its own, which handles the error.
+    async fn restore_in_bulk(&self, dir_index: usize, requests: &mut [Placed]) {
+        let (mut indexes, mut restores) = (Vec::new(), Vec::new());
+        for (index, (request, directory)) in requests.iter().enumerate() {
+            if let Directory::Trashed(entry) = directory {
+                let (partition, topic_id) = (request.name.clone(), request.topic_id);
+                restores.push(Restore { id: entry.id, partition, topic_id });
+                indexes.push(index);
+            }
+        }
+        if restores.len() < 2 {
+            return;
+        }
+
+        let handle = &self.dirs[dir_index];
+        let dir = Arc::clone(&handle.dir);
+        let restored = blocking::spawn(move || dir.restore_all_from_trash(&restores)).await;
+        let Ok(results) = restored.expect("restoring logs does not panic") else { return };
+
+        for (index, result) in indexes.into_iter().zip(results) {
+            let (request, directory) = &mut requests[index];
+            if let (Ok(()), Directory::Trashed(entry)) = (result, directory.clone()) {
+                self.report_restored(handle, &entry, &request.name, request.topic_id);
+                *directory = Directory::Restored(entry);
+            }
+        }
+    }
+
     /// Opens or creates logs sequentially. Blocks.
     fn open_sequentially(&self, dir_index: usize, requests: Vec<Placed>) -> Vec<OpenAttempt> {
         let mut has_created = false;
@@ -254,7 +286,7 @@ impl LogManager {
         })?;
 
         let exists = match directory {
-            Directory::Existing => true,
+            Directory::Existing | Directory::Restored(_) => true,
             Directory::Missing | Directory::Created => false,
             Directory::Trashed(entry) => self.restore_unless_erased(handle, entry, request)?,
         };
@@ -304,7 +336,11 @@ impl LogManager {
         // An ELR member has had a log since its topic's undelete, so this entry is an older copy.
         let is_outdated = request.is_expected
             && request.has_peers
-            && matches!(directory, Directory::Trashed(entry) if entry.class() == TrashClass::DeletedTopic);
+            && matches!(
+                directory,
+                Directory::Trashed(entry) | Directory::Restored(entry)
+                    if entry.class() == TrashClass::DeletedTopic
+            );
         let end = log.log_end_offset();
         let missing =
             lost_end.map(|end| Offset(0)..end).or_else(|| is_outdated.then_some(end..end));

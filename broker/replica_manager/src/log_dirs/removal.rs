@@ -277,7 +277,7 @@ impl LogManager {
     }
 
     /// Drops the location of a log. A duplicate in another directory takes its place.
-    fn forget(&self, partition: &TopicPartition, dir_index: usize) {
+    pub(super) fn forget(&self, partition: &TopicPartition, dir_index: usize) {
         let mut duplicates = self.duplicates.lock();
         duplicates.retain(|(other, at)| (other, *at) != (partition, dir_index));
 

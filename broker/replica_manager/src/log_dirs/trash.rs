@@ -35,6 +35,10 @@ pub use rule::Standing;
 /// How long a client waits for the listing of one directory.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a client waits for the scans of one directory. A scan that has begun goes on, and the
+/// client's next request continues with the other entries.
+const SCAN_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// An entry, and when it leaves.
 #[derive(Clone, Debug)]
 pub struct ListedEntry {
@@ -179,13 +183,23 @@ impl LogManager {
         topic_id: TopicId,
     ) -> Result<(), storage::Error> {
         handle.dir.restore_from_trash(entry.id, name, topic_id)?;
+        self.report_restored(handle, entry, name, topic_id);
+        Ok(())
+    }
+
+    pub(super) fn report_restored(
+        &self,
+        handle: &LogDirHandle,
+        entry: &TrashEntry,
+        name: &TopicPartition,
+        topic_id: TopicId,
+    ) {
         handle.trash.request_check();
 
         let replica =
             ReplicaId { topic: topic_id, partition: name.partition, broker: self.config.node_id };
         self.env.witness.saw_trash(replica, &TrashEvent::Restored { path: &entry.path });
         info!(partition = %name, entry = %entry.id, "log restored from the trash");
-        Ok(())
     }
 
     /// Erases an entry. Returns false if it is gone, or is being restored. Blocks.
@@ -265,6 +279,8 @@ impl ReplicaManager {
             // A stalled directory then holds one thread, however many requests wait for it.
             let permit = handle.trash_listing_permit().await;
             let listed = blocking::spawn(move || {
+                // For `LogDirHandle::evicts_deleted_topics`.
+                handle.measure_space();
                 let listed = log_dirs.list_trash(&handle, &partitions);
                 drop(permit);
                 listed
@@ -274,6 +290,24 @@ impl ReplicaManager {
 
         let listed = timeout(LISTING_TIMEOUT, listing).await.ok()?;
         listed.inspect_err(|error| warn!(%error, "failed to list the trash")).ok()
+    }
+
+    /// Reads the offsets of these entries from their batches, for a limited time. Later
+    /// listings have the results.
+    pub async fn scan_trash_entries(&self, dir: &Arc<LogDirHandle>, ids: Vec<Uuid>) {
+        let scans = async {
+            for id in ids {
+                let (permit, dir) = (dir.trash_scan_permit().await, Arc::clone(&dir.dir));
+                let scanned = blocking::spawn(move || {
+                    if let Err(error) = dir.scan_trash_entry(id) {
+                        warn!(entry = %id, %error, "failed to scan an entry of the trash");
+                    }
+                    drop(permit);
+                });
+                scanned.await.expect("scanning an entry does not panic");
+            }
+        };
+        let _unfinished = timeout(SCAN_WAIT_MAX, scans).await;
     }
 
     /// Erases an entry for an operator, unless `validate_only`, and returns it.

@@ -41,7 +41,8 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
         if broker.fenced {
             source.warn(format!("broker {} is fenced, so its trash is left out", broker.id));
         } else {
-            requests.push((broker.id, DescribeTrashRequest { topic_ids: None }));
+            requests
+                .push((broker.id, DescribeTrashRequest { topic_ids: None, ..Default::default() }));
         }
     }
 

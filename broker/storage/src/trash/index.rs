@@ -13,7 +13,7 @@ use protocol::{Offset, PartitionIndex, Timestamp, TopicId, TopicPartition, Uuid,
 use siphasher::sip128::SipHasher13;
 
 use super::{
-    DIRECTORY, LogExtent, TrashEntry,
+    Certainty, DIRECTORY, LogExtent, TrashClass, TrashEntry,
     description::{Description, or_default, read_in_entry},
     name::{self, EntryName},
 };
@@ -100,6 +100,14 @@ impl TrashIndex {
         let is_free = self.state.lock().claimed.insert(id);
         is_free.then(|| Claim { state: Arc::clone(&self.state), id })
     }
+
+    /// Replaces the facts about an entry, unless it has left meanwhile.
+    pub(super) fn update(&self, entry: TrashEntry) {
+        let mut state = self.state.lock();
+        if state.entries.contains_key(&entry.id) {
+            state.insert(entry);
+        }
+    }
 }
 
 impl LogDir {
@@ -178,7 +186,7 @@ impl LogDir {
             if let Some(claim) = index.claim(id)
                 && self.check(&path, self.disk().exists(&path))?
             {
-                claim.publish(self.read_entry(path, parsed)?);
+                claim.publish(self.read_entry(path, parsed, true)?);
             }
         }
 
@@ -225,8 +233,13 @@ impl LogDir {
         Uuid(SipHasher13::new().hash(format!("{identity}/{seed}").as_bytes()).as_bytes())
     }
 
-    /// Reads the entry in the directory `path`. Blocks.
-    pub(super) fn read_entry(&self, path: PathBuf, name: EntryName) -> Result<TrashEntry, Error> {
+    /// Reads the entry in the directory `path`. `is_inherited` if another process has added it. Blocks.
+    pub(super) fn read_entry(
+        &self,
+        path: PathBuf,
+        name: EntryName,
+        is_inherited: bool,
+    ) -> Result<TrashEntry, Error> {
         let files = or_default(self, &path, self.disk().list(&path))?;
         let mut bytes = 0;
         for file in files.iter().filter(|file| !file.is_dir) {
@@ -257,6 +270,12 @@ impl LogDir {
             ..described
         });
 
+        // Only a deleted topic's log enters the trash without a sync.
+        let may_lack_records = is_inherited
+            && name.reason.class() == TrashClass::DeletedTopic
+            && description.recovery_point.max(Offset(0)) < described.log_end_offset;
+        let is_recorded = description.has_extent && !may_lack_records;
+
         Ok(TrashEntry {
             id: name.id,
             path,
@@ -270,6 +289,7 @@ impl LogDir {
             bytes,
             extent,
             open_transactions: description.open_transactions,
+            certainty: if is_recorded { Certainty::Recorded } else { Certainty::Unverified },
         })
     }
 

@@ -109,15 +109,7 @@ impl NewEntry {
         position: u64,
         first: Offset,
     ) -> Result<(), Error> {
-        let target = SegmentFile::writable(&self.dir, self.segment_path(first));
-        let copy = target.temporary()?;
-        let copied = copy_readable(log, position, &copy)
-            .and_then(|is_copied| if is_copied { copy.replace(&target) } else { Ok(()) });
-
-        self.dir.ensure_online()?;
-        self.dir.remove_if_exists(copy.path())?;
-        copied?;
-        self.dir.sync_dir(&self.path)
+        copy_segment(&self.dir, &self.path, log, position, first)
     }
 
     /// Removes the copy that starts at `first`, because its records have stayed in the log.
@@ -140,6 +132,25 @@ impl NewEntry {
     fn segment_path(&self, base_offset: Offset) -> PathBuf {
         self.path.join(file_name(base_offset, LOG))
     }
+}
+
+/// See [`NewEntry::copy`]. `entry` is the entry's directory.
+pub(super) fn copy_segment(
+    dir: &Arc<LogDir>,
+    entry: &Path,
+    log: &SegmentFile,
+    position: u64,
+    first: Offset,
+) -> Result<(), Error> {
+    let target = SegmentFile::writable(dir, entry.join(file_name(first, LOG)));
+    let copy = target.temporary()?;
+    let copied = copy_readable(log, position, &copy)
+        .and_then(|is_copied| if is_copied { copy.replace(&target) } else { Ok(()) });
+
+    dir.ensure_online()?;
+    dir.remove_if_exists(copy.path())?;
+    copied?;
+    dir.sync_dir(entry)
 }
 
 /// Copies a file from `start` to its end, with zeros for unreadable blocks. Returns whether it has

@@ -1,4 +1,4 @@
-//! Moving a whole log into the trash, restoring an entry, and erasing one.
+//! Moving a whole log into the trash, and erasing an entry.
 //!
 //! Each operation commits by one rename of a directory. After any crash, the records are therefore
 //! either a log or an entry.
@@ -15,19 +15,14 @@ use super::{
     DIRECTORY, LogExtent, TrashClass, TrashEntry, TrashReason, Trashing,
     description::{self, Description},
     index::{Claim, segment_base_offsets},
-    name::EntryName,
+    name::{EntryName, KEPT_SUFFIX},
 };
 use crate::{
     Error, LogDir,
     checksums::Checksums,
-    disk::Mode,
     log_dir::{DELETED, unique_name},
     segment::{LOG, file_name},
 };
-
-/// An empty file in a restored log until that is opened. The log was not closed, so it needs recovery
-/// even if its log directory was shut down cleanly.
-pub(crate) const RESTORED_MARKER: &str = "restored-from-trash";
 
 impl LogDir {
     /// Moves a log into the trash, durably, and drops its checkpoint entries. The log need not be
@@ -62,14 +57,10 @@ impl LogDir {
             high_watermark: self.high_watermark(partition).unwrap_or(Offset(0)),
             ..LogExtent::default()
         };
-        let topic_id = match self.topic_id_in(&path)? {
-            Some(topic_id) => topic_id,
-            None => Checksums::read(self, &path)?.map(|found| found.topic_id).unwrap_or_default(),
-        };
         let description = Description {
             entry_id: id,
             topic: partition.topic.clone(),
-            topic_id,
+            topic_id: self.recorded_topic_id(&path)?,
             has_extent: extent.is_some(),
             extent: extent.unwrap_or(checkpointed),
             open_transactions,
@@ -86,6 +77,41 @@ impl LogDir {
         let entry_path = self.rename_into_trash(&path, &name)?;
         self.forget_renamed_log(partition)?;
         self.publish_entry(claim, entry_path, name)
+    }
+
+    /// Like [`LogDir::trash_log`] for a closed log that a disaster recovery keeps, but in the layout of
+    /// release 0.3.0. After a rollback, that release would otherwise recover without the log. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], also on a full disk; [`Error::LogDirOffline`].
+    pub fn keep_log_for_rollback(
+        &self,
+        partition: &TopicPartition,
+        unique: Uuid,
+        extent: Option<LogExtent>,
+    ) -> Result<TrashEntry, Error> {
+        let path = self.log_path(partition);
+        self.before_write()?;
+        self.replay_journal(partition)?;
+        self.sync_segments(partition)?;
+        description::write_kept(self, &path, partition, self.recorded_topic_id(&path)?, extent)?;
+
+        let directory = unique_name(partition, unique, KEPT_SUFFIX);
+        let name = EntryName::of_other(&directory, self.derive_entry_id(&directory));
+        let (claim, entry_path) = (self.claim_entry(name.id)?, self.path().join(directory));
+        self.check(&path, self.disk().rename(&path, &entry_path))?;
+        self.trash().has_none_beside_logs.store(false, Ordering::SeqCst);
+
+        self.forget_renamed_log(partition)?;
+        self.publish_entry(claim, entry_path, name)
+    }
+
+    /// The topic id that the files of the log at `path` record; zero if none does.
+    fn recorded_topic_id(&self, path: &Path) -> Result<TopicId, Error> {
+        Ok(match self.topic_id_in(path)? {
+            Some(topic_id) => topic_id,
+            None => Checksums::read(self, path)?.map(|found| found.topic_id).unwrap_or_default(),
+        })
     }
 
     /// Moves the former log of a move between log directories into the trash, durably. Blocks.
@@ -150,11 +176,11 @@ impl LogDir {
         Ok(path)
     }
 
-    fn claim_entry(&self, id: Uuid) -> Result<Claim, Error> {
+    pub(super) fn claim_entry(&self, id: Uuid) -> Result<Claim, Error> {
         self.trash().claim(id).ok_or_else(|| self.no_such_entry(id))
     }
 
-    fn no_such_entry(&self, id: Uuid) -> Error {
+    pub(super) fn no_such_entry(&self, id: Uuid) -> Error {
         let reason = format!("the entry {id} is gone, or is being restored or erased");
         let source = std::io::Error::new(ErrorKind::NotFound, reason);
         Error::Io { path: self.path().join(DIRECTORY), source }
@@ -166,95 +192,9 @@ impl LogDir {
         path: PathBuf,
         name: EntryName,
     ) -> Result<TrashEntry, Error> {
-        let entry = self.read_entry(path, name)?;
+        let entry = self.read_entry(path, name, false)?;
         claim.publish(entry.clone());
         Ok(entry)
-    }
-
-    /// Makes an entry the log of `partition`, with the id `topic_id`, durably. Both may differ from
-    /// the entry's. A tail becomes a log that starts at its first offset. The log is recovered when
-    /// it is opened. Its batches keep their leader epochs, so its partition needs a higher one. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::Io`], also if the entry is gone ([`Error::is_not_found`]) or the partition has a log
-    /// here; [`Error::LogDirOffline`]. The entry stays, unless the directory is offline.
-    pub fn restore_from_trash(
-        &self,
-        id: Uuid,
-        partition: &TopicPartition,
-        topic_id: TopicId,
-    ) -> Result<(), Error> {
-        let entry = self.trash_entry(id)?.ok_or_else(|| self.no_such_entry(id))?;
-        let claim = self.claim_entry(id)?;
-        self.ensure_no_log(partition)?;
-        self.before_write()?;
-
-        self.prepare_restore(&entry.path, topic_id)?;
-        let path = self.log_path(partition);
-        let renamed = self
-            .checkpoint_entry(&entry, partition)
-            .and_then(|()| self.check(&entry.path, self.disk().rename(&entry.path, &path)));
-        renamed.inspect_err(|_| self.forget_log(partition))?;
-        claim.unlist();
-        self.sync_entries()?;
-
-        for name in description::FILE_NAMES {
-            self.remove_if_exists(&path.join(name))?;
-        }
-        Ok(())
-    }
-
-    /// Gives an entry's directory the topic id and the marker of a restored log, durably.
-    fn prepare_restore(&self, path: &Path, topic_id: TopicId) -> Result<(), Error> {
-        if self.topic_id_in(path)? != Some(topic_id) {
-            self.write_partition_metadata(path, topic_id)?;
-        }
-        if let Some(checksums) = Checksums::read(self, path)?
-            && checksums.topic_id != topic_id
-            && !(Checksums { topic_id, ..checksums }).write(self, path)?
-        {
-            return Err(Error::Io { path: path.to_owned(), source: ErrorKind::StorageFull.into() });
-        }
-
-        let marker = path.join(RESTORED_MARKER);
-        self.check(&marker, self.disk().open(&marker, Mode::Write))?;
-        self.sync_dir(path)
-    }
-
-    /// Replaces the checkpoint entries of `partition` with the entry's offsets, durably.
-    fn checkpoint_entry(
-        &self,
-        entry: &TrashEntry,
-        partition: &TopicPartition,
-    ) -> Result<(), Error> {
-        let description = Description::read(self, &entry.path, entry.id)?.unwrap_or_default();
-        let Description { extent, recovery_point, cleaner_offset, .. } = description;
-        let known = |offset: Offset| (offset > Offset(0)).then_some(offset);
-
-        // The records before a tail are not lost, so recovery must not report them as a hole.
-        let mut log_start_offset = extent.log_start_offset;
-        if entry.reason.is_partial() || Checksums::read(self, &entry.path)?.is_none() {
-            let files = self.check(&entry.path, self.disk().list(&entry.path))?;
-            let first = segment_base_offsets(&files).next().unwrap_or(log_start_offset);
-            log_start_offset =
-                if entry.reason.is_partial() { first } else { first.max(log_start_offset) };
-        }
-
-        self.forget_log(partition);
-        if recovery_point >= Offset(0) {
-            self.set_recovery_point(partition, recovery_point);
-        }
-        if let Some(offset) = known(log_start_offset) {
-            self.set_log_start_offset(partition, offset);
-        }
-        if let Some(offset) = known(extent.high_watermark) {
-            self.set_high_watermark(partition, offset);
-        }
-        if let Some(offset) = known(cleaner_offset) {
-            self.set_cleaner_offset(partition, offset);
-        }
-        self.checkpoint()?;
-        self.checkpoint_high_watermarks()
     }
 
     /// Erases an entry. Returns false if it is gone, or is being restored or erased. Works on a full

@@ -12,7 +12,10 @@ use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{
     Log, LogConfig, LogDir, LogExtent, RecoveryConfig,
     disk::{Disk, replace_file},
-    trash::{OpenTransaction, Tail, TrashClass, TrashReason, Trashing},
+    formats,
+    trash::{
+        Certainty, OpenTransaction, Restore, Tail, TrashClass, TrashEntry, TrashReason, Trashing,
+    },
 };
 
 use crate::model::{
@@ -56,6 +59,11 @@ fn filled_log(disk: &SimDisk, segment_bytes: u32) -> (Log, Model) {
     sync(&mut log);
     log.log_dir().checkpoint().unwrap();
     (log, model)
+}
+
+fn scanned(dir: &Arc<LogDir>, id: Uuid) -> TrashEntry {
+    dir.scan_trash_entry(id).unwrap();
+    dir.trash_entry(id).unwrap().unwrap()
 }
 
 fn batch_offset(model: &Model, index: usize) -> Offset {
@@ -180,6 +188,8 @@ fn unclosed_log_is_recovered_when_it_returns_after_a_clean_shutdown() {
     drop(log);
 
     let dir = open_dir(&disk).unwrap();
+    assert_eq!(dir.trash_entry(ID).unwrap().unwrap().certainty, Certainty::Unverified);
+    dir.scan_trash_entry(ID).unwrap();
     assert_eq!(dir.trash_entries_of(TOPIC_ID, PartitionIndex(0)).unwrap(), [entry]);
     assert_eq!(dir.partitions().unwrap(), []);
     check_restored(&dir, ID, &model);
@@ -256,4 +266,114 @@ fn directories_of_earlier_releases_are_entries_with_stable_ids() {
     assert!(dir.erase_from_trash(entries[4].id).unwrap());
     disk.remove_dir_all(&entries[0].path).unwrap();
     assert_eq!(dir.list_trash().unwrap().len(), 2);
+}
+
+#[test]
+fn scan_finds_the_extent_of_a_log_that_was_not_open() {
+    let disk = SimDisk::new(1);
+    let (log, _) = filled_log(&disk, 3000);
+    let (dir, end) = (Arc::clone(log.log_dir()), log.log_end_offset());
+    drop(log);
+    dir.trash_log(&partition(), Trashing::new(ID, TrashReason::TopicDeleted, NOW)).unwrap();
+    disk.limit_free_space(0);
+
+    let entry = scanned(&dir, ID);
+    let extent = entry.extent.unwrap();
+    assert_eq!(extent.log_start_offset..extent.log_end_offset, Offset(0)..end);
+    assert_eq!((entry.certainty, extent.last_epoch), (Certainty::Scanned, LeaderEpoch(3)));
+}
+
+#[test]
+fn scan_corrects_an_extent_whose_records_are_gone() {
+    let disk = SimDisk::new(1);
+    let (log, _) = filled_log(&disk, 3000);
+    let end = log.log_end_offset();
+    let recorded = end.plus(10);
+    let extent =
+        LogExtent { log_end_offset: recorded, high_watermark: recorded, ..LogExtent::default() };
+    let trashing =
+        Trashing { extent: Some(extent), ..Trashing::new(ID, TrashReason::TopicDeleted, NOW) };
+    log.log_dir().trash_log(&partition(), trashing).unwrap();
+    drop(log);
+
+    let extent = scanned(&open_dir(&disk).unwrap(), ID).extent.unwrap();
+    assert_eq!((extent.log_end_offset, extent.high_watermark), (end, recorded));
+}
+
+#[test]
+fn tail_without_a_description_is_restored_from_its_first_intact_batch() {
+    for damaged_batches in [0, 1, 2] {
+        let disk = SimDisk::new(1);
+        let (log, mut model) = filled_log(&disk, 3000);
+        let end = log.log_end_offset();
+        drop(log);
+
+        let (from, intact) = (batch_offset(&model, 50), batch_offset(&model, 50 + damaged_batches));
+        let mut bytes = Vec::new();
+        for (offset, batch) in model.batches.range(from..) {
+            bytes.extend_from_slice(batch);
+            if *offset < intact {
+                *bytes.last_mut().unwrap() ^= 1;
+            }
+        }
+        let path = Path::new(DIR).join("orders-0.1f-truncated");
+        disk.create_dir_all(&path).unwrap();
+        replace_file(&disk, &path.join(formats::segment_file_name(from, "log")), &bytes).unwrap();
+
+        let dir = open_dir(&disk).unwrap();
+        let id = dir.list_trash().unwrap()[0].id;
+        let extent = scanned(&dir, id).extent.unwrap();
+        assert_eq!(extent.log_start_offset..extent.log_end_offset, intact..end);
+        assert_eq!(extent.last_epoch, LeaderEpoch(3));
+
+        let readable = Model { batches: model.batches.split_off(&intact), ..Model::default() };
+        check_restored(&dir, id, &readable);
+        assert_eq!(dir.list_trash().unwrap(), []);
+    }
+}
+
+#[test]
+fn restores_that_share_the_checkpoints_fail_independently() {
+    let disk = SimDisk::new(1);
+    let dir = open_dir(&disk).unwrap();
+    let mut restores = Vec::new();
+    for number in 1..=3_u8 {
+        let partition = TopicPartition { partition: PartitionIndex(number.into()), ..partition() };
+        let id = Uuid([number; 16]);
+        drop(dir.create_log(&partition, Some(TOPIC_ID), config(), NOW).unwrap());
+        dir.set_high_watermark(&partition, Offset(number.into()));
+        dir.trash_log(&partition, Trashing::new(id, TrashReason::TopicDeleted, NOW)).unwrap();
+        restores.push(Restore { id, partition, topic_id: TOPIC_ID });
+    }
+    dir.erase_from_trash(restores[1].id).unwrap();
+
+    let results = dir.restore_all_from_trash(&restores).unwrap();
+    assert_eq!(Vec::from_iter(results.iter().map(Result::is_ok)), [true, false, true]);
+    let durable = restores.iter().map(|restore| dir.durable_high_watermark(&restore.partition));
+    assert_eq!(Vec::from_iter(durable), [Some(Offset(1)), None, Some(Offset(3))]);
+    assert_eq!(dir.partitions().unwrap().len(), 2);
+}
+
+#[test]
+fn log_that_is_kept_for_a_rollback_has_the_former_layout() {
+    let disk = SimDisk::new(1);
+    let (log, model) = filled_log(&disk, 3000);
+    let (dir, end) = (Arc::clone(log.log_dir()), log.log_end_offset());
+    drop(log);
+    assert_eq!(dir.list_trash().unwrap(), []);
+
+    let extent =
+        LogExtent { log_end_offset: end, last_epoch: LeaderEpoch(3), ..LogExtent::default() };
+    let entry = dir.keep_log_for_rollback(&partition(), ID, Some(extent)).unwrap();
+    assert_eq!(entry.path, Path::new(DIR).join(format!("orders-0.{}-kept", "01".repeat(16))));
+    let expected = format!(
+        "version=1\ntopic=orders\npartition=0\ntopic.id={TOPIC_ID}\nlog.start.offset=0\n\
+         log.end.offset={end}\nhigh.watermark=0\nlast.epoch=3\nlast.epoch.start=0\n"
+    );
+    let written = disk.look_at(&entry.path.join("kept.properties")).unwrap();
+    assert_eq!(&written[..], expected.as_bytes());
+
+    assert_eq!((entry.reason, entry.extent), (TrashReason::Kept, Some(extent)));
+    assert_eq!(dir.list_trash().unwrap(), std::slice::from_ref(&entry));
+    check_restored(&dir, entry.id, &model);
 }

@@ -12,6 +12,13 @@ pub const POSSIBLE_LAST_COPY: i8 = 1;
 /// The class of entries that only a command erases.
 pub const UNTIL_COMMAND: i8 = 2;
 
+/// The certainty of offsets and open transactions that are those of the log when it was open.
+pub const RECORDED: i8 = 0;
+/// The certainty of those that are unknown, or that a power loss may have outdated.
+pub const UNVERIFIED: i8 = 1;
+/// The certainty of those that were read from the batches. A crash may have cost the log records.
+pub const SCANNED: i8 = 2;
+
 crate::api! {
     key DescribeTrash, versions 0..=0, flexible 0..;
 
@@ -19,6 +26,11 @@ crate::api! {
     request DescribeTrashRequest {
         /// Only the entries of these topics; null for all, and empty for the directories' totals alone.
         topic_ids: Option<Vec<TopicId>> { 0.. },
+        /// Only these entries, unless it is empty.
+        entry_ids: Vec<Uuid> { 0.. },
+        /// Whether the broker reads the batches of the selected entries that are [`UNVERIFIED`]. It
+        /// responds within a short time, so the client repeats the request while any is.
+        scan: bool { 0.. },
     }
 
     /// The broker's trash.
@@ -33,6 +45,8 @@ crate::api! {
         error_code: ErrorCode { 0.. },
         log_dir: String { 0.. },
         directory_id: DirectoryId { 0.. },
+        /// Whether its volume is too full to keep deleted topics now.
+        evicts_deleted_topics: bool { 0.. },
         /// The totals of each class that has entries, also of those that the request does not select.
         totals: Vec<TrashTotal> { 0.. },
         entries: Vec<TrashEntryDescription> { 0.. },
@@ -67,6 +81,8 @@ crate::api! {
         high_watermark: Offset { 0.., default Offset(-1) },
         last_epoch: LeaderEpoch { 0.. },
         open_transactions: Vec<TrashedTransaction> { 0.. },
+        /// That of the five fields before it.
+        certainty: i8 { 0.. },
     }
 
     /// A transaction that has no marker in the entry.

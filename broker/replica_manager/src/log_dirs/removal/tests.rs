@@ -39,15 +39,24 @@ impl Machine {
         Self { disk, dir }
     }
 
-    async fn start(&self, cluster: &Cluster) -> Arc<LogManager> {
-        let sets = vec![format!("node.id={LOCAL}"), "ottla.log.dir.free.bytes.min=0".to_owned()];
+    /// The log manager of a combined node, before its first image.
+    fn manager(&self) -> Arc<LogManager> {
+        let sets = vec![
+            format!("node.id={LOCAL}"),
+            "log.dirs=/data".to_owned(),
+            "ottla.log.dir.free.bytes.min=0".to_owned(),
+        ];
         let sources = Sources { sets, hostname: "localhost".to_owned(), ..Sources::default() };
         let config = Arc::new(BrokerConfig::load(&sources).unwrap().config);
         let mut env = Env::production(tokio::runtime::Handle::current());
         env.disk = Arc::new(self.disk.clone());
 
         let dirs = vec![(Arc::clone(&self.dir), Uuid([9; 16]))];
-        let manager = Arc::new(LogManager::new(dirs, false, config, env, Arc::default()).unwrap());
+        Arc::new(LogManager::new(dirs, false, config, env, Arc::default()).unwrap())
+    }
+
+    async fn start(&self, cluster: &Cluster) -> Arc<LogManager> {
+        let manager = self.manager();
         manager.set_image(&cluster.image());
         manager.remove_logs_at_startup(&cluster.image()).await;
         manager
@@ -67,20 +76,23 @@ impl Machine {
     }
 }
 
-async fn open(
-    manager: &Arc<LogManager>,
-    name: &str,
-    topic_id: TopicId,
-) -> Result<Arc<Partition>, Retry> {
-    let request = OpenRequest {
+fn request(name: &str, topic_id: TopicId) -> OpenRequest {
+    OpenRequest {
         name: log(name),
         topic_id,
         config: Arc::default(),
         is_expected: false,
         has_peers: false,
         recovery: storage::RecoveryConfig::default(),
-    };
-    manager.open_all(vec![request]).await.remove(0).result
+    }
+}
+
+async fn open(
+    manager: &Arc<LogManager>,
+    name: &str,
+    topic_id: TopicId,
+) -> Result<Arc<Partition>, Retry> {
+    manager.open_all(vec![request(name, topic_id)]).await.remove(0).result
 }
 
 #[tokio::test]
@@ -90,8 +102,8 @@ async fn topics_that_swapped_names_while_the_broker_was_down_keep_their_logs() {
     let manager = machine.start(&cluster).await;
     assert_eq!(machine.trash().len(), 2);
 
-    open(&manager, "a", NEW).await.unwrap();
-    open(&manager, "b", OLD).await.unwrap();
+    let opened = manager.open_all(vec![request("a", NEW), request("b", OLD)]).await;
+    assert!(opened.iter().all(|attempt| attempt.result.is_ok()));
     assert_eq!(machine.trash(), []);
     assert_eq!(machine.dir.topic_id(&log("b")).unwrap(), Some(OLD));
 }
@@ -170,5 +182,18 @@ async fn topic_that_was_deleted_while_the_broker_was_down_yields_to_a_full_volum
     shutdown.request();
     task.await.unwrap();
 
+    assert_eq!(machine.trash(), [(NEW, TrashReason::Stray)]);
+}
+
+#[tokio::test]
+async fn deleted_topic_yields_to_the_controllers_store_before_the_first_image() {
+    let machine = Machine::with_logs(&[("t", OLD), ("unknown", NEW)]);
+    machine.start(&Cluster::new().create("t", OLD, &[1]).delete(OLD)).await;
+
+    machine.manager().make_space_for_store();
+    assert_eq!(machine.trash().len(), 2);
+
+    machine.disk.limit_free_space(0);
+    machine.manager().make_space_for_store();
     assert_eq!(machine.trash(), [(NEW, TrashReason::Stray)]);
 }

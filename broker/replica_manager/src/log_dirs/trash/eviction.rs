@@ -101,12 +101,81 @@ impl LogManager {
             }
         }
     }
+
+    /// Evicts entries while a volume is too full for this node's own controller. Without that, the
+    /// broker may never get the image by which entries otherwise leave. Blocks.
+    pub fn make_space_for_store(&self) {
+        for handle in &self.dirs {
+            while self.evict_for_store(handle) {}
+        }
+    }
+
+    /// One round of [`LogManager::make_space_for_store`]. Returns whether it has erased an entry.
+    fn evict_for_store(&self, handle: &LogDirHandle) -> bool {
+        if !self.config.roles.controller || self.image.load().is_some() {
+            return false;
+        }
+        let entries = handle.dir.list_trash().unwrap_or_default();
+        if entries.is_empty() {
+            return false;
+        }
+
+        // If either has space, the store needs none, or is on another volume.
+        let of_store = self.env.disk.space(&self.config.metadata_log_dir).ok();
+        let Some((own, of_store)) = handle.measure_space().zip(of_store) else { return false };
+        let space = if own.usable() >= of_store.usable() { own } else { of_store };
+
+        let (reserve, cause) = (handle.thresholds().replication, EraseCause::DiskFull);
+        let mut has_erased = false;
+        for entry in rule::decide_for_store(entries, &self.config, space, reserve) {
+            if self.image.load().is_some() {
+                break;
+            }
+            match self.erase_entry(handle, &entry, cause) {
+                Ok(true) => {
+                    self.report_erased(&entry, entry.class(), cause);
+                    has_erased = true;
+                }
+                Ok(false) => {}
+                Err(error) => {
+                    warn!(entry = %entry.id, %error, "failed to erase an entry of the trash")
+                }
+            }
+        }
+        has_erased
+    }
+
+    fn report_erased(&self, entry: &TrashEntry, class: TrashClass, cause: EraseCause) {
+        let TrashEntry { id, partition, reason, bytes, .. } = entry;
+        let metrics = &self.metrics;
+
+        if matches!(cause, EraseCause::Expired | EraseCause::TopicPurged) {
+            info!(%partition, entry = %id, %reason, ?cause, "erased an entry of the trash");
+        } else if class == TrashClass::DeletedTopic {
+            metrics.evicted_deleted_logs.increment();
+            warn!(
+                %partition, entry = %id, bytes, ?cause,
+                "evicted a deleted topic's log from the trash (ottla.trash.volume.percent.max)"
+            );
+        } else {
+            metrics.evicted_last_copies.increment();
+            error!(
+                name: DATA_LOSS,
+                %partition, entry = %id, %reason, bytes, ?cause,
+                "evicted a possible last copy from the trash, to keep accepting writes"
+            );
+        }
+    }
 }
 
 impl Evictor {
     /// Lists the trash, and erases the entries that must leave. Returns whether it tried to erase any.
     /// Blocks.
     fn check(&mut self, now: Instant) -> bool {
+        if self.manager.evict_for_store(&self.handle) {
+            return true;
+        }
+
         let failed_writes = self.take_failed_writes(now);
         if now >= self.retry_stuck_at {
             self.stuck.clear();
@@ -168,34 +237,12 @@ impl Evictor {
         }
 
         match self.manager.erase_entry(&self.handle, entry, cause) {
-            Ok(true) => self.report(entry, standing.class, cause),
+            Ok(true) => self.manager.report_erased(entry, standing.class, cause),
             Ok(false) => _ = self.stuck.insert(entry.id),
             Err(error) => {
                 warn!(entry = %entry.id, %error, "failed to erase an entry of the trash");
                 self.stuck.insert(entry.id);
             }
-        }
-    }
-
-    fn report(&self, entry: &TrashEntry, class: TrashClass, cause: EraseCause) {
-        let TrashEntry { id, partition, reason, bytes, .. } = entry;
-        let metrics = &self.manager.metrics;
-
-        if matches!(cause, EraseCause::Expired | EraseCause::TopicPurged) {
-            info!(%partition, entry = %id, %reason, ?cause, "erased an entry of the trash");
-        } else if class == TrashClass::DeletedTopic {
-            metrics.evicted_deleted_logs.increment();
-            warn!(
-                %partition, entry = %id, bytes, ?cause,
-                "evicted a deleted topic's log from the trash (ottla.trash.volume.percent.max)"
-            );
-        } else {
-            metrics.evicted_last_copies.increment();
-            error!(
-                name: DATA_LOSS,
-                %partition, entry = %id, %reason, bytes, ?cause,
-                "evicted a possible last copy from the trash, to keep accepting writes"
-            );
         }
     }
 }

@@ -6,7 +6,8 @@
 //! | possible last copy | when it expires; last of all, if that keeps the disk from stopping writes |
 //! | until a command | never |
 //!
-//! An entry that a replica is about to start from never leaves.
+//! An entry that a replica is about to start from never leaves. Before the first image, any entry may
+//! be such a one, so entries then yield only to the controller's store, which the image depends on.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -30,6 +31,9 @@ const ENTRIES_MAX: usize = 100_000;
 /// The space that is freed after a write has failed for lack of it. The measured free space may not
 /// show that lack: quotas and inodes run out too.
 const BYTES_PER_FAILED_WRITE: u64 = 16 << 20;
+
+/// With less free space, the controller's store counts as unable to open, whatever the reserve is.
+const STORE_BYTES_MIN: u64 = 4 << 20;
 
 /// How the rule treats an entry now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,6 +139,18 @@ impl Standing {
     /// `policy` is `None` before the first image.
     pub(super) fn of(entry: &TrashEntry, policy: Option<&Policy>) -> Self {
         policy.map_or_else(|| Self::awaited(entry), |policy| policy.standing(entry))
+    }
+
+    /// The standing towards the controller's store before the first image. The entry's time only
+    /// orders it.
+    fn without_image(entry: &TrashEntry, config: &BrokerConfig) -> Self {
+        let class = match entry.class() {
+            TrashClass::PossibleLastCopy if config.set_aside_retention.is_none() => {
+                TrashClass::UntilCommand
+            }
+            class => class,
+        };
+        Self { expires_at: entry.time, ..Self::without_expiry(class) }
     }
 
     fn without_expiry(class: TrashClass) -> Self {
@@ -268,6 +284,33 @@ pub(super) fn decide<'a>(
         evicted.push((candidate, cause));
     }
     evicted
+}
+
+/// Selects the entries that yield to the controller's store before the first image: only as many as
+/// restore the last quarter of the reserve, which is `store_reserve`. Nothing expires.
+pub(super) fn decide_for_store(
+    entries: Vec<TrashEntry>,
+    config: &BrokerConfig,
+    space: Space,
+    store_reserve: u64,
+) -> Vec<TrashEntry> {
+    let is_full = space.usable() < STORE_BYTES_MIN;
+    let volume = Volume {
+        space,
+        percent_max: u64::MAX,
+        thresholds: Thresholds { produce: store_reserve, replication: store_reserve },
+        failed_writes: if is_full { FailedWrites::Recent } else { FailedWrites::None },
+        has_pending_removals: false,
+    };
+
+    let judge = |entry: TrashEntry| ListedEntry {
+        standing: Standing::without_image(&entry, config),
+        entry,
+    };
+    let listed: Vec<_> = entries.into_iter().map(judge).collect();
+    let leaving = decide(&listed, Timestamp(i64::MIN), &volume).into_iter();
+    let for_space = leaving.filter(|(_, cause)| matches!(cause, EraseCause::DiskFull));
+    for_space.map(|(one, _)| one.entry.clone()).collect()
 }
 
 #[cfg(test)]

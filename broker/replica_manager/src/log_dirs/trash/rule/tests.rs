@@ -1,6 +1,6 @@
 use base::config::Sources;
 use protocol::TopicId;
-use storage::trash::TrashReason;
+use storage::trash::{Certainty, TrashReason};
 
 use super::*;
 use crate::log_dirs::fate::tests::{Cluster, DELETED_AT, LOCAL, NEW, OLD, log};
@@ -21,6 +21,7 @@ fn entry(number: u8, topic_id: TopicId, reason: TrashReason) -> TrashEntry {
         bytes: 10 * MIB,
         extent: None,
         open_transactions: Vec::new(),
+        certainty: Certainty::Unverified,
     }
 }
 
@@ -159,4 +160,21 @@ fn oldest_entries_leave_beyond_the_limit_on_their_number() {
     ];
     let listed = list(&Cluster::new(), false, entries.concat());
     assert_eq!(leaving(&listed, NOW, &volume(900)), [(3, EraseCause::EntryLimit)]);
+}
+
+#[test]
+fn before_the_first_image_entries_yield_only_to_the_controllers_store() {
+    let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+    let leaving = |reasons: &[TrashReason], free_mib: u64, reserve_mib: u64| -> Vec<u8> {
+        let entries = (1..).zip(reasons).map(|(number, reason)| entry(number, OLD, *reason));
+        let space = volume(free_mib).space;
+        let decided = decide_for_store(entries.collect(), &config, space, reserve_mib * MIB);
+        decided.iter().map(|entry| entry.id.0[0]).collect()
+    };
+    let (deleted, tail) = (TrashReason::TopicDeleted, TrashReason::TornTail);
+
+    assert!(leaving(&[tail, deleted, deleted], 25, 25).is_empty());
+    assert_eq!(leaving(&[tail, deleted, deleted], 20, 25), [2]);
+    assert_eq!(leaving(&[deleted, deleted, deleted], 0, 0), [1, 2]);
+    assert_eq!(leaving(&[TrashReason::Stray, tail, tail], 20, 25), [2]);
 }
