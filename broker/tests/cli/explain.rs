@@ -44,6 +44,7 @@ impl Cluster {
     pub(crate) fn start_broker(&mut self, id: i32) {
         let settings = format!(
             "node.id={id} process.roles=broker listeners=PLAINTEXT://127.0.0.1:0 \
+             ottla.trash.volume.percent.max=100 \
              controller.listener.names=CONTROLLER controller.quorum.voters=1@{}",
             self.first.controller_address()
         );

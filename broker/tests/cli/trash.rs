@@ -249,3 +249,26 @@ fn truncated_tail_is_restored_as_a_topic() {
     assert_eq!(cluster.run("consume lost --from-beginning --exit", ""), "lost\n");
     assert_eq!(cluster.run("consume orders --from-beginning --exit", ""), "shared\n");
 }
+
+#[test]
+fn topic_that_was_deleted_while_its_only_broker_was_down_is_complete() {
+    let mut cluster = Cluster::start();
+    cluster.run("topic create orders --replica-assignment 2", "");
+    cluster.run("produce orders", "one\ntwo\n");
+    cluster.kill(2);
+    cluster.run("topic delete orders", "");
+    cluster.start_broker(2);
+    cluster.wait("trash list", |listing| listing["entries"][0]["broker"] == 2);
+
+    let partition = &cluster.json("topic undelete orders --dry-run")["partitions"][0];
+    assert_eq!((&partition["state"], &partition["end_offset"]), (&json!("complete"), &json!(2)));
+    cluster.run("topic undelete orders", "");
+    assert_eq!(cluster.run("consume orders --from-beginning --exit", ""), "one\ntwo\n");
+}
+
+#[test]
+fn delete_warns_of_a_volume_that_is_too_full() {
+    let shop = Shop::start(&["ottla.trash.volume.percent.max=0"]);
+
+    assert_contains(&shop.run("topic delete orders"), "probably cannot be undone for orders");
+}

@@ -9,7 +9,7 @@ use client::{Admin, Cluster, metadata_cache::Topic};
 use protocol::{ErrorCode, TopicName, api::purge_trash::PurgeTrashRequest};
 use tokio::time::timeout;
 
-use self::undo::Undo;
+use self::undo::{FullDirectories, Undo};
 use crate::{
     Context, Error,
     advice::explain_unknown_topic,
@@ -17,11 +17,12 @@ use crate::{
     connect::Connect,
     outcomes::Outcomes,
     output::Output,
+    printable::shell_word,
     record_count::{RecordCount, RecordCounts, count_all},
     topic_pattern::TopicSelection,
     trash::{
         Support,
-        purge::{erase_entries, purge_topics},
+        purge::{erase_entries, purge_topics, warn_of_unreached},
         survey::Survey,
     },
 };
@@ -110,6 +111,10 @@ impl Delete {
             return outcomes.finish(context, &self.output);
         }
 
+        let full = match undo {
+            Undo::Possible => Box::pin(undo::full_directories(&cluster, limit)).await,
+            Undo::Impossible(_) | Undo::Unknown => FullDirectories::new(),
+        };
         let deleted = self.delete(&admin, &names, &counts, &mut outcomes).await?;
         if deleted.is_empty() {
             return outcomes.finish(context, &self.output);
@@ -117,7 +122,7 @@ impl Delete {
 
         match undo {
             Undo::Possible => {
-                let report = undo::report(&mut context, &cluster, &deleted, limit / 2);
+                let report = undo::report(&mut context, &cluster, &deleted, &full);
                 if !matches!(timeout(limit, Box::pin(report)).await, Ok(Ok(()))) {
                     context.note(UNDO_UNKNOWN);
                 }
@@ -214,8 +219,21 @@ async fn purge(
         topic_ids.extend(in_trash);
     }
 
-    let mut survey = Survey::fetch(cluster, Some(Vec::from_iter(topic_ids)), limit).await?;
-    survey.warn_of_gaps(context);
+    let mut survey = Survey::fetch(cluster, None, limit).await?;
+    warn_of_unreached(context, &survey);
+
+    // An entry of an earlier release may lack the id, and may be an earlier topic's.
+    let others = survey.entries.iter().filter(|entry| !topic_ids.contains(&entry.log.topic_id));
+    let namesakes = others.map(|entry| &entry.log.topic).filter(|name| names.contains(name));
+    for name in BTreeSet::from_iter(namesakes) {
+        let name = shell_word(name.as_str());
+        context.warn(format_args!(
+            "the trash still has entries named {name}, of an earlier topic or without a topic id: \
+             see `ottla trash purge --topic {name}`"
+        ));
+    }
+
+    survey.entries.retain(|entry| topic_ids.contains(&entry.log.topic_id));
     let failures = erase_entries(cluster, &mut survey.entries, false).await?;
     context.report_failures(failures)
 }

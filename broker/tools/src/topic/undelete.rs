@@ -3,7 +3,7 @@
 //! It compares the replicas' logs first, goes on after a possible loss only with `--accept-loss`, and
 //! then checks that the leaders serve what the comparison has promised.
 
-pub(super) mod comparison;
+mod comparison;
 mod report;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -12,7 +12,10 @@ use clap::Args;
 use client::{Admin, Cluster, admin::TransactionFilter};
 use protocol::{
     PartitionIndex, TopicId, TopicName,
-    api::manage_trash::{DESCRIBE, DeletedTopicDescription, ManageTrashRequest, UNDELETE},
+    api::{
+        describe_trash::DescribeTrashRequest,
+        manage_trash::{DESCRIBE, DeletedTopicDescription, ManageTrashRequest, UNDELETE},
+    },
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -167,6 +170,10 @@ impl Undelete {
         let access_gains = access_gain::fetch(&admin, &[self.topic.name()], name).await?;
         let Comparison { topic, survey, forecast } = self.compare(cluster, topic_id).await?;
         survey.warn_of_gaps(context);
+        if survey.entries.iter().any(|entry| entry.is_deleted_log() && !entry.is_verified()) {
+            context
+                .note("a broker has not read all of the topic's logs yet: try again to see more");
+        }
 
         let lossless = forecast.is_lossless();
         let executed = !self.dry_run && (lossless || self.accept_loss);
@@ -199,7 +206,9 @@ impl Undelete {
         let limit = self.connect.timeout.limit() / 4;
         let settled_at = Instant::now() + SETTLE_TIME_MAX.min(limit);
         loop {
-            let survey = Survey::fetch(cluster, Some(vec![topic_id]), limit).await?;
+            let selection =
+                DescribeTrashRequest { topic_ids: Some(vec![topic_id]), ..Default::default() };
+            let survey = Survey::scan(cluster, selection, limit).await?;
 
             // If the coordinators do not respond, a running transaction counts as unknown.
             let mut running = RunningTransactions::new();

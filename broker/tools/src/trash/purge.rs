@@ -90,7 +90,7 @@ impl Purge {
         };
         let mut survey = Survey::fetch(&cluster, None, self.connect.timeout.limit() / 3).await?;
         survey.restrict_to(self.broker);
-        survey.warn_of_gaps(&mut context);
+        warn_of_unreached(&mut context, &survey);
         self.select(&mut topics, &mut survey.entries)?;
 
         let validate_only = !self.execute;
@@ -105,12 +105,6 @@ impl Purge {
             listing: Listing::of(&topics, &survey),
         };
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &purged, Purged::text))?;
-        if self.execute && !survey.gaps.is_empty() {
-            context.note(
-                "a broker that was left out erases the purged topics' logs when it returns; for its \
-                 other entries, run this command again",
-            );
-        }
         context.report_failures(failures)
     }
 
@@ -122,16 +116,21 @@ impl Purge {
     ) -> Result<(), Error> {
         let is_named = |name: &TopicName| self.topics.iter().any(|given| given == name.as_str());
         let takes_deleted = self.all || self.deleted_topics;
-        topics.retain(|topic| {
-            takes_deleted || is_named(&topic.name) || self.ids.contains(&topic.topic_id)
-        });
+        let is_given = |topic: &DeletedTopicDescription| {
+            is_named(&topic.name) || self.ids.contains(&topic.topic_id)
+        };
+        topics.retain(|topic| takes_deleted || is_given(topic));
 
-        // The id of a topic that exists must not select its last copies.
+        // A deleted topic that is given goes with its tails, which may have an earlier name. The id
+        // of a topic that exists must not select its last copies.
+        let given_topics = topics.iter().filter(|topic| is_given(topic));
+        let given_topics: BTreeSet<_> = given_topics.map(|topic| topic.topic_id).collect();
         entries.retain(|Entry { log, .. }| {
             let is_selected_topic = takes_deleted || self.ids.contains(&log.topic_id);
             self.all
                 || is_named(&log.topic)
                 || self.ids.contains(&log.entry_id)
+                || given_topics.contains(&log.topic_id)
                 || (is_selected_topic && log.class == DELETED_TOPIC)
         });
 
@@ -178,6 +177,18 @@ fn count_records(entries: &[Entry]) -> u64 {
         count = count.saturating_add(until.abs_diff(start));
     }
     count
+}
+
+/// Names the brokers that a purge cannot reach, and says what they keep.
+pub(crate) fn warn_of_unreached(context: &mut Context, survey: &Survey) {
+    survey.warn_of_gaps(context);
+    if !survey.gaps.is_empty() {
+        context.warn(
+            "a broker that is left out erases a purged topic's logs when it returns, from \
+             metadata.version 7 on; for its other entries, such as truncated tails, run \
+             `ottla trash purge` then",
+        );
+    }
 }
 
 /// Has the controller give up deleted topics. Every broker then erases their logs, also one that is
@@ -266,9 +277,43 @@ async fn erase_on(
 
 #[cfg(test)]
 mod tests {
-    use protocol::{Offset, PartitionIndex, api::describe_trash::TrashEntryDescription};
+    use clap::Parser;
+    use protocol::{
+        Offset, PartitionIndex,
+        api::describe_trash::{POSSIBLE_LAST_COPY, TrashEntryDescription},
+    };
 
     use super::*;
+
+    #[derive(Parser)]
+    struct CommandLine {
+        #[command(flatten)]
+        purge: Purge,
+    }
+
+    #[test]
+    fn deleted_topic_that_is_given_goes_with_its_tails() {
+        let (deleted, alive) = (Uuid([1; 16]), Uuid([2; 16]));
+        let selected = |arguments: &[&str]| -> Vec<TopicId> {
+            let tail = |topic_id| {
+                let (topic, class) = ("former".into(), POSSIBLE_LAST_COPY);
+                let log = TrashEntryDescription { topic, topic_id, class, ..Default::default() };
+                Entry { log, ..Default::default() }
+            };
+            let name = "orders".into();
+            let mut topics =
+                vec![DeletedTopicDescription { name, topic_id: deleted, ..Default::default() }];
+            let mut entries = vec![tail(deleted), tail(alive)];
+
+            let line = CommandLine::parse_from(["purge"].iter().chain(arguments));
+            line.purge.select(&mut topics, &mut entries).unwrap();
+            entries.iter().map(|entry| entry.log.topic_id).collect()
+        };
+
+        assert_eq!(selected(&["--topic", "orders"]), [deleted]);
+        assert_eq!(selected(&[deleted.to_string().as_str()]), [deleted]);
+        assert!(selected(&["--deleted-topics"]).is_empty());
+    }
 
     #[test]
     fn offsets_in_several_entries_count_once() {

@@ -6,7 +6,10 @@ use clap::Args;
 use client::{Admin, Cluster};
 use protocol::{
     ErrorCode, PartitionIndex, TopicId, TopicName, Uuid,
-    api::manage_trash::{EntryToRestore, ManageTrashRequest, RESTORE_ENTRIES},
+    api::{
+        describe_trash::DescribeTrashRequest,
+        manage_trash::{EntryToRestore, ManageTrashRequest, RESTORE_ENTRIES},
+    },
 };
 use serde::Serialize;
 
@@ -123,7 +126,9 @@ impl Restore {
         }
 
         Support::of(cluster).await?.require(Support::DeletedTopics)?;
-        let mut survey = Survey::fetch(cluster, None, self.connect.timeout.limit() / 3).await?;
+        let entry_ids = self.entries.clone();
+        let selection = DescribeTrashRequest { topic_ids: None, entry_ids, ..Default::default() };
+        let mut survey = Survey::scan(cluster, selection, self.connect.timeout.limit() / 3).await?;
         survey.restrict_to(self.broker);
         survey.warn_of_gaps(context);
         let entries: Vec<&Entry> =
@@ -163,7 +168,12 @@ impl Restore {
 fn find(survey: &Survey, id: Uuid) -> Result<&Entry, Error> {
     let mut found = survey.entries.iter().filter(|entry| entry.log.entry_id == id);
     match (found.next(), found.next()) {
-        (Some(entry), None) => Ok(entry),
+        (Some(entry), None) if entry.is_verified() => Ok(entry),
+        // The new partition's leader epoch must exceed those in the entry.
+        (Some(Entry { broker, .. }), None) => {
+            Err(Error::Cluster(format!("broker {broker} has not read the entry {id} yet"))
+                .with_tip("try again; the broker logs an entry that it fails to read"))
+        }
         (Some(_), Some(_)) => Err(Error::Usage(format!("several brokers have the entry {id}"))
             .with_tip("--broker ID selects one")),
         (None, _) => Err(Error::NotFound(format!("no broker that responds has the entry {id}"))

@@ -1,6 +1,6 @@
 //! Collects the entries of every broker's trash, and names the brokers that did not describe theirs.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use client::{Cluster, cluster::Pool};
 use controller::join::join_all;
@@ -10,12 +10,14 @@ use protocol::{
         describe_cluster::DescribeClusterBroker,
         describe_trash::{
             DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse, TrashEntryDescription,
+            UNVERIFIED,
         },
     },
 };
 use serde::Serialize;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
+use super::RETRY_PAUSE;
 use crate::{Context, Error, cluster::describe_cluster, printable::printable};
 
 /// How many brokers the warnings of one command name.
@@ -26,6 +28,8 @@ const WARNINGS_MAX: usize = 10;
 pub(crate) struct Survey {
     pub(crate) entries: Vec<Entry>,
     pub(crate) gaps: Vec<Gap>,
+    /// The log directories whose volume is too full to keep deleted topics.
+    pub(crate) evicting: BTreeSet<(BrokerId, DirectoryId)>,
 }
 
 /// An entry, and where it is.
@@ -54,6 +58,11 @@ impl Entry {
         self.log.class == DELETED_TOPIC && !self.log.is_tail
     }
 
+    /// Whether its offsets and open transactions are known to be those of its batches.
+    pub(crate) fn is_verified(&self) -> bool {
+        self.log.certainty != UNVERIFIED
+    }
+
     /// The time at which it is erased, if it expires.
     pub(crate) fn expires_at_ms(&self) -> Option<i64> {
         Some(self.log.expires_at.0).filter(|time| *time >= 0)
@@ -79,6 +88,25 @@ impl Survey {
         Ok(Self::of(cluster, &brokers, topic_ids, limit).await?)
     }
 
+    /// Like [`Self::fetch`], but the brokers read the batches of the selected entries that are not
+    /// verified. No request starts after `limit`, so an entry may remain unverified.
+    pub(crate) async fn scan(
+        cluster: &Cluster,
+        selection: DescribeTrashRequest,
+        limit: Duration,
+    ) -> Result<Self, Error> {
+        let (request, deadline) =
+            (DescribeTrashRequest { scan: true, ..selection }, Instant::now() + limit);
+        let brokers = describe_cluster(cluster, false).await?.brokers;
+        loop {
+            let survey = Self::collect(cluster, &brokers, &request, limit).await?;
+            if survey.entries.iter().all(Entry::is_verified) || Instant::now() >= deadline {
+                return Ok(survey);
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
     /// Like [`Self::fetch`], for these brokers. It fails only if the user is refused.
     pub(crate) async fn of(
         cluster: &Cluster,
@@ -86,7 +114,17 @@ impl Survey {
         topic_ids: Option<Vec<TopicId>>,
         limit: Duration,
     ) -> Result<Self, client::Error> {
-        let (pool, request) = (Pool::new(cluster.clone()), DescribeTrashRequest { topic_ids });
+        let request = DescribeTrashRequest { topic_ids, ..Default::default() };
+        Self::collect(cluster, brokers, &request, limit).await
+    }
+
+    async fn collect(
+        cluster: &Cluster,
+        brokers: &[DescribeClusterBroker],
+        request: &DescribeTrashRequest,
+        limit: Duration,
+    ) -> Result<Self, client::Error> {
+        let pool = Pool::new(cluster.clone());
         let mut survey = Self::default();
         let (mut asked, mut calls) = (Vec::new(), Vec::new());
         for broker in brokers {
@@ -94,7 +132,7 @@ impl Survey {
                 survey.add_gap(broker.broker_id, "it is fenced".to_owned());
             } else {
                 asked.push(broker.broker_id);
-                calls.push(timeout(limit, describe(&pool, broker.broker_id, &request)));
+                calls.push(timeout(limit, describe(&pool, broker.broker_id, request)));
             }
         }
 
@@ -118,6 +156,9 @@ impl Survey {
         for directory in response.directories {
             if !directory.error_code.is_none() {
                 self.add_gap(broker, format!("its log directory {} is offline", directory.log_dir));
+            }
+            if directory.evicts_deleted_topics {
+                self.evicting.insert((broker, directory.directory_id));
             }
             for log in directory.entries {
                 let (log_dir, directory_id) = (directory.log_dir.clone(), directory.directory_id);

@@ -39,7 +39,7 @@ pub(super) async fn count(
         return RecordCount::default();
     };
 
-    let request = DescribeTrashRequest { topic_ids: None };
+    let request = DescribeTrashRequest { topic_ids: None, ..Default::default() };
     let mut calls = Vec::new();
     for id in brokers {
         calls.push(requests.call_briefly(id, &request));

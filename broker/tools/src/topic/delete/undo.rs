@@ -1,37 +1,34 @@
 //! Whether a deletion can be undone, and until when.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use client::Cluster;
 use metadata::MetadataVersion;
 use protocol::{
-    TopicName,
-    api::manage_trash::{DESCRIBE, DeletedTopicDescription, ManageTrashRequest},
+    BrokerId, DirectoryId, TopicName,
+    api::manage_trash::{
+        DESCRIBE, DeletedPartitionDescription, DeletedTopicDescription, ManageTrashRequest,
+    },
 };
-use tokio::time::{Instant, sleep};
 
 use crate::{
     Context, Error,
     printable::shell_word,
     time::rfc3339,
-    topic::undelete::comparison::{Completeness, Forecast, PartitionForecast},
-    trash::{RETRY_PAUSE, Support, manage, survey::Survey},
+    trash::{Support, manage, survey::Survey},
 };
 
-/// Up to this many deleted topics, the command checks that the brokers have kept their logs.
+/// Up to this many deleted topics, the command finds those whose volumes are too full to keep them.
 const CHECKED_TOPICS_MAX: usize = 20;
 
-/// How long the brokers may take to move those logs to the trash.
-const TRASH_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// How long a broker with a full volume takes to evict a log that has just entered its trash.
-const EVICTION_TIME: Duration = Duration::from_millis(200);
+/// How long a broker that does not respond delays the deletion.
+const VOLUME_CHECK_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// How many topics a message names.
 const NAMED_MAX: usize = 5;
+
+/// The log directories whose volume is too full to keep deleted topics.
+pub(super) type FullDirectories = BTreeSet<(BrokerId, DirectoryId)>;
 
 /// What a deletion would do, as far as it is known beforehand.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,6 +63,12 @@ impl Undo {
     }
 }
 
+/// Call it before the deletion: the eviction of a topic may bring its volume below the limit at once.
+pub(super) async fn full_directories(cluster: &Cluster, limit: Duration) -> FullDirectories {
+    let survey = Survey::fetch(cluster, Some(Vec::new()), VOLUME_CHECK_TIME_MAX.min(limit)).await;
+    survey.map(|survey| survey.evicting).unwrap_or_default()
+}
+
 /// The latest deleted topic of each of these names. An internal topic may have none.
 pub(super) async fn find_deleted(
     cluster: &Cluster,
@@ -85,7 +88,7 @@ pub(super) async fn report(
     context: &mut Context,
     cluster: &Cluster,
     names: &[TopicName],
-    limit: Duration,
+    full: &FullDirectories,
 ) -> Result<(), Error> {
     let mut topics = find_deleted(cluster, names).await?;
     let kept: BTreeSet<_> = topics.iter().map(|topic| &topic.name).collect();
@@ -95,16 +98,19 @@ pub(super) async fn report(
         context.note(format_args!("this cannot be undone for {dropped}: it is not in the trash"));
     }
 
-    if (1..=CHECKED_TOPICS_MAX).contains(&topics.len()) {
-        let erased = without_logs(cluster, &topics, limit).await?;
-        if !erased.is_empty() {
+    if !full.is_empty() && topics.len() > CHECKED_TOPICS_MAX {
+        let brokers = BTreeSet::from_iter(full.iter().map(|(broker, _)| broker.0));
+        context.warn(format_args!("the brokers {brokers:?} are too full to keep deleted topics"));
+    } else if !full.is_empty() && !topics.is_empty() {
+        let evicted = on_full_volumes(cluster, &topics, full).await?;
+        if !evicted.is_empty() {
             context.warn(format_args!(
-                "this cannot be undone fully for {}: a partition has no log in any broker's trash, as \
-                 when a volume is at least ottla.trash.volume.percent.max full",
-                listed(&erased)
+                "this probably cannot be undone for {}: all replicas of a partition are on volumes \
+                 that are too full to keep deleted topics (ottla.trash.volume.percent.max)",
+                listed(&evicted)
             ));
         }
-        topics.retain(|topic| !erased.contains(&topic.name));
+        topics.retain(|topic| !evicted.contains(&topic.name));
     }
 
     if let Some(until) = topics.iter().map(|topic| topic.expires_at.0).min() {
@@ -120,37 +126,31 @@ pub(super) async fn report(
     Ok(())
 }
 
-/// The topics with a partition whose brokers all respond, and have no log of it in the trash.
-async fn without_logs(
+/// The topics with a partition whose logs are all in full directories.
+async fn on_full_volumes(
     cluster: &Cluster,
     topics: &[DeletedTopicDescription],
-    limit: Duration,
+    full: &FullDirectories,
 ) -> Result<Vec<TopicName>, Error> {
-    let topic_ids: Vec<_> = topics.iter().map(|topic| topic.topic_id).collect();
     let request = ManageTrashRequest {
         action: DESCRIBE,
-        topic_ids: topic_ids.clone(),
+        topic_ids: topics.iter().map(|topic| topic.topic_id).collect(),
         include_details: true,
         ..Default::default()
     };
-    let topics = manage(cluster, &request).await?.topics;
+    let mut topics = manage(cluster, &request).await?.topics;
 
-    let is_erased = |partition: &PartitionForecast| {
-        partition.state == Completeness::NoLog && partition.unknown_replicas.is_empty()
-    };
-    let deadline = Instant::now() + TRASH_TIME_MAX.min(limit);
-    sleep(EVICTION_TIME).await;
-    loop {
-        let survey = Survey::fetch(cluster, Some(topic_ids.clone()), limit).await?;
-        let erased = topics.iter().filter(|topic| {
-            Forecast::of(topic, &survey, &BTreeMap::new()).partitions.iter().any(is_erased)
-        });
-        let erased: Vec<_> = erased.map(|topic| topic.name.clone()).collect();
-        if erased.is_empty() || Instant::now() >= deadline {
-            return Ok(erased);
-        }
-        sleep(RETRY_PAUSE).await;
-    }
+    topics.retain(|topic| topic.partitions.iter().any(|partition| is_evicted(partition, full)));
+    Ok(topics.into_iter().map(|topic| topic.name).collect())
+}
+
+/// A replica without a recorded directory may be in any of its broker's.
+fn is_evicted(partition: &DeletedPartitionDescription, full: &FullDirectories) -> bool {
+    partition.replicas.iter().enumerate().all(|(index, replica)| {
+        let recorded = partition.directories.get(index).filter(|id| **id != DirectoryId::ZERO);
+        let mut of_broker = full.iter().filter(|(broker, _)| broker == replica);
+        of_broker.any(|(_, directory)| recorded.is_none_or(|recorded| recorded == directory))
+    })
 }
 
 fn listed(names: &[TopicName]) -> String {
@@ -158,5 +158,30 @@ fn listed(names: &[TopicName]) -> String {
     match names.len().saturating_sub(NAMED_MAX) {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn partition_is_evicted_only_if_all_its_directories_are_full() {
+        let (recorded, other) = (Uuid([1; 16]), Uuid([2; 16]));
+        let partition = DeletedPartitionDescription {
+            replicas: vec![BrokerId(1), BrokerId(2)],
+            directories: vec![recorded, DirectoryId::ZERO],
+            ..Default::default()
+        };
+        let evicted_with = |full: &[(i32, DirectoryId)]| {
+            let full = full.iter().map(|(broker, id)| (BrokerId(*broker), *id)).collect();
+            is_evicted(&partition, &full)
+        };
+
+        assert!(evicted_with(&[(1, recorded), (2, other)]));
+        assert!(!evicted_with(&[(1, other), (2, other)]));
+        assert!(!evicted_with(&[(1, recorded)]));
     }
 }

@@ -1,14 +1,15 @@
 //! Compares the trashed logs of a deleted topic's replicas, and predicts what an undelete brings back.
 //!
 //! A replica that was in the ISR or the ELR at the deletion has every committed record. Brokers erase
-//! their logs independently, so the best remaining log may be that of a replica that lagged.
+//! their logs independently, so the best remaining log may be that of a replica that lagged. A log
+//! that was not open at the deletion may have lost records in a crash, so it proves nothing on its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
     BrokerId, PartitionIndex, ProducerId, TopicId,
     api::{
-        describe_trash::TrashedTransaction,
+        describe_trash::{RECORDED, TrashedTransaction},
         manage_trash::{DeletedPartitionDescription, DeletedTopicDescription},
     },
 };
@@ -21,16 +22,16 @@ pub(super) type RunningTransactions = BTreeMap<(PartitionIndex, ProducerId), Str
 
 /// What an undelete would bring back.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Forecast {
-    pub(crate) partitions: Vec<PartitionForecast>,
+pub(super) struct Forecast {
+    pub(super) partitions: Vec<PartitionForecast>,
     /// The transactions that have no marker in the best logs.
     pub(super) transactions: Vec<OpenTransaction>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct PartitionForecast {
-    pub(crate) partition: i32,
-    pub(crate) state: Completeness,
+pub(super) struct PartitionForecast {
+    pub(super) partition: i32,
+    pub(super) state: Completeness,
     /// The broker with the best log.
     pub(super) broker: Option<i32>,
     pub(super) start_offset: Option<i64>,
@@ -38,12 +39,12 @@ pub(crate) struct PartitionForecast {
     /// The records after `end_offset` that are known to have been committed.
     pub(super) missing_records: i64,
     /// The replicas whose broker did not describe its trash, and which may have a better log.
-    pub(crate) unknown_replicas: Vec<i32>,
+    pub(super) unknown_replicas: Vec<i32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Completeness {
+pub(super) enum Completeness {
     /// The best log has every committed record.
     Complete,
     /// The best log is not known to have every committed record.
@@ -79,7 +80,7 @@ pub(super) enum Outcome {
 impl Forecast {
     /// `topic` must have its details, and be described after `running` was listed: a transaction that
     /// ends between the two then has its outcome.
-    pub(crate) fn of(
+    pub(super) fn of(
         topic: &DeletedTopicDescription,
         survey: &Survey,
         running: &RunningTransactions,
@@ -133,10 +134,19 @@ fn logs_by_partition(topic_id: TopicId, survey: &Survey) -> BTreeMap<PartitionIn
     logs
 }
 
+fn has_known_end(entry: &Entry) -> bool {
+    entry.is_verified() && entry.log.log_end_offset.0 >= 0
+}
+
 /// Whether the replica had every committed record, and its log is readable.
-fn is_proven(partition: &DeletedPartitionDescription, entry: &Entry) -> bool {
+fn is_eligible(partition: &DeletedPartitionDescription, entry: &Entry) -> bool {
     (partition.isr.contains(&entry.broker) || partition.elr.contains(&entry.broker))
-        && entry.log.log_end_offset.0 >= 0
+        && has_known_end(entry)
+}
+
+/// Whether the log still has those records.
+fn is_proven(partition: &DeletedPartitionDescription, entry: &Entry) -> bool {
+    is_eligible(partition, entry) && entry.log.certainty == RECORDED
 }
 
 /// A proven log comes first: another one's later epoch may have only uncommitted records. Among
@@ -145,7 +155,8 @@ fn best_log<'a>(partition: &DeletedPartitionDescription, logs: &[&'a Entry]) -> 
     let in_reverse_assignment = (partition.replicas.iter().rev())
         .flat_map(|replica| logs.iter().copied().filter(move |entry| entry.broker == *replica));
     in_reverse_assignment.max_by_key(|entry| {
-        (is_proven(partition, entry), entry.log.last_epoch, entry.log.log_end_offset)
+        let trust = (is_proven(partition, entry), is_eligible(partition, entry));
+        (trust, entry.log.last_epoch, entry.log.log_end_offset)
     })
 }
 
@@ -157,13 +168,14 @@ impl PartitionForecast {
         undescribed: &BTreeSet<BrokerId>,
     ) -> Self {
         let known = |offset: i64| (offset >= 0).then_some(offset);
-        let end_offset = best.and_then(|entry| known(entry.log.log_end_offset.0));
+        let end_offset =
+            best.filter(|entry| has_known_end(entry)).map(|entry| entry.log.log_end_offset.0);
         let committed_end = logs.iter().map(|entry| entry.log.high_watermark.0).max().unwrap_or(0);
         let missing_records = end_offset.map_or(0, |end| committed_end.saturating_sub(end).max(0));
 
         // Without an ISR and an ELR, the deletion has lost nothing if no log is gone.
         let has_every_log = partition.replicas.iter().all(|replica| {
-            logs.iter().any(|entry| entry.broker == *replica && entry.log.log_end_offset.0 >= 0)
+            logs.iter().any(|entry| entry.broker == *replica && has_known_end(entry))
         });
         let state = match best {
             None => Completeness::NoLog,
@@ -231,7 +243,7 @@ mod tests {
     use protocol::{
         LeaderEpoch, Offset, ProducerEpoch,
         api::{
-            describe_trash::{POSSIBLE_LAST_COPY, TrashEntryDescription},
+            describe_trash::{POSSIBLE_LAST_COPY, SCANNED, TrashEntryDescription, UNVERIFIED},
             manage_trash::RecordedOutcome,
         },
     };
@@ -267,7 +279,7 @@ mod tests {
         let gaps = down.iter().map(|&broker| Gap { broker, cause: String::new() }).collect();
         let mut forecast = Forecast::of(
             &topic(Vec::new()),
-            &Survey { entries, gaps },
+            &Survey { entries, gaps, ..Survey::default() },
             &RunningTransactions::new(),
         );
         assert_eq!(forecast.is_lossless(), forecast.partitions[0].state == Completeness::Complete);
@@ -306,7 +318,7 @@ mod tests {
         topic.partitions[0].elr.clear();
         let is_lossless = |brokers: i32| {
             let entries = (1..=brokers).map(|broker| log(broker, 4, 9, 9)).collect();
-            let survey = Survey { entries, gaps: Vec::new() };
+            let survey = Survey { entries, ..Survey::default() };
             Forecast::of(&topic, &survey, &RunningTransactions::new()).is_lossless()
         };
 
@@ -324,6 +336,26 @@ mod tests {
     #[test]
     fn log_without_a_description_is_uncertain() {
         let found = compare(vec![log(1, -1, -1, -1)], &[]);
+
+        assert_eq!((found.state, found.end_offset), (Completeness::Uncertain, None));
+    }
+
+    #[test]
+    fn logs_that_were_not_open_are_complete_only_together() {
+        let scanned = |brokers: i32| {
+            let mut entries = Vec::from_iter((1..=brokers).map(|broker| log(broker, 4, 9, 9)));
+            entries.iter_mut().for_each(|entry| entry.log.certainty = SCANNED);
+            compare(entries, &[]).state
+        };
+
+        assert_eq!([2, 3].map(scanned), [Completeness::Uncertain, Completeness::Complete]);
+    }
+
+    #[test]
+    fn unverified_end_is_not_promised() {
+        let mut entry = log(1, 4, 9, 9);
+        entry.log.certainty = UNVERIFIED;
+        let found = compare(vec![entry], &[]);
 
         assert_eq!((found.state, found.end_offset), (Completeness::Uncertain, None));
     }
@@ -364,7 +396,7 @@ mod tests {
         let running = [1, 3].map(|id| ((PartitionIndex(0), ProducerId(id)), format!("txn-{id}")));
 
         let running = RunningTransactions::from(running);
-        let survey = Survey { entries: vec![entry], gaps: Vec::new() };
+        let survey = Survey { entries: vec![entry], ..Survey::default() };
         let forecast = Forecast::of(&topic, &survey, &running);
 
         let outcomes: Vec<_> = forecast.transactions.iter().map(|open| open.outcome).collect();
