@@ -82,7 +82,8 @@ impl RemainingReplicas {
     /// A log with a record from after the last lossy election has matched a later leader's log.
     #[must_use]
     pub fn trash_reason(self, last_epoch: Option<LeaderEpoch>) -> Option<TrashReason> {
-        let has_matched = last_epoch.unwrap_or(LeaderEpoch(0)) >= self.complete_from;
+        let has_matched = last_epoch.unwrap_or(LeaderEpoch(0)) >= self.complete_from
+            || bug!(RemovedReplicaSkipsTrash);
         (!(self.has_intact_leader && has_matched)).then_some(TrashReason::ReplicaRemoved)
     }
 }
@@ -216,6 +217,7 @@ impl Replica {
                 truncate(Some(Truncation::FullyAndStartAt(offset)))
             }
 
+            TopicDeleted if bug!(DeletedTopicSkipsTrash) => Ok(Dropped::All(None)),
             TopicDeleted => Ok(Dropped::All(Some(TrashReason::TopicDeleted))),
             TopicPurged => Ok(Dropped::All(None)),
             Replaced => Ok(Dropped::All(Some(TrashReason::TopicReplaced))),
@@ -282,12 +284,21 @@ impl Replica {
             return Err(Refusal::MustKeep);
         }
 
-        // Records from before a lossy election may have been acknowledged.
-        let may_be_acknowledged = is_divergence
-            && offset < self.log.log_end_offset
+        // A log that restarts ahead of its end has not been compared with the leader's, so any of its
+        // records may diverge.
+        let from = match (reason, requested) {
+            (DropReason::Diverged { .. }, _) | (_, Truncation::To(_)) => offset,
+            (_, Truncation::FullyAndStartAt(_)) => self.log.log_start_offset,
+        };
+
+        // Records from before a lossy election may have been acknowledged. Only a follower whose log
+        // matches the leader's learns of missed tombstones.
+        let has_matched = matches!(reason, DropReason::MissedTombstones { .. });
+        let may_be_acknowledged = !has_matched
+            && from < self.log.log_end_offset
             && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
 
-        let first_lost = if matches!(reason, DropReason::MissedTombstones { .. }) {
+        let first_lost = if has_matched {
             // Nothing is lost: the leader has all records that still count.
             None
         } else {
@@ -307,7 +318,7 @@ impl Replica {
             truncation,
             last_epoch: self.epoch_of_emptied_log(reason, requested),
             trashed: (may_be_acknowledged || drops_committed).then_some(TrashedTail {
-                from: offset,
+                from,
                 reason: TrashReason::LossyTruncation,
                 // An election counts on the records of a member of the ISR or the ELR.
                 may_refetch: !is_electable,

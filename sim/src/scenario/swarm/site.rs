@@ -15,7 +15,7 @@ use crate::{
     entity::{Entity, Rng, Stream, task_rng},
     nemesis::{
         Fault,
-        operations::{Operation, Operations},
+        operations::{Operation, Operations, give_up_lost_replicas},
         schedule::FaultPlan,
     },
     scenario::{
@@ -49,7 +49,7 @@ const FAULTY_APIS: [(&[ApiKey], f64); 8] = [
 
 /// The choices that change the metadata and rely on the result, which a stale store would lack.
 const METADATA_CHANGES: &str = "TopicAdmin TopicChurn Retention Security StreamsGroup Balancer \
-                                ChangeVoters MirrorPromotion MirrorFailover";
+                                ChangeVoters MirrorPromotion MirrorFailover Undelete";
 
 pub(super) struct Site {
     pub(super) plan: Plan,
@@ -78,6 +78,10 @@ impl Site {
             .config("internal.segment.bytes", (6_000 << task_rng().gen_range(0..3)).to_string())
             .config("message.timestamp.type", time_type);
 
+        world.observer.watch_last_copies();
+        if plan.has(Feature::NoBudget) {
+            world.observer.ignore_fault_budget();
+        }
         world.start().await?;
         // With an empty store, a spare controller would join any quorum of this cluster id.
         let have_joined = || world.controllers().all(|it| world.cast.applied_by(it.id()) > 0);
@@ -85,8 +89,11 @@ impl Site {
         let cluster = world.client().await?;
         let readers = "ClassicGroup ConsumerGroup ShareGroup ChangingQueues StreamsGroup Offsets InvalidRequests";
         let internal = [
-            (OFFSETS, plan.has_any(readers) || plan.has(Feature::Pipeline) || plan.has_mirror()),
-            (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore")),
+            (
+                OFFSETS,
+                plan.has_any(readers) || plan.has_any("Pipeline Undelete") || plan.has_mirror(),
+            ),
+            (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore Undelete")),
             (SHARE_STATE, plan.has_any("ShareGroup ChangingQueues MirrorPromotion")),
         ];
         let internal: Vec<_> = internal.iter().filter(|it| it.1).map(|it| it.0).collect();
@@ -117,7 +124,11 @@ impl Site {
         }
         choices::allow_rare_paths(!faults.faults.is_empty());
         let operations = Operations(Operation::all().filter(|it| plan.has(it)).collect());
-        Box::pin(operations.run_with_faults(world, faults, duration)).await
+        Box::pin(operations.run_with_faults(world, faults, duration)).await?;
+        if plan.has(Feature::NoBudget) {
+            Box::pin(give_up_lost_replicas(world, faults.flush)).await?;
+        }
+        Ok(())
     }
 
     /// The first period, and the disasters that the workloads must outlast.
