@@ -21,7 +21,7 @@ use crate::{
     generation::{
         EPOCH_MARGIN, LogPosition, LogReports, NewGeneration, RecoveryAction, ReportedLog,
     },
-    record::{MirrorTopicRecord, ProducerIdsRecord, QuorumGeneration},
+    record::{MirrorTopicRecord, ProducerIdsRecord, QuorumGeneration, RecoveryRecord},
     test_cluster::{CLUSTER_ID, TestCluster, brokers, directory},
 };
 
@@ -602,6 +602,15 @@ fn only_an_unsafe_downgrade_gives_up_deleted_topics() {
     cluster.downgrade(UpgradeType::UnsafeDowngrade).unwrap();
     assert_eq!(cluster.stage(id), None);
     assert_eq!(cluster.remote_log_states(), [RemoteLogState::Deleting]);
+}
+
+#[test]
+fn safe_downgrade_waits_for_the_end_of_a_recovery() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.commit(vec![RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into()]);
+
+    let refusal = cluster.downgrade(UpgradeType::SafeDowngrade).unwrap_err();
+    assert!(refusal.message.contains("kept logs"), "{refusal:?}");
 }
 
 #[test]
