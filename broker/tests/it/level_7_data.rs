@@ -19,8 +19,10 @@ use crate::{
     transactions::{fetch_offset_of, read_committed},
 };
 
-const DATA_SET: DataSet =
-    DataSet { archive: "tests/fixtures/cluster-level-7.tar.gz", ended_at: Timestamp(0) };
+const DATA_SET: DataSet = DataSet {
+    archive: "tests/fixtures/cluster-level-7.tar.gz",
+    ended_at: Timestamp(1_799_056_581_000),
+};
 
 const SETTINGS: &[&str] = &[
     // The machine's own disk may be nearly full.
