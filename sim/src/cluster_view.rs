@@ -65,6 +65,11 @@ impl ClusterView {
         Arc::new(ViewRecorder { view: self.clone(), observer })
     }
 
+    /// Forgets everything, because the metadata log of the stopped cluster is back at an earlier entry.
+    pub(crate) fn reset(&self) {
+        *self.state() = ViewState::default();
+    }
+
     /// The latest image that any controller has applied.
     #[must_use]
     pub fn image(&self) -> ClusterImage {

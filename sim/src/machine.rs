@@ -2,6 +2,7 @@
 //! on it.
 
 mod recover;
+mod snapshot;
 
 use std::{
     collections::BTreeMap,

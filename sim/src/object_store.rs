@@ -28,7 +28,8 @@ use crate::{
 };
 
 /// The latest that a change lands after its request. It is beyond the brokers' timeout.
-const LANDING_TIME_MAX: Duration = SHORT_ORPHAN_GRACE.saturating_sub(Duration::from_secs(1));
+pub(crate) const LANDING_TIME_MAX: Duration =
+    SHORT_ORPHAN_GRACE.saturating_sub(Duration::from_secs(1));
 
 /// The longest delay of [`Effect::Slow`].
 const SLOWNESS_MAX: Duration = Duration::from_secs(6);
@@ -220,6 +221,12 @@ impl SimBucket {
     pub(crate) fn preload(&self, objects: &Objects) {
         self.observer.objects_found(objects);
         self.state.lock().objects.extend(objects.clone());
+    }
+
+    /// Replaces the bucket with an empty one at the same URL.
+    pub(crate) fn lose_objects(&self) {
+        self.observer.bucket_lost();
+        self.state.lock().objects.clear();
     }
 
     /// The time and a description of the latest request, other than for the store's id or heartbeat.

@@ -14,6 +14,7 @@
 //! | `quorum` | the committed metadata log |
 //! | `transactions` | the committed state of every transaction, and its checks |
 //! | `bucket`, `answers` | the objects of tiered storage; the checks of a tiered partition's answers |
+//! | `lives` | the objects of other lives, and the uploads that must stay |
 //! | `mirrors` | mirror topics, and the link to the model of their source |
 //! | `trash` | the entries of the trash, and deleted topics that may come back |
 //! | `disk` | reading a replica's files |
@@ -27,6 +28,7 @@ pub mod disk;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod invariant;
+mod lives;
 pub(crate) mod log;
 pub(crate) mod losses;
 mod mirrors;
@@ -330,8 +332,18 @@ impl Observer {
         }
     }
 
-    /// Runs a check on the model, unless a violation was already found.
+    /// Whether the model no longer advances: after a violation, or a disaster that it cannot follow.
+    fn is_stopped(&self) -> bool {
+        self.violation().is_some() || self.model().is_stopped
+    }
+
+    /// Runs a check on the model, unless that is stopped.
     fn check(&self, check: impl FnOnce(&mut Model) -> CheckResult) {
+        self.check_always(|model| if model.is_stopped { Ok(()) } else { check(model) });
+    }
+
+    /// Runs a check, unless a violation was already found.
+    fn check_always(&self, check: impl FnOnce(&mut Model) -> CheckResult) {
         if self.violation().is_some() {
             return;
         }
@@ -441,9 +453,8 @@ impl ProcessObserver {
         event: &Event<'_>,
         read: impl FnOnce() -> Option<DiskLog>,
     ) {
-        // After a violation the model no longer advances, so each event would reread more of the
-        // disk.
-        if self.observer.violation().is_some() {
+        // Without an advancing model, each event would reread more of the disk.
+        if self.observer.is_stopped() {
             return;
         }
         tracing::debug!(

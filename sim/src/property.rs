@@ -164,7 +164,8 @@ properties! {
     /// do not return.
     SAFE_RETENTION: "safe-retention" = "K1",
     /// No node deletes the last copy of an acknowledged record, except by due retention, compaction, a
-    /// user's deletion, or the expiry or eviction of an entry of the trash.
+    /// user's deletion, or the expiry or eviction of an entry of the trash. Nor does it delete the last upload
+    /// of a schema or of a group's offset.
     LAST_COPY_KEPT: "last-copy-kept" = "last-copy-kept",
     /// Compaction keeps the latest committed value of every key.
     COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",
@@ -183,6 +184,8 @@ properties! {
     TIERED_PRODUCERS_MATCH: "tiered-producers-match" = "tiered-producers-match",
     /// A restored topic serves the committed records of the bucket, and changes no object that it does not own.
     RESTORE_MATCHES: "restore-matches" = "restore-matches",
+    /// A cluster neither deletes nor overwrites an object of another life without an operator's takeover.
+    LIVES_ISOLATED: "lives-isolated" = "lives-isolated",
     /// Produce, failover and reads of the tail go on while the object store fails.
     STORE_OFF_PRODUCE_PATH: "store-off-produce-path" = "store-off-produce-path",
     /// Once faults end, closed segments are copied, orphans are deleted, and an idle cluster sends no request.
@@ -238,7 +241,7 @@ properties! {
     ACKED_RECORDS_PRESENT: "acked-records-present" = "records",
     /// Consumed records have no gaps and match the final log.
     READS_MATCH_LOG: "reads-match-log" = "reads",
-    /// InitProducerId never returns the same producer id twice.
+    /// InitProducerId never returns the same producer id twice, nor one of a cluster whose topics it has taken over.
     UNIQUE_PRODUCER_IDS: "unique-producer-ids" = "producer ids",
     /// A recreated topic holds no record of the deleted one.
     RECREATED_TOPIC_IS_CLEAN: "recreated-topic-is-clean" = "recreated topic",

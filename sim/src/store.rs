@@ -23,6 +23,12 @@ use store::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 const TIMER_BUSY: &str = "Failed to register periodic task";
 const OPEN_ATTEMPTS_MAX: u32 = 1000;
 
+/// A key that sorts after those of every store.
+const KEYS_END: &[u8] = &[u8::MAX; 64];
+
+/// The entries of each store of a machine, by its path.
+pub(crate) type StoresSnapshot = BTreeMap<PathBuf, Vec<Entry>>;
+
 /// A factory of stores that simulate crashes.
 #[derive(Debug)]
 pub struct SimStores {
@@ -118,6 +124,32 @@ impl SimStores {
         // The real store has never been synced, so sync it first to give it durable data to lose.
         self.open_base(&real_path)?.write(Batch::new(), Durability::Synced)?;
         Ok(damage::inject(&real_path, &mut self.rng.lock())?)
+    }
+
+    /// Copies the entries of all stores. They must be closed.
+    pub(crate) fn snapshot(&self) -> Result<StoresSnapshot, Error> {
+        let paths: Vec<PathBuf> = self.volumes.lock().keys().cloned().collect();
+        let mut snapshot = StoresSnapshot::new();
+        for path in paths {
+            let entries =
+                self.open(&path)?.scan(b"".as_slice()..KEYS_END, Order::Ascending, usize::MAX)?;
+            snapshot.insert(path, entries);
+        }
+        Ok(snapshot)
+    }
+
+    /// Replaces all stores with those of a snapshot. They must be closed.
+    pub(crate) fn roll_back(&self, snapshot: &StoresSnapshot) -> Result<(), Error> {
+        self.destroy_all()?;
+
+        for (path, entries) in snapshot {
+            let mut batch = Batch::new();
+            for (key, value) in entries {
+                batch.put(key.clone(), value.clone());
+            }
+            self.open(path)?.write(batch, Durability::Synced)?;
+        }
+        Ok(())
     }
 
     /// Destroys all stores, to simulate a new disk. They must be closed.

@@ -14,6 +14,7 @@ pub mod produce;
 pub mod producer_ids;
 pub(crate) mod queue;
 pub mod registers;
+pub(crate) mod registry;
 pub mod sender;
 pub mod shared_topics;
 pub(crate) mod source_changes;

@@ -43,6 +43,10 @@ pub struct SimDisk {
     incarnation: u64,
 }
 
+/// The files of a disk at one instant, with their unsynced changes.
+#[derive(Debug)]
+pub struct DiskSnapshot(Tree);
+
 #[derive(Debug)]
 struct State {
     tree: Tree,
@@ -104,6 +108,18 @@ impl SimDisk {
         let mut state = self.state.lock();
         state.incarnation += state.incarnation % 2;
         Self { state: Arc::clone(&self.state), incarnation: state.incarnation }
+    }
+
+    /// Copies all files, for [`SimDisk::roll_back`].
+    #[must_use]
+    pub fn snapshot(&self) -> DiskSnapshot {
+        DiskSnapshot(self.state.lock().tree.fork())
+    }
+
+    /// Crashes the process, and replaces all files with those of a snapshot.
+    pub fn roll_back(&self, snapshot: &DiskSnapshot) {
+        self.crash(Crash::Process);
+        self.state.lock().tree = snapshot.0.fork();
     }
 
     /// Whether the machine is down.

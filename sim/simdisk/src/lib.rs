@@ -12,7 +12,7 @@ mod sent_pages;
 mod tree;
 
 pub use crash_points::CrashOutcome;
-pub use disk::{Crash, SimDisk};
+pub use disk::{Crash, DiskSnapshot, SimDisk};
 pub use fault::Call;
 pub use rng::Rng;
 pub use sent_pages::SentPages;

@@ -134,3 +134,20 @@ fn rename_between_directories_is_atomic_and_durable_after_a_sync_of_either() {
         assert_eq!(disk.durable(to).is_some(), synced.is_some());
     }
 }
+
+#[test]
+fn rollback_returns_the_files_of_the_snapshot_and_ends_the_process() {
+    let disk = SimDisk::new(1);
+    let (old, new) = (Path::new("/old"), Path::new("/new"));
+    let file = disk.open(old, Mode::Write).unwrap();
+    file.write_all_at(b"before", 0).unwrap();
+    let snapshot = disk.snapshot();
+
+    file.write_all_at(b"after!", 0).unwrap();
+    disk.open(new, Mode::Write).unwrap();
+    disk.roll_back(&snapshot);
+
+    assert!(file.write_all_at(b"zombie", 0).is_err());
+    assert_eq!(read_file(&disk.reopen(), old).unwrap().unwrap(), b"before");
+    assert!(read_file(&disk.reopen(), new).unwrap().is_none());
+}

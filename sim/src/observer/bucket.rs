@@ -153,7 +153,7 @@ impl Model {
     }
 
     /// The partition whose highest manifest names an object.
-    fn user_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
+    pub(super) fn user_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
         let mut ids = self
             .kept_logs()
             .map(|it| PartitionId { topic: it.topic_id, partition: key.directory.partition });

@@ -1,6 +1,8 @@
 //! The model of mirror topics. The observer of a mirror's cluster reads the model of its source, so every copied
 //! batch is compared with the original when it is appended.
 
+use std::sync::Arc;
+
 use protocol::{Offset, TopicPartition};
 
 use super::{
@@ -43,8 +45,11 @@ impl Model {
 }
 
 impl Observer {
-    /// Records that this cluster's mirrors copy from the cluster of `source`.
+    /// Records that this cluster's mirrors copy from the cluster of `source`. On the way back, that one's
+    /// replicas must have all records that it has copied from this one.
     pub(crate) fn copies_from(&self, source: &Self) {
+        // A model is locked while it reads its source's, so the links must not form a cycle.
+        source.model().source.take_if(|earlier| Arc::ptr_eq(&earlier.0, &self.0));
         self.model().source = Some(source.clone());
     }
 

@@ -27,6 +27,7 @@ use super::{
     coverage::{self as point, Coverage},
     disk::DiskLog,
     invariant::{self, Entry, EventContext, PartitionTransition, last_copy::LastCopies},
+    lives::Lives,
     log::{BatchInfo, Log},
     losses::Election,
     partition::{Appender, Partition, PartitionId},
@@ -56,6 +57,9 @@ pub(crate) struct Model {
     pub(crate) partitions: BTreeMap<PartitionId, Partition>,
     pub(crate) transactions: Transactions,
     pub(crate) bucket: Bucket,
+    pub(super) lives: Lives,
+    /// Whether a disaster has ended all checks but those of `lives`.
+    pub(super) is_stopped: bool,
     pub(super) last_copies: LastCopies,
     /// Whether faults may destroy all copies of a record.
     pub(super) ignores_fault_budget: bool,

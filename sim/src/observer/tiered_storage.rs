@@ -18,6 +18,7 @@ impl Observer {
     /// Records the objects that another cluster has left.
     pub(crate) fn objects_found(&self, objects: &BTreeMap<String, Bytes>) {
         self.model().bucket.add_foreign(objects);
+        self.life_started(objects);
     }
 
     /// Records that a write is on its way.
@@ -26,11 +27,20 @@ impl Observer {
     }
 
     pub(crate) fn object_written(&self, key: &str, bytes: &Bytes) {
+        self.check_lives(key, Some(bytes));
         self.check(|model| model.object_written(key, bytes, true_time()));
     }
 
     pub(crate) fn object_deleted(&self, key: &str) {
+        self.check_lives(key, None);
         self.check(|model| model.object_deleted(key));
+    }
+
+    fn check_lives(&self, key: &str, content: Option<&Bytes>) {
+        self.check_always(|model| {
+            let verdict = model.lives.change(key, content);
+            verdict.map_err(|finding| model.violation(finding, None))
+        });
     }
 
     /// Records that a client is about to send DeleteRecords.

@@ -198,6 +198,11 @@ impl PartitionFixture {
         self.acked.retain(|acked| acked.offset.is_some_and(|at| at >= offset));
     }
 
+    /// Stops expecting the records from `offset` on.
+    pub(super) fn forget_from(&mut self, offset: Offset) {
+        self.acked.retain(|acked| acked.offset.is_some_and(|at| at < offset));
+    }
+
     /// The offset of the last acknowledged record.
     pub(super) fn last_acked_offset(&self) -> Option<Offset> {
         self.acked.last()?.offset

@@ -63,7 +63,7 @@ pub(super) async fn start(world: &World, topic: NewTopic) -> Result<PartitionFix
 }
 
 /// Writes records, and waits until the leader has dropped all earlier ones from its disk.
-async fn write_and_tier(fixture: &mut PartitionFixture) -> Result<()> {
+pub(super) async fn write_and_tier(fixture: &mut PartitionFixture) -> Result<()> {
     let before = fixture.end();
     fixture.write(RECORDS).await?;
     let PartitionFixture { world, partition, .. } = fixture;

@@ -115,3 +115,15 @@ fn handle_from_before_a_crash_rejects_all_operations() {
     drop(stale);
     assert_eq!(keys(&*current), ["a"], "dropping the stale handle closed the new one");
 }
+
+#[test]
+fn rollback_returns_the_entries_of_the_snapshot() {
+    let stores = stores(1);
+    put(&*open(&stores), "a", Durability::Buffered);
+    let snapshot = stores.snapshot().unwrap();
+
+    put(&*open(&stores), "b", Durability::Synced);
+    stores.roll_back(&snapshot).unwrap();
+
+    assert_eq!(keys(&*open(&stores)), ["a"]);
+}

@@ -1,12 +1,16 @@
-//! More clusters on the same network, such as the source of a mirror.
+//! More clusters in one run, such as the source of a mirror.
+
+use std::fs;
 
 use anyhow::Result;
+use madsim::runtime::Handle;
 use protocol::BrokerId;
 
 use super::{World, static_config_and_voters};
 use crate::{
     cluster_spec::{BROKER_PORT, ClusterSpec},
-    format::NEIGHBOUR_CLUSTER_IDS,
+    format::{CLUSTER_ID, NEIGHBOUR_CLUSTER_IDS},
+    net::Network,
 };
 
 /// The difference between the node ids of consecutive clusters. A node's address follows from its id.
@@ -25,6 +29,24 @@ impl World {
         let world = Self::on(&self.network, &self.directory, spec, &self.trace, observer)?;
         let (history, scheduler) = (self.history.clone(), self.scheduler.clone());
         Ok(Self { history, scheduler, is_blind: self.is_blind, ..world })
+    }
+
+    /// Creates a newly formatted cluster with the id of the run's first, on a network of its own, and with no node
+    /// running. It shares the schedule, and its observer's violations fail the run. Its client history is not checked.
+    ///
+    /// A node's entropy follows from its id, so two lives that share a bucket need different `id_step`s.
+    pub(crate) fn new_life(&self, name: &str, id_step: i32, mut spec: ClusterSpec) -> Result<Self> {
+        for node in &mut spec.nodes {
+            node.id = BrokerId(node.id.0 + id_step);
+        }
+        let directory = self.directory.join(name);
+        fs::create_dir(&directory)?;
+
+        let (static_config, voters) = static_config_and_voters(&spec)?;
+        let observer = self.observer.of_neighbour(CLUSTER_ID, static_config, voters);
+        let network = Network::new(Handle::current().create_node().name("network").build());
+        let world = Self::on(&network, &directory, spec, &self.trace, observer)?;
+        Ok(Self { scheduler: self.scheduler.clone(), ..world })
     }
 
     /// The value of `bootstrap.servers` for this cluster.

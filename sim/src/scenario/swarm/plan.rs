@@ -10,7 +10,7 @@ use crate::{
     cluster_spec::{ClusterSpec, NodeSpec},
     entity::{Entity, Rng, task_rng},
     nemesis::{Fault, Impact, operations::Operation},
-    workload::streams,
+    workload::{registry, streams},
 };
 
 macro_rules! features {
@@ -230,7 +230,7 @@ impl Plan {
             "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
         let settings = [
             (Feature::FollowerReads, selector),
-            (Feature::Registry, "ottla.registry.listener=0.0.0.0:8081"),
+            (Feature::Registry, registry::LISTENER),
             (Feature::Balancer, "ottla.balancer.enable=true"),
             (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
         ];

@@ -1,6 +1,6 @@
 //! The swarm's last disaster: the cluster is lost, and a new one restores a topic from its bucket.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, NewTopic};
@@ -12,7 +12,7 @@ use tiering::{
     Manifest, ObjectKey,
     restore::{Inventory, Survey, TopicPlan},
 };
-use tokio::{select, time::sleep};
+use tokio::time::sleep;
 
 use super::Site;
 use crate::{
@@ -57,17 +57,10 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     objects.retain(|key, _| {
         ObjectKey::parse(key).is_none_or(|it| it.directory.prefix == partitions[0].manifest.prefix)
     });
-    let mut spec = three_brokers_and_controllers(1).with_tiering().with(PURGES_AT_ONCE);
-    spec.nodes.iter_mut().for_each(|node| node.id = BrokerId(node.id.0 + RESTORED_IDS));
-    let directory = world.directory.join("restored");
-    fs::create_dir(&directory)?;
-    let restored = World::new(&directory, spec, world.trace.clone())?;
+    let spec = three_brokers_and_controllers(1).with_tiering().with(PURGES_AT_ONCE);
+    let restored = world.new_life("restored", RESTORED_IDS, spec)?;
     restored.bucket()?.preload(&objects);
-    select! {
-        biased;
-        violation = restored.observer.violated() => Err(violation.into()),
-        result = Box::pin(restore(&restored, &site.faults, &objects, &partitions)) => result,
-    }
+    Box::pin(restore(&restored, &site.faults, &objects, &partitions)).await
 }
 
 /// A partition at the time of a disaster.
@@ -142,6 +135,9 @@ async fn restore(
         faults.run(world, RESTORE_FAULT_TIME).await?;
         nemesis::heal(world).await?;
         convergence::wait_for_convergence(world).await?;
+        if is_owned {
+            world.observer.takeover_requested();
+        }
         eventually(RESTORE_MATCHES, RESTORE_TIME_MAX, own_objects).await?;
         for TieredPartition { name, manifest, committed } in partitions {
             let sent = send(&world.history, cluster.clone(), name, 0..30, reliable_options()).await;

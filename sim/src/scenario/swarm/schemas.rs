@@ -13,20 +13,23 @@ use anyhow::{Context as _, Result, ensure};
 use client::{Producer, ProducerRecord, cluster::Pool};
 use futures_util::future::try_join_all;
 use metadata::SCHEMAS_TOPIC;
-use protocol::{BrokerId, ErrorCode, api::call_registry::CallRegistryRequest};
+use protocol::ErrorCode;
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::{Part, Stage};
 use crate::{
     entity::{Entity, Rng, task_rng},
     property::SCHEMAS_KEPT,
     scenario::{checks::eventually, group_fixture::require},
-    workload::{Flush, create, small_topic},
+    workload::{
+        Flush, create,
+        registry::{self, REQUEST_TIMEOUT},
+        small_topic,
+    },
 };
 
 const CLIENTS: usize = 3;
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The subject that only grows, its topic, and the subject that is deleted again and again.
@@ -137,10 +140,8 @@ impl Client<'_> {
     }
 
     async fn register(&self, subject: &str, symbols: Value) -> Result<Option<i64>> {
-        let body = json!({ "schema": json!({ "type": "enum", "name": "E", "symbols": symbols }).to_string() }).to_string();
-        let Some((200, version)) =
-            self.call_any("POST", &format!("/subjects/{subject}/versions"), &body).await
-        else {
+        let broker = self.part.world.any_broker().id();
+        let Some(version) = registry::register(&self.pool, broker, subject, symbols).await else {
             return Ok(None);
         };
         let (id, number) =
@@ -169,7 +170,7 @@ impl Client<'_> {
         let mut states = Vec::new();
         for broker in self.part.world.brokers() {
             states.push(
-                self.call(broker.id(), "GET", "/schemas?deleted=true", "")
+                registry::call(&self.pool, broker.id(), "GET", "/schemas?deleted=true", "")
                     .await
                     .context("no response")?
                     .1,
@@ -192,31 +193,7 @@ impl Client<'_> {
     }
 
     async fn call_any(&self, method: &str, target: &str, body: &str) -> Option<(u16, Value)> {
-        self.call(self.part.world.any_broker().id(), method, target, body).await
-    }
-
-    async fn call(
-        &self,
-        broker: BrokerId,
-        method: &str,
-        target: &str,
-        body: &str,
-    ) -> Option<(u16, Value)> {
-        let request = CallRegistryRequest {
-            method: method.to_owned(),
-            target: target.to_owned(),
-            body: body.to_owned().into(),
-            principal: None,
-            client_host: String::new(),
-        };
-        let response = timeout(
-            REQUEST_TIMEOUT,
-            Box::pin(async { self.pool.connection(broker).await?.call(&request).await }),
-        )
-        .await
-        .ok()?
-        .ok()?;
-        Some((response.status, serde_json::from_slice(&response.body).ok()?))
+        registry::call(&self.pool, self.part.world.any_broker().id(), method, target, body).await
     }
 }
 
