@@ -8,6 +8,7 @@ mod leader;
 mod loading;
 mod registration;
 mod sweeper;
+mod truncation;
 mod upload;
 
 use std::{

@@ -245,9 +245,14 @@ async fn read_manifests(
     // A running leader may have replaced the manifest since the survey, so each directory is listed again.
     let reads = survey.manifests().map(|(directory, _)| async move {
         let read = async {
-            let Some(manifest) = bucket.latest_manifest(directory).await? else { return Ok(None) };
-            let missing =
-                if is_audited(&manifest) { audit(bucket, &manifest).await? } else { Vec::new() };
+            let Some(mut manifest) = bucket.latest_manifest(directory).await? else {
+                return Ok(None);
+            };
+            let missing = if is_audited(&manifest) {
+                audit(bucket, &mut manifest).await?
+            } else {
+                Vec::new()
+            };
             Ok(Some((manifest, missing)))
         };
         (directory.prefix, read.await)
@@ -261,8 +266,8 @@ async fn read_manifests(
     Ok(())
 }
 
-/// The offsets whose objects are missing. It fails if no leader could start from the manifest.
-async fn audit(bucket: &Bucket, manifest: &Manifest) -> Result<Vec<Range<Offset>>, StoreError> {
+/// The offsets whose objects are missing. It replaces the manifest's pages with their segments.
+async fn audit(bucket: &Bucket, manifest: &mut Manifest) -> Result<Vec<Range<Offset>>, StoreError> {
     let (mut audit, mut segments) = (Audit::default(), Vec::new());
     for entry in &manifest.pages {
         let key = manifest.directory_of(entry).page(entry.start_offset, entry.id);
@@ -272,13 +277,16 @@ async fn audit(bucket: &Bucket, manifest: &Manifest) -> Result<Vec<Range<Offset>
             page => segments.extend(page?.segments_from(manifest.start_offset)),
         }
     }
-    segments.extend(&manifest.segments);
-    for prefix in
-        BTreeSet::from_iter(segments.iter().map(|it| manifest.directory_of(it).of_kind(Kind::Data)))
-    {
+    segments.append(&mut manifest.segments);
+    (manifest.pages, manifest.segments) = (Vec::new(), segments);
+
+    let manifest = &*manifest;
+    let directories = manifest.segments.iter().map(|segment| manifest.directory_of(segment));
+    for prefix in BTreeSet::from_iter(directories.map(|directory| directory.of_kind(Kind::Data))) {
         bucket.visit_keys(&prefix, |key| audit.add_key(key)).await?;
     }
-    let reads = segments.into_iter().map(|segment| async move {
+
+    let reads = manifest.segments.iter().copied().map(|segment| async move {
         let key = manifest.directory_of(&segment).aux(segment.start_offset, segment.id);
         (
             segment,
@@ -289,22 +297,19 @@ async fn audit(bucket: &Bucket, manifest: &Manifest) -> Result<Vec<Range<Offset>
                 .await,
         )
     });
-    let (mut reads, mut last_error) = (stream::iter(reads).buffered(INDEX_READS_MAX), None);
+    let mut reads = stream::iter(reads).buffered(INDEX_READS_MAX);
     while let Some((segment, index)) = reads.next().await {
-        audit.add_segment(&segment, index.as_ref().ok());
-        last_error = index.err();
-        if let Some(error) = last_error
-            .take_if(|it| !matches!(it.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged))
-        {
-            return Err(error);
+        match index {
+            Ok(index) => audit.add_segment(&segment, Some(&index)),
+            Err(error)
+                if matches!(error.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged) =>
+            {
+                audit.add_segment(&segment, None);
+            }
+            Err(error) => return Err(error),
         }
     }
-    // A leader starts from the producer snapshot beside the last index, unless no segment returns.
-    let is_empty = audit
-        .missing
-        .first()
-        .is_some_and(|it| it.start <= manifest.start_offset && it.end >= manifest.end_offset);
-    last_error.filter(|_| !is_empty).map_or(Ok(audit.missing), Err)
+    Ok(audit.missing)
 }
 
 /// A failure of the store ends the command. The inner error is about one object, and names its key.

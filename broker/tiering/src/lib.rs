@@ -15,6 +15,8 @@ mod store;
 mod sweep;
 #[cfg(test)]
 mod test_data;
+mod topic_list;
+mod truncation;
 mod uploads;
 
 pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
@@ -35,6 +37,7 @@ pub use store::{
     DELETE_KEYS_MAX, Listing, ObjectStore, Progress, StoreError, StoreErrorKind, StoreFuture,
 };
 pub use sweep::{Sweep, SweepScope, Verdict};
+pub use topic_list::{ListedTopic, TopicsUpload};
 pub use uploads::{
     CommittedOffset, GroupOffsets, OffsetsUpload, SchemasRecord, SchemasUpload, UploadDirectory,
     UploadKind,

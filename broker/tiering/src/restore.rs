@@ -2,6 +2,7 @@
 //!
 //! The caller runs a [`Survey`], reads the objects that it finds into an [`Inventory`], and gets a [`Plan`].
 
+mod absent;
 mod audit;
 mod survey;
 
@@ -17,7 +18,9 @@ use protocol::{
 };
 
 pub use self::{audit::Audit, survey::Survey};
-use crate::{DeletionMarker, Directory, Manifest, OffsetsUpload, TopicDescription};
+use crate::{
+    DeletionMarker, Directory, ListedTopic, Manifest, OffsetsUpload, TopicDescription, TopicsUpload,
+};
 
 /// The distance between the highest tiered producer id and the new cluster's first. Producers whose records were
 /// never tiered have higher ids, and may still be running.
@@ -35,7 +38,7 @@ const BUILT_IN_RETENTION: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "604800000")];
 
 /// The topics and group offsets that a restore creates.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// Ascending by name.
     pub topics: Vec<TopicPlan>,
@@ -47,6 +50,12 @@ pub struct Plan {
     pub without_manifests: Vec<String>,
     /// The groups that have offsets in `topics`.
     pub groups: BTreeMap<GroupId, BTreeMap<TopicPartition, OffsetPlan>>,
+    /// The time of the old cluster's list of topics. Without a list, the next two fields are empty.
+    pub topics_listed_at: Option<Timestamp>,
+    /// The topics of that list of which the bucket has no readable manifest.
+    pub absent: Vec<ListedTopic>,
+    /// Those of `groups` that keep state in topics that do not return, with these topics.
+    pub lacking_state: BTreeMap<GroupId, Vec<TopicName>>,
 }
 
 /// One topic to create.
@@ -76,6 +85,8 @@ pub struct TopicPlan {
     pub is_restored: bool,
     /// One message for each range of records that was tiered, and does not return.
     pub losses: Vec<String>,
+    /// Whether a partition ends before its manifest does, because its last segments are incomplete.
+    pub is_truncated: bool,
     /// Whether the source has records.
     has_records: bool,
 }
@@ -162,6 +173,7 @@ pub struct Inventory {
     /// By prefix.
     logs: BTreeMap<String, Log>,
     uploads: Vec<OffsetsUpload>,
+    topic_list: Option<TopicsUpload>,
     producer_id_max: ProducerId,
     /// The names whose deleted topic is to be restored.
     revived: BTreeSet<TopicName>,
@@ -179,6 +191,8 @@ struct Log {
     errors: Vec<String>,
     is_restored: bool,
     losses: Vec<String>,
+    /// The partitions whose last segments are incomplete.
+    truncated: Vec<PartitionIndex>,
     without_manifest: Vec<PartitionIndex>,
     /// Whether the restored ranges are known from the metadata, and were compared with the source.
     is_compared: bool,
@@ -219,20 +233,30 @@ impl Inventory {
         self.logs.entry(prefix.to_owned()).or_default().errors.push(error);
     }
 
-    /// Adds the highest manifest of a partition, with the ranges whose objects are missing. The partition starts after
-    /// missing first segments, which retention on a full bucket deletes before it can replace the manifest.
+    /// Adds the highest manifest of a partition, with the ranges whose objects are missing. If there are any, the
+    /// manifest must have its pages' segments in place of the pages.
+    ///
+    /// The partition starts after missing first segments, which retention on a full bucket deletes before it can
+    /// replace the manifest. It ends before missing last ones, which a copy of a live bucket lacks.
     pub fn add_audited(&mut self, mut manifest: Manifest, missing: &[Range<Offset>]) {
+        let (partition, log) =
+            (manifest.partition, self.logs.entry(manifest.prefix.clone()).or_default());
         for &Range { start, end } in missing {
-            let (partition, is_first) = (manifest.partition, start <= manifest.start_offset);
-            let effect = if is_first { "starts after them" } else { "fails their reads" };
-            let loss = format!(
-                "partition {partition} lacks the objects of offsets {start} to {end}, and {effect}"
-            );
-            self.logs.entry(manifest.prefix.clone()).or_default().losses.push(loss);
-            if is_first {
+            let effect = if start <= manifest.start_offset {
                 manifest.advance_start(end, None);
-            }
+                "starts after them"
+            } else if end >= manifest.end_offset {
+                manifest.truncate(start, None);
+                log.truncated.push(partition);
+                "ends before them"
+            } else {
+                "fails their reads"
+            };
+            log.losses.push(format!(
+                "partition {partition} lacks the objects of offsets {start} to {end}, and {effect}"
+            ));
         }
+
         self.add_manifest(&manifest);
     }
 
@@ -350,11 +374,13 @@ impl Inventory {
                 next_producer_id,
                 partitions: (0..topic.partition_count).map(partition).collect(),
                 is_restored: log.is_restored,
+                is_truncated: !log.truncated.is_empty(),
                 has_records: log.has_records,
                 losses: log.losses.iter().cloned().chain(emptied).collect(),
             });
         }
         self.plan_groups(&mut plan);
+        self.plan_absent(&mut plan, is_wanted);
         plan
     }
 

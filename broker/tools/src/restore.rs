@@ -1,6 +1,7 @@
 //! The part of `ottla restore` that is a client: its flags, the requests to the new cluster, and its report. The
 //! binary reads the bucket, since that needs a node's configuration.
 
+mod absent;
 mod report;
 mod schemas;
 mod target;
@@ -16,8 +17,11 @@ use tiering::{
     restore::{DamagedTopic, Inventory, Plan, TopicPlan},
 };
 
-use self::report::{GroupView, Report, SchemasView, TopicView};
 pub use self::target::{RestoreTarget, TargetLogs};
+use self::{
+    absent::AbsentTopics,
+    report::{GroupView, Report, SchemasView, TopicView},
+};
 use crate::{
     Context, Error,
     access::explain,
@@ -59,6 +63,10 @@ pub struct RestoreFlags {
     /// Replicas per partition [default: as in the old cluster, at most the number of brokers].
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
+    /// Restore the offsets of these groups although their Kafka Streams state does not return. Separated by
+    /// commas. May be repeated.
+    #[arg(long = "resume-group", value_name = "GROUP", value_delimiter = ',')]
+    resumed_groups: Vec<String>,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -150,6 +158,7 @@ impl RestoreFlags {
             context.warn("run `ottla cluster upgrade`: a broker of 0.2.0 can show a restored transaction in part");
         }
         let mut report = Report::new(old_cluster_id, self.dry_run, self.own_objects);
+        report.absent = AbsentTopics::of(&plan);
         let mut failures = Vec::new();
         match schemas {
             Some(Ok(upload)) => {
@@ -317,7 +326,13 @@ impl RestoreFlags {
         let restoring = groups.map(|(group, offsets)| async move {
             let mut offsets = offsets.clone();
             offsets.retain(|at, _| is_restored(at));
-            let mut view = GroupView::planned(group, &offsets);
+            let lacking = plan.lacking_state.get(group).map_or(&[][..], Vec::as_slice);
+            let mut view = GroupView::planned(group, &offsets, lacking);
+            if !lacking.is_empty() && !self.resumed_groups.iter().any(|id| id == group.as_str()) {
+                view.withhold();
+                return (view, None);
+            }
+
             let Some(target) = target else { return (view, None) };
             let result = self.connect.within(target.restore_group(group, &offsets)).await;
             view.finish(&result);
@@ -327,6 +342,13 @@ impl RestoreFlags {
         while let Some((view, failure)) = restoring.next().await {
             report.groups.push(view);
             failures.extend(failure);
+        }
+
+        for group in &self.resumed_groups {
+            if !plan.groups.keys().any(|known| known.as_str() == group) {
+                let message = format!("group {group} has no offsets in the restored topics");
+                failures.push(Error::NotFound(message).with_tip("--dry-run lists the groups"));
+            }
         }
     }
 

@@ -169,7 +169,7 @@ impl Context {
         image.records_manifests() && image.remote_logs().has_unidentified_store()
     }
 
-    /// The first manifest of a restored partition. A source that still runs may have more records than were recorded.
+    /// The first manifest of a restored partition, with the records that the restore has recorded.
     async fn inherit(
         &self,
         source: Manifest,
@@ -187,6 +187,9 @@ impl Context {
         }
         let mut manifest = source.inherited_by(prefix, &self.term.log.owned);
         manifest.advance_start(recorded.map_or(Offset(0), |it| it.start_offset), None);
+        if let Some(recorded) = recorded {
+            self.truncate_inherited(&mut manifest, recorded.end_offset).await?;
+        }
         if let Some(snapshot) = manifest.tiered_start().snapshot {
             manifest.cut_open_transactions(
                 &self.storage().producer_snapshot(snapshot).await?.open_entries(),

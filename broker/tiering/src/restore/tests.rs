@@ -290,3 +290,94 @@ fn manifest_of_a_later_leader_voids_a_deletion_marker() {
     inventory.add_deletion(&prefix(1), Some(&deletion_after(&before)));
     assert_eq!(only_topic(&inventory, false).name.as_str(), "rescued");
 }
+
+#[test]
+fn partition_ends_with_its_last_complete_segment() {
+    let mut inventory = Inventory::default();
+    inventory.add_audited(orders(1, 0, 9, 5), &[Offset(20)..Offset(30), Offset(70)..Offset(90)]);
+    inventory.add_offsets(upload(1, &[("billing", 1, 0, 85, 16)]));
+
+    let topic = only_topic(&inventory, false);
+    let expected = PartitionPlan {
+        start_offset: Offset(0),
+        end_offset: Offset(70),
+        last_epoch: LeaderEpoch(12),
+        last_timestamp: Some(Timestamp(7000)),
+        bytes: 700,
+    };
+    assert_eq!((topic.partitions[0], topic.is_truncated), (Some(expected), true));
+    assert!(topic.losses[1].ends_with("70 to 90, and ends before them"), "{:?}", topic.losses);
+    assert_eq!(offsets(&inventory.plan(false, |_| true)), [("billing", 0, 70, -1)]);
+}
+
+/// A list of topics, whose ids count from 1.
+fn topic_list(uploaded_at: i64, names: &[&str]) -> TopicsUpload {
+    let listed = |(id, name): (u8, &&str)| ListedTopic {
+        description: TopicDescription {
+            id: Uuid([id; 16]),
+            name: (*name).into(),
+            ..TopicDescription::default()
+        },
+        ..ListedTopic::default()
+    };
+    let topics = (1..).zip(names).map(listed).collect();
+    TopicsUpload { uploaded_at: Timestamp(uploaded_at), topics }
+}
+
+fn absent(plan: &Plan) -> Vec<&str> {
+    plan.absent.iter().map(|listed| listed.description.name.as_str()).collect()
+}
+
+/// Each group that lacks state, with one of the topics in each row.
+fn lacking_state(plan: &Plan) -> Vec<(&str, &str)> {
+    let mut rows = Vec::new();
+    for (group, topics) in &plan.lacking_state {
+        rows.extend(topics.iter().map(|topic| (group.as_str(), topic.as_str())));
+    }
+    rows
+}
+
+#[test]
+fn latest_list_names_the_topics_without_a_log() {
+    let mut inventory = inventory(&[orders(1, 0, 1, 5)]);
+    assert_eq!(inventory.plan(false, |_| true).topics_listed_at, None);
+
+    inventory.add_topics(topic_list(9, &["orders", "prices", "users"]));
+    inventory.add_topics(topic_list(8, &["orders", "deleted"]));
+    let plan = inventory.plan(false, |_| true);
+    assert_eq!(plan.topics_listed_at, Some(Timestamp(9)));
+    assert_eq!(absent(&plan), ["prices", "users"]);
+    assert_eq!(absent(&inventory.plan(false, |name| name.as_str() == "users")), ["users"]);
+}
+
+#[test]
+fn older_log_of_its_name_does_not_hide_an_absent_topic() {
+    let mut inventory = inventory(&[orders(7, 0, 1, 5)]);
+    inventory.add_topics(topic_list(9, &["orders"]));
+    assert_eq!(absent(&inventory.plan(false, |_| true)), ["orders"]);
+}
+
+#[test]
+fn group_lacks_the_streams_topics_of_its_id_that_do_not_return() {
+    let mut tiered = orders(2, 0, 1, 5);
+    tiered.topic.name = "join-left-repartition".into();
+    let mut inventory = inventory(&[orders(1, 0, 1, 5), tiered]);
+    let groups = ["join", "total", "totals", "totals-v2"].map(|group| (group, 1, 0, 5, 0));
+    inventory.add_offsets(upload(1, &groups));
+    inventory.add_topics(topic_list(
+        9,
+        &[
+            "orders",
+            "join-left-repartition",
+            "total-changelog",
+            "total-per-day",
+            "totals-v2-counts-changelog",
+            "unknown-counts-changelog",
+        ],
+    ));
+
+    let counts = ("totals-v2", "totals-v2-counts-changelog");
+    assert_eq!(lacking_state(&inventory.plan(false, |_| true)), [counts]);
+    let only_orders = inventory.plan(false, |name| name.as_str() == "orders");
+    assert_eq!(lacking_state(&only_orders), [("join", "join-left-repartition"), counts]);
+}

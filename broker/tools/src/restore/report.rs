@@ -2,11 +2,14 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use protocol::{GroupId, PartitionIndex, TopicPartition};
+use protocol::{GroupId, PartitionIndex, TopicName, TopicPartition};
 use serde::Serialize;
 use tiering::restore::{DamagedTopic, OffsetPlan, PartitionPlan, TopicPlan};
 
-use super::target::GroupResult;
+use super::{
+    absent::{AbsentTopics, name_some},
+    target::GroupResult,
+};
 use crate::{
     Error,
     offset_lookup::Offsets,
@@ -36,6 +39,8 @@ pub(super) struct Report {
     pub(super) groups: Vec<GroupView>,
     /// `None` if the bucket has no snapshot of the registry.
     pub(super) schemas: Option<SchemasView>,
+    #[serde(flatten)]
+    pub(super) absent: AbsentTopics,
     not_restored: &'static [&'static str],
 }
 
@@ -47,6 +52,7 @@ enum Outcome {
     Restored,
     AlreadyRestored,
     HasMembers,
+    LacksState,
     Failed,
 }
 
@@ -60,6 +66,8 @@ pub(super) struct TopicView {
     superseded: Vec<String>,
     /// `None` unless this run creates the topic.
     replication_factor: Option<i16>,
+    /// `None` if the topic is damaged.
+    old_replication_factor: Option<i16>,
     configs: BTreeMap<String, String>,
     partitions: Vec<PartitionView>,
     losses: Vec<String>,
@@ -87,6 +95,8 @@ pub(super) struct GroupView {
     outcome: Outcome,
     error: Option<String>,
     offsets: Vec<OffsetView>,
+    /// The topics with the group's Kafka Streams state that do not return.
+    lacking_state: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -135,7 +145,7 @@ impl Outcome {
             Self::Planned => "can be restored",
             Self::Restored => "restored",
             Self::AlreadyRestored => "was already restored",
-            Self::Failed | Self::HasMembers => "not restored",
+            Self::Failed | Self::HasMembers | Self::LacksState => "not restored",
         }
     }
 }
@@ -160,6 +170,7 @@ impl TopicView {
             source: topic.source.clone(),
             superseded: topic.superseded.clone(),
             replication_factor: (!topic.is_restored).then_some(replication_factor),
+            old_replication_factor: Some(topic.replication_factor),
             configs: topic.configs.clone(),
             losses: topic.losses.clone(),
             is_expired: super::is_expired(topic),
@@ -198,6 +209,17 @@ impl TopicView {
         printable(self.topic.as_ref().unwrap_or(&self.source))
     }
 
+    fn replication_warning(&self) -> Option<String> {
+        let (new, old) = self.replication_factor.zip(self.old_replication_factor)?;
+        (new < old && self.outcome != Outcome::Failed).then(|| {
+            format!(
+                "its replication factor is lowered from {old} to {new}; with {old} brokers, \
+                 `ottla topic reassign {} --replication-factor {old}` raises it",
+                self.name()
+            )
+        })
+    }
+
     fn warnings(&self) -> impl Iterator<Item = String> {
         let (name, source) = (self.name(), &self.source);
         let partitions = |is_listed: fn(&PartitionView) -> bool| {
@@ -207,6 +229,7 @@ impl TopicView {
         };
         let warnings = [
             self.is_expired.then(|| EXPIRED.to_owned()),
+            self.replication_warning(),
             (!self.superseded.is_empty()).then(|| {
                 let others = self.superseded.join(", ");
                 format!(
@@ -231,7 +254,11 @@ impl TopicView {
 }
 
 impl GroupView {
-    pub(super) fn planned(group: &GroupId, offsets: &BTreeMap<TopicPartition, OffsetPlan>) -> Self {
+    pub(super) fn planned(
+        group: &GroupId,
+        offsets: &BTreeMap<TopicPartition, OffsetPlan>,
+        lacking_state: &[TopicName],
+    ) -> Self {
         let offsets = offsets.iter().map(|(at, plan)| OffsetView {
             topic: at.topic.to_string(),
             partition: at.partition.0,
@@ -241,7 +268,32 @@ impl GroupView {
             kept_offset: None,
         });
         let (outcome, offsets) = (Outcome::Planned, offsets.collect());
-        Self { group: group.to_string(), outcome, error: None, offsets }
+        let lacking_state = lacking_state.iter().map(ToString::to_string).collect();
+        Self { group: group.to_string(), outcome, error: None, offsets, lacking_state }
+    }
+
+    /// Records that the offsets are not committed, because the group would resume without its state.
+    pub(super) fn withhold(&mut self) {
+        self.outcome = Outcome::LacksState;
+    }
+
+    fn warning(&self) -> Option<String> {
+        let group = printable(&self.group);
+        let topics: Vec<_> = self.lacking_state.iter().map(String::as_str).collect();
+        let state = name_some(&topics);
+        match self.outcome {
+            Outcome::HasMembers => Some(format!(
+                "group {group} has members, so its offsets are not restored: stop them, delete the group, and run \
+                 the command again"
+            )),
+            Outcome::LacksState => Some(format!(
+                "group {group} has its state in {state}, which does not return, so its offsets are not restored: \
+                 let the application process its input again, or run the command with --resume-group {group}"
+            )),
+            Outcome::Failed => None,
+            Outcome::Planned | Outcome::Restored | Outcome::AlreadyRestored => (!topics.is_empty())
+                .then(|| format!("group {group} resumes without its state in {state}")),
+        }
     }
 
     pub(super) fn finish(&mut self, result: &Result<GroupResult, Error>) {
@@ -271,6 +323,7 @@ impl Report {
             topics: Vec::new(),
             groups: Vec::new(),
             schemas: None,
+            absent: AbsentTopics::default(),
             not_restored: &NOT_RESTORED,
         }
     }
@@ -283,15 +336,9 @@ impl Report {
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let skipped = self.groups.iter().filter(|group| group.outcome == Outcome::HasMembers);
-        let skipped = skipped.map(|GroupView { group, .. }| {
-            let advice = "stop them, delete the group, and run the command again";
-            format!(
-                "group {} has members, so its offsets are not restored: {advice}",
-                printable(group)
-            )
-        });
-        self.topics.iter().flat_map(TopicView::warnings).chain(skipped)
+        let topics = self.topics.iter().flat_map(TopicView::warnings);
+        let groups = self.groups.iter().filter_map(GroupView::warning);
+        topics.chain(self.absent.warning()).chain(groups)
     }
 
     fn partitions(&self) -> Table {
@@ -317,6 +364,7 @@ impl Report {
             for view in &group.offsets {
                 let note = match (group.outcome, view.kept_offset) {
                     (Outcome::Failed | Outcome::HasMembers, _) => Some("not restored".to_owned()),
+                    (Outcome::LacksState, _) => Some("not restored: lacks its state".to_owned()),
                     (_, Some(kept)) => Some(format!("skipped: the group has offset {kept}")),
                     _ => (view.offset < view.uploaded_offset)
                         .then(|| format!("lowered from {}", view.uploaded_offset)),
@@ -352,13 +400,14 @@ impl fmt::Display for Report {
             writeln!(f, "topic {} {verb} from {}{owned}", topic.name(), topic.source)?;
         }
         if self.topics.iter().all(|topic| topic.outcome == Outcome::Failed) {
-            return Ok(());
+            return write!(f, "{}", self.absent);
         }
         write!(f, "\n{}", self.partitions())?;
         match self.groups.is_empty() {
             true => writeln!(f, "\nThe bucket has no group offsets for these topics.")?,
             false => write!(f, "\n{}", self.offsets())?,
         }
+        write!(f, "{}", self.absent)?;
         writeln!(f, "\nThese do not return:\n- {}", self.not_restored.join("\n- "))?;
         if self.dry_run {
             writeln!(f, "\nThis was a dry run. Nothing was changed.")?;

@@ -47,6 +47,8 @@ pub struct RestoreTarget {
     pub(super) cluster: Cluster,
     pub(super) serving_at_start: usize,
     pub(super) needs_upgrade: bool,
+    /// Whether every broker ends a restored partition at the recorded offset.
+    can_truncate: bool,
     pub(super) admin: Admin,
     cluster_id: String,
     broker_count: usize,
@@ -124,6 +126,7 @@ impl RestoreTarget {
             cluster,
             serving_at_start: 0,
             needs_upgrade: level < MetadataVersion::STORE_IDENTITY.level(),
+            can_truncate: level >= MetadataVersion::LIVES.level(),
             cluster_id: admin.describe_cluster().await?.cluster_id,
             admin,
             broker_count: brokers.len(),
@@ -241,6 +244,15 @@ impl RestoreTarget {
         if self.topics.contains_key(&topic.name) {
             return Err(exists());
         }
+        if topic.is_truncated && !self.can_truncate {
+            let message = format!(
+                "topic {} lacks its last segments, and the cluster's {} is too low to restore the rest",
+                topic.name,
+                MetadataVersion::FEATURE
+            );
+            return Err(Error::Cluster(message).with_tip("`ottla cluster upgrade` raises it"));
+        }
+
         let mut new = NewTopic::new(topic.name.clone())
             .partitions(i32::try_from(topic.partitions.len()).ok())
             .replication_factor(replication_factor);

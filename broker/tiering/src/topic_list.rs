@@ -1,0 +1,27 @@
+//! The list of a cluster's topics, from which a restore learns what the bucket lacks. It holds no records, and no
+//! topic is created from it.
+
+use protocol::Timestamp;
+
+use crate::TopicDescription;
+
+protocol::stored! {
+    /// The users' topics, tiered or not.
+    type 12, versions 0..=0;
+    TopicsUpload {
+        uploaded_at: Timestamp { 0.. },
+        /// Ascending by name.
+        topics: Vec<ListedTopic> { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// One topic of the list.
+    ListedTopic {
+        /// Its configs are the topic's own overrides.
+        description: TopicDescription { 0.. },
+        /// Whether its `cleanup.policy`, which it may inherit, has `compact`.
+        is_compacted: bool { 0.. },
+        is_tiered: bool { 0.. },
+    }
+}
