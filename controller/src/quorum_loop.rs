@@ -273,6 +273,9 @@ impl QuorumLoop {
                 Ok(()) => decided.push_back(request),
                 Err(error) => request.respond(Err(error)),
             }
+
+            // The request may have raised `metadata.version`.
+            self.add_life(&mut draft, false);
         }
 
         // The first entry of a term starts an epoch of the history, by which brokers recognise a
@@ -310,9 +313,20 @@ impl QuorumLoop {
             }
         }
 
+        self.add_life(draft, is_new_cluster);
+
         // The ELR is safe only if leaders use the controller's `min.insync.replicas` (KIP-966).
         let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
         draft.add(minimum.as_slice()).expect("one config record is below the size limit");
+    }
+
+    /// Gives the cluster a life, in the entry that makes `metadata.version` allow one.
+    fn add_life(&self, draft: &mut Draft, is_new_cluster: bool) {
+        let now = self.clock.now();
+        let life = draft.scratch.start_life(is_new_cluster, now, || self.entropy.uuid());
+        draft
+            .add(life.map(MetadataRecord::from).as_slice())
+            .expect("a life is below the size limit");
     }
 
     /// Commits and applies a proposal. For one without records, it only confirms leadership.

@@ -332,6 +332,14 @@ bugs! {
     UndeleteIgnoresOutcomes,
     /// The deletion of a topic removes its groups' offsets for good.
     DeletionDropsGroupOffsets,
+    /// A recovered cluster writes to the object store before its takeover.
+    RecoveryWritesWithoutTakeover,
+    /// An upload of offsets or schemas replaces one that it does not descend from.
+    UploadReplacesUnread,
+    /// A restore takes all lives of a cluster id for one.
+    RestoreMixesLives,
+    /// A coordinator does not repeat its upload in a new object store.
+    NewStoreLacksUploads,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -14,8 +14,9 @@ use crate::{
     acl::Acls,
     quota::ClientQuotas,
     record::{
-        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord,
-        RemoteLogRecord, RemoteLogState, RemoveTopicRecord, TopicRecord, TrashTopicRecord,
+        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, LifeRecord, ProducerIdsRecord,
+        RecoveryRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord, TopicRecord,
+        TrashTopicRecord,
     },
 };
 
@@ -57,6 +58,7 @@ pub struct ClusterImage {
     client_quotas: Arc<ClientQuotas>,
     acls: Arc<Acls>,
     recovery: Arc<RecoveryRecord>,
+    life: Option<Arc<LifeRecord>>,
     pub(crate) history: History,
     /// The first unallocated producer id. A plain integer, because `ProducerId` defaults to "no id"
     /// instead of 0.
@@ -136,6 +138,12 @@ impl ClusterImage {
         &self.recovery
     }
 
+    /// The cluster's life. `None` below `metadata.version` 7.
+    #[must_use]
+    pub fn life(&self) -> Option<&LifeRecord> {
+        self.life.as_deref()
+    }
+
     /// The first unallocated producer id.
     #[must_use]
     pub fn next_producer_id(&self) -> ProducerId {
@@ -183,6 +191,7 @@ impl ClusterImage {
             MetadataRecord::RemoveDelegationToken(record) => self.credentials.remove_token(record),
             MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
             MetadataRecord::History(record) => self.history = record.into(),
+            MetadataRecord::Life(record) => self.life = Some(Arc::new(record.clone())),
             MetadataRecord::Mirror(record) => self.mirrors_mut().set(record),
             MetadataRecord::RemoveMirror(record) => self.mirrors_mut().remove(record),
             MetadataRecord::MirrorTopic(record) => {
@@ -219,6 +228,7 @@ impl ClusterImage {
         let mut records = Vec::new();
         records.extend(self.features.to_records().map(MetadataRecord::from));
         records.extend(self.generation().is_recovered().then(|| self.recovery().clone().into()));
+        records.extend(self.life().cloned().map(MetadataRecord::from));
         records.extend(self.credentials.to_records());
         records.extend(self.brokers.iter().map(|broker| broker.to_record().into()));
         records.push(LastBrokerEpochRecord { broker_epoch: self.brokers.last_epoch() }.into());
@@ -270,6 +280,9 @@ impl ClusterImage {
         self.topics_mut().set_level(level);
         if level < MetadataVersion::TRASH {
             self.drop_trash();
+        }
+        if level < MetadataVersion::LIVES {
+            self.life = None;
         }
         if level < MetadataVersion::MIRROR_FINDINGS {
             self.mirrors_mut().drop_findings();

@@ -19,6 +19,7 @@ mod history;
 mod image;
 mod isr_rejoin;
 mod leader_change;
+mod life;
 pub mod log_comparison;
 mod mirror_event;
 pub mod near_miss;

@@ -20,6 +20,7 @@ mod damage;
 mod feature;
 mod generation;
 mod history;
+mod life;
 mod mirror;
 mod partition;
 mod producer_ids;
@@ -42,6 +43,7 @@ pub use damage::{DamageKind, ReplicaDamage};
 pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use history::{HistoryEpoch, HistoryRecord};
+pub use life::{LifeOrigin, LifeRecord};
 pub use mirror::{
     MirrorAclRecord, MirrorConfigEntry, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord,
     RemoveMirrorRecord,
@@ -153,6 +155,8 @@ family! {
     Recovery(RecoveryRecord) { 3 => 0 }
     /// The history that identifies this metadata log.
     History(HistoryRecord) { 5 => 0 }
+    /// The life of the cluster.
+    Life(LifeRecord) { 7 => 0 }
     /// The state of a mirror.
     Mirror(MirrorRecord) { 5 => 0 }
     /// Deletes a mirror.

@@ -60,6 +60,8 @@ impl MetadataVersion {
     /// The first level at which every broker has a trash, and needs no free space to set records aside.
     /// From this level a deleted topic can be undeleted.
     pub const TRASH: Self = Self(7);
+    /// The first level at which a cluster records its life, and names it in the object store.
+    pub const LIVES: Self = Self(7);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -121,6 +121,9 @@ impl ClusterImage {
         let level = self.metadata_version().max(MetadataVersion::QUORUM_GENERATION).level();
         image.replay(&FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level }.into());
         image.replay(&self.first_recovery_record(new).into());
+        if let Some(life) = self.recovered_life(new.generation.id, new.now) {
+            image.replay(&life.into());
+        }
         Ok(image)
     }
 

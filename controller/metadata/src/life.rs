@@ -1,0 +1,150 @@
+//! The lives of a cluster. A cluster id can be used again, so what a cluster writes outside its own
+//! disks names its life.
+//!
+//! A format starts a life, and a disaster recovery starts one that descends from the backup's. The
+//! backup's life may still run, as beside a rehearsal. So the new one writes nothing to the object
+//! store until the operator finishes the recovery, which is its takeover.
+
+use protocol::{Timestamp, Uuid, bug};
+
+use crate::{
+    ClusterImage, MetadataVersion,
+    record::{LifeOrigin, LifeRecord},
+};
+
+/// The most ancestors that a life records. Each disaster recovery adds one.
+const ANCESTORS_MAX: usize = 100;
+
+impl ClusterImage {
+    /// The id of the life, for the objects that it writes. Zero below `metadata.version` 7.
+    #[must_use]
+    pub fn life_id(&self) -> Uuid {
+        self.life().map_or(Uuid::ZERO, |life| life.id)
+    }
+
+    /// The record that gives this image a life, if its `metadata.version` has lives and it has none.
+    /// `is_new_cluster` says that the metadata log was empty before the current entry.
+    #[must_use]
+    pub fn start_life(
+        &self,
+        is_new_cluster: bool,
+        now: Timestamp,
+        new_id: impl FnOnce() -> Uuid,
+    ) -> Option<LifeRecord> {
+        if self.life().is_some() || self.metadata_version() < MetadataVersion::LIVES {
+            return None;
+        }
+
+        let (origin, ancestors) = if is_new_cluster {
+            (LifeOrigin::Formatted, Vec::new())
+        } else {
+            (LifeOrigin::Upgraded, vec![Uuid::ZERO])
+        };
+        Some(LifeRecord { id: new_id(), origin, began_at: now, ancestors })
+    }
+
+    /// The life that a disaster recovery from this image starts, if `metadata.version` has lives.
+    pub(crate) fn recovered_life(&self, id: Uuid, now: Timestamp) -> Option<LifeRecord> {
+        let mut ancestors = self.life().map(|life| life.ancestors.clone()).unwrap_or_default();
+        ancestors.push(self.life_id());
+        if ancestors.len() > ANCESTORS_MAX {
+            // The first one says whether the cluster began below `metadata.version` 7.
+            ancestors.remove(1);
+        }
+
+        let life = LifeRecord { id, origin: LifeOrigin::Recovered, began_at: now, ancestors };
+        (self.metadata_version() >= MetadataVersion::LIVES).then_some(life)
+    }
+
+    /// Whether this cluster may write and delete objects in its store. A recovered one only reads
+    /// until its takeover.
+    #[must_use]
+    pub fn may_write_store(&self) -> bool {
+        !self.recovery().is_open || bug!(RecoveryWritesWithoutTakeover)
+    }
+
+    /// Whether this life is `writer`, or descends from it. Use it only for objects under the id of
+    /// one of this cluster's topics: a cluster that was once below `metadata.version` 7 does not know
+    /// the lives that it had before a downgrade, so it accepts every writer.
+    #[must_use]
+    pub fn descends_from(&self, writer: Uuid) -> bool {
+        self.life().is_none_or(|life| {
+            life.id == writer || life.ancestors.iter().any(|id| [writer, Uuid::ZERO].contains(id))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        generation::NewGeneration,
+        record::{FeatureLevelRecord, QuorumGeneration, RecoveryRecord},
+    };
+
+    fn id(byte: u8) -> Uuid {
+        Uuid([byte; 16])
+    }
+
+    fn set_level(image: &mut ClusterImage, level: i16) {
+        image.replay(&FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level }.into());
+    }
+
+    fn with_life(is_new_cluster: bool) -> ClusterImage {
+        let mut image = ClusterImage::default();
+        set_level(&mut image, MetadataVersion::LIVES.level());
+        let life = image.start_life(is_new_cluster, Timestamp(5), || id(1)).unwrap();
+        image.replay(&life.into());
+        image
+    }
+
+    fn recover(image: &ClusterImage, byte: u8) -> ClusterImage {
+        let generation = QuorumGeneration { number: image.generation().number + 1, id: id(byte) };
+        image.start_generation(&NewGeneration { generation, ..NewGeneration::default() }).unwrap()
+    }
+
+    #[test]
+    fn formatted_cluster_descends_from_no_other_life() {
+        let image = with_life(true);
+
+        assert_eq!(image.life().unwrap().origin, LifeOrigin::Formatted);
+        assert!(image.descends_from(id(1)));
+        assert!(!image.descends_from(id(2)) && !image.descends_from(Uuid::ZERO));
+        assert_eq!(image.start_life(false, Timestamp(6), || id(2)), None);
+    }
+
+    #[test]
+    fn upgraded_cluster_descends_from_its_released_version() {
+        let image = with_life(false);
+
+        assert_eq!(image.life().unwrap().origin, LifeOrigin::Upgraded);
+        assert!(image.descends_from(Uuid::ZERO));
+    }
+
+    #[test]
+    fn snapshot_keeps_the_life_and_downgrade_drops_it() {
+        let mut image = with_life(true);
+        let mut rebuilt = ClusterImage::default();
+        image.to_records().iter().for_each(|record| rebuilt.replay(record));
+        assert_eq!(rebuilt.life_id(), id(1));
+
+        set_level(&mut image, 6);
+
+        assert_eq!(image.life(), None);
+        assert_eq!(image.start_life(false, Timestamp(6), || id(2)), None);
+        assert_eq!(recover(&image, 2).life(), None);
+    }
+
+    #[test]
+    fn recovered_life_writes_only_after_its_takeover() {
+        let mut image = recover(&recover(&with_life(true), 2), 3);
+
+        let life = image.life().unwrap();
+        assert_eq!((life.id, life.origin), (id(3), LifeOrigin::Recovered));
+        assert_eq!(life.ancestors, [id(1), id(2)]);
+        assert!(!image.may_write_store());
+
+        image.replay(&RecoveryRecord { is_open: false, ..image.recovery().clone() }.into());
+        assert!(image.may_write_store());
+    }
+}
