@@ -159,3 +159,68 @@ fn destroyed_cluster_is_restored_from_its_bucket() {
     cli.run("topic delete orders --purge").unwrap();
     wait_until("the purge of the old objects", || files(first.parent().unwrap()).is_empty());
 }
+
+#[test]
+fn copy_of_a_live_bucket_is_restored_and_the_rest_is_named() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("ottla.remote.storage.url=file://{}", bucket.path().display());
+    let restore = format!("restore --set remote.log.storage.system.enable=true --set {url}");
+    let dry_run = format!("{restore} --dry-run");
+
+    let old = Node::start_with(&[&SETTINGS[..], &[&url, "message.max.bytes=7654321"]].concat());
+    let cli = Cli::new(binary(), old.address());
+    cli.run("topic create totals-counts-changelog --config cleanup.policy=compact").unwrap();
+    cli.run(
+        "topic create orders --partitions 1 --config remote.storage.enable=true \
+         --config internal.segment.bytes=1000",
+    )
+    .unwrap();
+
+    // Each record fills a segment.
+    let values = ["a", "b", "c", "d"].map(|letter| letter.repeat(900));
+    for value in &values {
+        cli.run_with_input("produce orders", value).unwrap();
+    }
+    for group in ["audit", "totals"] {
+        cli.run(&format!("group reset-offsets {group} --topic orders:0 --to-offset 3 --execute"))
+            .unwrap();
+    }
+    let is_complete = |plan: Value| {
+        plan["topics"][0]["partitions"][0]["end_offset"] == 3
+            && column(&plan["groups"], "/outcome") == json!(["planned", "lacks-state"])
+    };
+    wait_until("the uploads", || cli.json(&dry_run).is_ok_and(is_complete));
+    drop(old);
+
+    // The copy has passed `data/` before the last segment arrived.
+    for path in files(bucket.path()).keys() {
+        let key = path.to_str().and_then(ObjectKey::parse);
+        if key.is_some_and(|key| key.kind == Kind::Data && key.start_offset.0 == 2) {
+            fs::remove_file(path).unwrap();
+        }
+    }
+
+    let new = Node::start_with(&[&SETTINGS[..], &[&url]].concat());
+    let cli = Cli::new(binary(), new.address());
+    let warnings = [
+        "offsets 2 to 3, and ends before them",
+        "which are not restored: totals-counts-changelog",
+        "--resume-group totals",
+    ];
+    let output = cli.output(&restore, "").unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+    assert!(warnings.iter().all(|warning| errors.contains(warning)), "{errors}");
+
+    cli.run_with_input("produce orders", "new").unwrap();
+    let consumed = cli.run("consume orders --from-beginning -n 3 --timeout-ms 60000 -f %o:%s,");
+    assert_eq!(consumed.unwrap(), format!("0:{},1:{},2:new,", values[0], values[1]));
+    assert!(cli.run("config describe topic orders").unwrap().contains("7654321"));
+    let offsets = || column(&cli.json("group describe").unwrap(), "/partitions/0/offset");
+    assert_eq!(offsets(), json!([2]));
+
+    let report = cli.json(&format!("{restore} --resume-group totals")).unwrap();
+    assert_eq!(column(&report["absent_topics"], "/reason"), json!(["compacted"]), "{report}");
+    assert_eq!(offsets(), json!([2, 2]));
+    assert_fails(&cli, &format!("{restore} --resume-group total"), 3, &["group total has no"]);
+}

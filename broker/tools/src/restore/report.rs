@@ -415,3 +415,31 @@ impl fmt::Display for Report {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lowered_replication_factor_is_a_warning() {
+        let warnings = |replication_factor, outcome| -> Vec<String> {
+            let view = TopicView {
+                topic: Some("orders".to_owned()),
+                outcome,
+                replication_factor,
+                old_replication_factor: Some(3),
+                ..TopicView::default()
+            };
+            view.warnings().collect()
+        };
+
+        let lowered = warnings(Some(1), Outcome::Restored).concat();
+        assert!(lowered.contains("lowered from 3 to 1"), "{lowered}");
+        assert!(
+            lowered.contains("`ottla topic reassign orders --replication-factor 3`"),
+            "{lowered}"
+        );
+        assert!(warnings(Some(3), Outcome::Restored).is_empty());
+        assert!(warnings(Some(1), Outcome::Failed).is_empty());
+    }
+}
