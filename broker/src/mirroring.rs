@@ -17,6 +17,7 @@ mod partition_copy;
 mod promotion;
 mod response;
 mod router;
+mod schema_ids;
 mod source;
 mod source_ends;
 mod status;

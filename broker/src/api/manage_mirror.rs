@@ -14,7 +14,9 @@ use base::{
 use controller::Controller;
 use protocol::{
     ErrorCode,
-    api::manage_mirror::{ALTER, CREATE, ManageMirrorRequest, ManageMirrorResponse},
+    api::manage_mirror::{
+        ALTER, CREATE, ManageMirrorRequest, ManageMirrorResponse, REPLACE_SCHEMAS,
+    },
 };
 use tokio::time::Instant;
 
@@ -39,6 +41,15 @@ pub(super) async fn handle(
             match source_cluster_id(&broker, &request).await {
                 Ok(id) => request.source_cluster_id = Some(id),
                 Err(message) => return failure(ErrorCode::InvalidConfig, Some(message)),
+            }
+        }
+        if request.action == REPLACE_SCHEMAS {
+            if !is_allowed() {
+                return failure(ErrorCode::ClusterAuthorizationFailed, None);
+            }
+            let checked = Box::pin(broker.mirrors.check_source_schemas(&request.name)).await;
+            if let Err((error_code, message)) = checked {
+                return failure(error_code, Some(message));
             }
         }
     }

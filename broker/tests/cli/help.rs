@@ -45,6 +45,7 @@ fn every_command_shows_examples() {
         "mirror resume",
         "mirror promote",
         "mirror failover",
+        "mirror replace-schemas",
         "mirror delete",
         "txn list",
         "txn describe",

@@ -47,6 +47,14 @@ not copied yet.
 Examples:
   ottla mirror pause old-kafka";
 
+const REPLACE_SCHEMAS_EXAMPLES: &str = "\
+For the way back after a failover. This cluster's _schemas goes to the trash, and its registry is
+read-only until the promotion. Records that need a schema that only this cluster has can no longer
+be decoded.
+
+Examples:
+  ottla mirror replace-schemas back";
+
 const DELETE_EXAMPLES: &str = "\
 Topics that a promotion or a failover has made writable always stay.
 
@@ -82,6 +90,9 @@ enum Action {
     Promote(promote::Promote),
     /// Make the topics writable at once, without the source, and report the possible loss.
     Failover(failover::Failover),
+    /// Replace this cluster's schemas with a copy of the source's.
+    #[command(after_help = REPLACE_SCHEMAS_EXAMPLES)]
+    ReplaceSchemas(Target),
     /// Delete a mirror, with its credentials for the source.
     #[command(after_help = DELETE_EXAMPLES)]
     Delete {
@@ -115,6 +126,7 @@ impl Mirror {
             }
             Action::Pause(target) => (target, action::PAUSE, Vec::new()),
             Action::Resume(target) => (target, action::RESUME, Vec::new()),
+            Action::ReplaceSchemas(target) => (target, action::REPLACE_SCHEMAS, Vec::new()),
             Action::Delete { target, delete_topics: false } => (target, action::DELETE, Vec::new()),
             Action::Delete { target, .. } => (target, action::DELETE_WITH_TOPICS, Vec::new()),
         };
@@ -144,6 +156,12 @@ impl Mirror {
             action::CANCEL_PROMOTION => {
                 ("cancelled", format!("Cancelled the promotion of mirror {name}."))
             }
+            action::REPLACE_SCHEMAS => (
+                "replaced",
+                format!(
+                    "Mirror {name} now copies _schemas. If this cluster had its own, `ottla trash list` shows it."
+                ),
+            ),
             action::DELETE => ("deleted", format!("Deleted mirror {name}.")),
             _ => ("deleted", format!("Deleted mirror {name}. It had {topics}.")),
         };

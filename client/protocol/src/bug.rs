@@ -340,6 +340,12 @@ bugs! {
     RestoreMixesLives,
     /// A coordinator does not repeat its upload in a new object store.
     NewStoreLacksUploads,
+    /// Every cluster counts its producer ids from 0, also after it has taken over topics.
+    ClustersShareProducerIds,
+    /// A registry skips no schema ids after a takeover.
+    TakeoverReusesSchemaIds,
+    /// A promotion does not compare the schema ids if the mirror excludes `_schemas`.
+    ExclusionHidesSchemaIds,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -22,6 +22,8 @@ pub const FAIL_OVER: i8 = 6;
 pub const DELETE: i8 = 7;
 /// Deletes the mirror and its read-only topics.
 pub const DELETE_WITH_TOPICS: i8 = 8;
+/// Deletes this cluster's own `_schemas`, even while the registry is on, so that the mirror copies the source's.
+pub const REPLACE_SCHEMAS: i8 = 9;
 
 crate::api! {
     key ManageMirror, versions 0..=0, flexible 0..;
@@ -49,7 +51,7 @@ crate::api! {
         error_message: Option<String> { 0.. },
         /// The mirror's epoch after the action; -1 if it is deleted, or with `validate_only`.
         mirror_epoch: i32 { 0.., default -1 },
-        /// The read-only topics that a promotion, a failover or a deletion applies to.
+        /// The read-only topics that a promotion, a failover or a deletion applies to, or the replaced `_schemas`.
         topics: Vec<TopicName> { 0.. },
     }
 

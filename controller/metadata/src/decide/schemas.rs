@@ -63,7 +63,8 @@ impl ClusterImage {
             Some(id) => Err(Refusal::new(
                 ErrorCode::PolicyViolation,
                 format!(
-                    "{SCHEMAS_TOPIC} holds the schemas of the registry, which is on while a broker such as {id} has ottla.registry.listener."
+                    "{SCHEMAS_TOPIC} holds the schemas of the registry, which is on while a broker such as {id} has ottla.registry.listener. \
+                     To replace it with a mirror's copy, run `ottla mirror replace-schemas NAME`."
                 ),
             )),
             None => Ok(()),

@@ -8,15 +8,16 @@ use protocol::{
         describe_mirrors::MirrorComparison,
         manage_mirror::{
             ALTER, CANCEL_PROMOTION, CREATE, DELETE, DELETE_WITH_TOPICS, FAIL_OVER,
-            ManageMirrorRequest, ManageMirrorResponse, MirrorConfigEntry, PAUSE, PROMOTE, RESUME,
+            ManageMirrorRequest, ManageMirrorResponse, MirrorConfigEntry, PAUSE, PROMOTE,
+            REPLACE_SCHEMAS, RESUME,
         },
     },
 };
 
 use super::{invalid, matching, next_epoch};
 use crate::{
-    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, Settings,
-    Topic,
+    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, SCHEMAS_TOPIC,
+    Settings, Topic,
     config::{
         Layers, MirrorConfig, check_mirror_entries, is_mirror_connection_key, validate_topic,
     },
@@ -37,7 +38,7 @@ const NAMED_TOPICS_MAX: usize = 10;
 const STOPPED_PATTERNS_MAX: usize = 1000;
 const STOPPED_PATTERN_BYTES_MAX: usize = 256 << 10;
 
-/// The records of an action, and the read-only topics that it applies to.
+/// The records of an action, and the topics that it applies to.
 type Outcome<'a> = Result<(Vec<MetadataRecord>, Vec<&'a Topic>), Refusal>;
 
 impl ClusterImage {
@@ -93,6 +94,7 @@ impl ClusterImage {
                 )));
             }
             ALTER => return self.alter_mirror(mirror, request, context),
+            REPLACE_SCHEMAS => return self.replace_schemas(mirror, context),
             PAUSE if mirror.promotion.is_some() => return Err(promotion_in_progress(mirror)),
             PAUSE | RESUME => changed.is_paused = request.action == PAUSE,
             // A success would hide that the promotion has completed.
@@ -174,6 +176,42 @@ impl ClusterImage {
         records.extend(self.removals(&deselected, context)?);
         records.extend((changed != *mirror).then(|| next_epoch(changed).into()));
         Ok((records, deselected))
+    }
+
+    /// Moves this cluster's own `_schemas` to the trash. The registry cannot create it again, because the mirror selects
+    /// the name.
+    fn replace_schemas(&self, mirror: &MirrorRecord, context: &DecideContext<'_>) -> Outcome<'_> {
+        let (name, level, needed) = (&mirror.name, self.metadata_version(), MetadataVersion::TRASH);
+        if level < needed {
+            let message = format!(
+                "The cluster is at metadata.version {level}, and needs level {needed} to keep the \
+                 replaced schemas in the trash. Upgrade every node, and then run `ottla cluster upgrade`."
+            );
+            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        }
+        if !mirror.config().selects_topic(SCHEMAS_TOPIC) {
+            return Err(invalid(format!(
+                "Mirror '{name}' leaves out {SCHEMAS_TOPIC}. Select it first, with `ottla mirror alter \
+                 {name}` and --topics or --exclude."
+            )));
+        }
+        if mirror.stopped_patterns().iter().any(|pattern| pattern.matches(SCHEMAS_TOPIC)) {
+            return Err(invalid(format!(
+                "A promotion or a failover of mirror '{name}' has ended the copying of {SCHEMAS_TOPIC}. \
+                 Create another mirror for that topic."
+            )));
+        }
+
+        // A retry finds the topic deleted, or already copied.
+        let Some(topic) = self.topics().get(SCHEMAS_TOPIC) else { return Ok(Default::default()) };
+        match self.mirrors().copier_of(topic.id) {
+            None => Ok((self.removals(&[topic], context)?, vec![topic])),
+            Some(copier) if copier.id == mirror.id => Ok(Default::default()),
+            Some(copier) => Err(invalid(format!(
+                "Mirror '{}' already copies {SCHEMAS_TOPIC}, and a cluster has only one registry.",
+                copier.name
+            ))),
+        }
     }
 
     fn removals(
@@ -332,7 +370,7 @@ fn check_request(request: &ManageMirrorRequest) -> Result<(), Refusal> {
              '-', and cannot be '.' or '..'."
         )));
     }
-    if !(CREATE..=DELETE_WITH_TOPICS).contains(action) {
+    if !(CREATE..=REPLACE_SCHEMAS).contains(action) {
         return Err(invalid(format!("Unknown action {action} on a mirror.")));
     }
     if !configs.is_empty() && ![CREATE, ALTER].contains(action) {

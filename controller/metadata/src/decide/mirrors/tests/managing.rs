@@ -7,7 +7,7 @@ use protocol::ErrorCode::{
 
 use super::*;
 use crate::{
-    FeatureUpdate, MetadataVersion, UpgradeType, generation::NewGeneration,
+    FeatureUpdate, MetadataVersion, SCHEMAS_TOPIC, UpgradeType, generation::NewGeneration,
     record::QuorumGeneration, test_cluster::CLUSTER_ID,
 };
 
@@ -30,7 +30,7 @@ fn creation_needs_the_level_a_free_name_and_another_cluster() {
     cluster.refuse(&action(PAUSE, None), ResourceNotFound, "does not exist");
     assert_eq!(cluster.succeed(&named("m")), ["mirror-created m: from cluster source"]);
     cluster.refuse(&named("m"), DuplicateResource, "already exists");
-    cluster.refuse(&action(9, None), InvalidRequest, "Unknown action");
+    cluster.refuse(&action(10, None), InvalidRequest, "Unknown action");
     cluster.refuse(&action(DELETE_WITH_TOPICS, Some("a")), InvalidRequest, "takes a pattern");
     (1..64).for_each(|number| drop(cluster.succeed(&named(&number.to_string()))));
     cluster.refuse(&named("more"), PolicyViolation, "at most 64");
@@ -254,4 +254,36 @@ fn disaster_recovery_pauses_the_mirror_and_ends_its_promotion() {
     cluster.check_mirrors();
     assert!(cluster.mirror().is_paused && cluster.mirror().epoch > epoch + 1000);
     assert_eq!(*cluster.mirror_topic("a"), topic);
+}
+
+#[test]
+fn own_schemas_topic_is_replaced_only_for_a_mirror_that_will_copy_it() {
+    let mut cluster = mirroring(&["a"]);
+    let own = cluster.create_on(SCHEMAS_TOPIC, &[&[1]]);
+    let replace = action(REPLACE_SCHEMAS, None);
+    let exclude = |pattern| ManageMirrorRequest {
+        configs: entries(&[("mirror.topics.exclude", pattern)]),
+        ..action(ALTER, None)
+    };
+    cluster.succeed(&exclude(SCHEMAS_TOPIC));
+    cluster.refuse(&replace, InvalidRequest, "leaves out _schemas");
+    cluster.succeed(&exclude("null"));
+
+    assert_eq!(cluster.manage(&replace).0.topics, [SCHEMAS_TOPIC.into()]);
+    assert!(cluster.image.deleted_topics().is_restorable(own));
+    assert_eq!(cluster.copy(vec![source(SCHEMAS_TOPIC, 1, 0)]), []);
+
+    // A retry leaves the copy alone.
+    cluster.succeed(&replace);
+    assert!(!cluster.mirror_topic(SCHEMAS_TOPIC).is_stopped);
+
+    let name = "other".to_owned();
+    cluster.succeed(&ManageMirrorRequest { name: name.clone(), ..creation(&[]) });
+    let by_other = ManageMirrorRequest { name, ..replace.clone() };
+    cluster.refuse(&by_other, InvalidRequest, "Mirror 'm' already copies");
+
+    cluster.succeed(&action(FAIL_OVER, Some(SCHEMAS_TOPIC)));
+    cluster.refuse(&replace, InvalidRequest, "has ended the copying");
+    cluster.set_level(MetadataVersion::MIRROR_FINDINGS);
+    cluster.refuse(&by_other, UnsupportedVersion, "ottla cluster upgrade");
 }
