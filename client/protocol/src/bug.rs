@@ -332,6 +332,20 @@ bugs! {
     UndeleteIgnoresOutcomes,
     /// The deletion of a topic removes its groups' offsets for good.
     DeletionDropsGroupOffsets,
+    /// A recovered cluster writes to the object store before its takeover.
+    RecoveryWritesWithoutTakeover,
+    /// An upload of offsets or schemas replaces one that it does not descend from.
+    UploadReplacesUnread,
+    /// A restore takes all lives of a cluster id for one.
+    RestoreMixesLives,
+    /// A coordinator does not repeat its upload in a new object store.
+    NewStoreLacksUploads,
+    /// Every cluster counts its producer ids from 0, also after it has taken over topics.
+    ClustersShareProducerIds,
+    /// A registry skips no schema ids after a takeover.
+    TakeoverReusesSchemaIds,
+    /// A promotion does not compare the schema ids if the mirror excludes `_schemas`.
+    ExclusionHidesSchemaIds,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.
