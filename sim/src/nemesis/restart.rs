@@ -20,7 +20,7 @@ pub(super) async fn inject(target: &Machine) -> Result<()> {
 }
 
 /// Starts or continues a graceful shutdown, and kills the node if that fails or times out.
-pub(super) async fn stop_or_kill(target: &Machine) {
+pub(crate) async fn stop_or_kill(target: &Machine) {
     if target.stop().await.is_err() {
         target.kill();
     }

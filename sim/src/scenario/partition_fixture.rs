@@ -64,6 +64,11 @@ impl PartitionFixture {
     pub(super) async fn start_with(world: World, topic: NewTopic) -> Result<Self> {
         world.observer.watch_last_copies();
         world.start().await?;
+        Self::in_running_cluster(world, topic).await
+    }
+
+    /// Creates a single-partition topic, and waits for a full ISR.
+    pub(super) async fn in_running_cluster(world: World, topic: NewTopic) -> Result<Self> {
         let cluster = world.client().await?;
         let count = usize::try_from(topic.replication_factor.unwrap_or(1))?;
         let partition = create(&cluster, topic).await?.remove(0);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use broker::recover::RecoverOptions;
 use client::{
-    Admin,
+    Admin, Cluster,
     admin::{NewLevel, ReassignmentOptions, ReassignmentTargets},
 };
 use controller::disaster_recovery::{
@@ -118,8 +118,7 @@ pub(super) async fn old_controllers_return_and_stop(world: World) -> Result<()> 
 /// topic's logs are kept until the operator adopts them.
 pub(super) async fn old_backup_is_restored_and_loses_no_log(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
-    let request = MetadataBackupRequest { catch_up: true };
-    let backup = Backup::decode(&fixture.cluster.any().await?.call(&request).await?.file)?;
+    let backup = take_backup(&fixture.cluster).await?;
     fixture.write(5).await?;
     let topic = small_topic("later", 1, Flush::Sometime).replication_factor(3);
     let later = create(&fixture.cluster, topic).await?.remove(0);
@@ -132,11 +131,7 @@ pub(super) async fn old_backup_is_restored_and_loses_no_log(world: World) -> Res
     restarted.kill();
     let (target, others) = survivor_and_others(&world);
     others.iter().for_each(Machine::kill);
-    target.replace()?;
-    let mut options = RecoverOptions::default();
-    options.restore = Some(("backup".to_owned(), backup));
-    recover(&target, options).await?;
-    target.start();
+    restore_backup(&target, backup).await?;
     restarted.start();
     let kept = wait_for_reports(&world).await?.kept_topics;
     let is_kept =
@@ -333,6 +328,22 @@ pub(super) async fn recover(machine: &Machine, options: RecoverOptions) -> Resul
     Box::pin(repeat("the recovery", || machine.recover_quorum(options.clone()))).await
 }
 
+pub(super) async fn take_backup(cluster: &Cluster) -> Result<Backup> {
+    let request = MetadataBackupRequest { catch_up: true };
+    Ok(Backup::decode(&cluster.any().await?.call(&request).await?.file)?)
+}
+
+/// Replaces a controller's disks, and starts it as the only voter, with the metadata of a backup.
+pub(super) async fn restore_backup(controller: &Machine, backup: Backup) -> Result<()> {
+    controller.replace()?;
+    let mut options = RecoverOptions::default();
+    options.restore = Some(("backup".to_owned(), backup));
+
+    recover(controller, options).await?;
+    controller.start();
+    Ok(())
+}
+
 async fn grow_quorum(world: &World) -> Result<()> {
     for id in world.controllers().map(Machine::id) {
         let add = || async move {
@@ -345,7 +356,7 @@ async fn grow_quorum(world: &World) -> Result<()> {
 }
 
 /// Waits until every broker has reported and every partition has had a leader.
-async fn wait_for_reports(world: &World) -> Result<ManageRecoveryResponse> {
+pub(super) async fn wait_for_reports(world: &World) -> Result<ManageRecoveryResponse> {
     let describe = || async {
         let state = manage(world, &ManageRecoveryRequest::default()).await?;
         let is_complete = state.recovery.generation.is_recovered()
@@ -357,7 +368,10 @@ async fn wait_for_reports(world: &World) -> Result<ManageRecoveryResponse> {
     repeat("the log reports", describe).await
 }
 
-async fn manage(world: &World, request: &ManageRecoveryRequest) -> Result<ManageRecoveryResponse> {
+pub(super) async fn manage(
+    world: &World,
+    request: &ManageRecoveryRequest,
+) -> Result<ManageRecoveryResponse> {
     let call = || async {
         let response = world.client().await?.any().await?.call(request).await?;
         ensure!(response.error_code == ErrorCode::None, "{response:?}");

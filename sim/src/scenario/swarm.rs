@@ -3,6 +3,7 @@
 
 mod changing_queues;
 mod costs;
+mod disasters;
 mod divergence;
 mod groups;
 mod health;
@@ -129,7 +130,7 @@ async fn run(world: World, plan: Plan) -> Result<()> {
     if site.plan.has(Feature::Restore) {
         Entity::named("restore").run(restore::run(site)).await?;
     }
-    Ok(())
+    disasters::run(site).await
 }
 
 async fn run_workloads(site: &Site) -> Result<()> {

@@ -4,14 +4,14 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, Cluster};
-use metadata::record::MirrorRecord;
+use metadata::{SCHEMAS_TOPIC, record::MirrorRecord};
 use protocol::{
     ErrorCode, TopicName, TopicPartition,
     api::{
         describe_mirrors::{BLOCKING, DescribedMirror},
         manage_mirror::{
-            ALTER, CREATE, FAIL_OVER, ManageMirrorRequest, MirrorConfigEntry, PAUSE, PROMOTE,
-            RESUME,
+            ALTER, CREATE, DELETE, FAIL_OVER, ManageMirrorRequest, MirrorConfigEntry, PAUSE,
+            PROMOTE, REPLACE_SCHEMAS, RESUME,
         },
     },
 };
@@ -24,6 +24,9 @@ use crate::{
 };
 
 const NAME: &str = "standby";
+
+/// The key of the topics to leave out.
+pub(crate) const EXCLUDE: &str = "mirror.topics.exclude";
 
 const THROTTLE: &str = "mirror.throttle.bytes.per.second";
 
@@ -147,6 +150,26 @@ impl Mirror {
     /// Makes all topics writable.
     pub(crate) async fn fail_over(&self) -> Result<()> {
         self.repeat(request(FAIL_OVER, None), MirrorRecord::is_stopped).await
+    }
+
+    /// Resets the exclusions, so that the mirror selects `_schemas`.
+    pub(crate) async fn select_schemas(&self) -> Result<()> {
+        let configs = vec![entry(EXCLUDE, None)];
+        let is_selected = |record: &MirrorRecord| record.config().selects_topic(SCHEMAS_TOPIC);
+        self.repeat(ManageMirrorRequest { configs, ..request(ALTER, None) }, is_selected).await
+    }
+
+    /// Deletes the target's own `_schemas`, in whose place the mirror copies the source's.
+    pub(crate) async fn replace_schemas(&self) -> Result<()> {
+        let id_of = || self.target.cast.image().topics().get(SCHEMAS_TOPIC).map(|topic| topic.id);
+        let own = id_of();
+        self.repeat(request(REPLACE_SCHEMAS, None), |_| id_of() != own).await
+    }
+
+    /// Deletes the mirror of a healed cluster, once all its topics are writable.
+    pub(crate) async fn delete(&self) -> Result<()> {
+        self.send(&request(DELETE, None)).await?;
+        self.target.wait_for_metadata_propagation().await
     }
 
     /// Deletes a mirror topic, which the mirror then creates again.

@@ -75,6 +75,18 @@ features! {
     Recovery = 8,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
+    /// All brokers of a tiered cluster lose their disks, and the metadata survives.
+    LostDisks = 4,
+    /// The disks of a tiered cluster are put back from snapshots.
+    Rollback = 4,
+    /// A newly formatted cluster with the same id runs on the bucket of a lost one.
+    StrayLife = 4,
+    /// An empty bucket replaces the cluster's.
+    LostStore = 4,
+    /// The metadata is recovered from a backup that lacks a tiered topic.
+    OldBackup = 4,
+    /// A failover and its way back, twice, with producers that survive them.
+    WayBack = 4,
 }
 
 const OPERATION_PERCENT: u32 = 15;

@@ -130,6 +130,14 @@ presets! {
         mirror_promotion_swarm: [15] ["MirrorPromotion", MIRRORED, FAULTS]
         mirror_failover_swarm: [15] ["MirrorFailover", MIRRORED, FAULTS]
     }
+    DISASTER_SWARMS {
+        lost_disks_swarm: [0] ["LostDisks", FAULTS]
+        rollback_swarm: [0] ["Rollback", FAULTS]
+        stray_life_swarm: [0] ["StrayLife", FAULTS]
+        lost_store_swarm: [0] ["LostStore", FAULTS]
+        old_backup_swarm: [0] ["OldBackup", FAULTS]
+        way_back_swarm: [0] ["WayBack", FAULTS]
+    }
     SINGLE_SWARMS {
         single_node_swarm_synced: [30] [SINGLE, POWER, "Journal"]
         single_node_swarm_unsynced_kills: [30] [SINGLE]
