@@ -38,6 +38,13 @@ impl Registry {
         })
     }
 
+    /// Whether this state has given out an id that `other` has not reached, or uses for another schema. If so, `other`
+    /// does not descend from it.
+    pub fn is_ahead_of(&self, other: &Self) -> bool {
+        self.contexts().any(|context| self.max_id(context) > other.max_id(context))
+            || self.conflict_with(other).is_some()
+    }
+
     /// Records that add this state to `other`, whose own settings stay. From the first until the last, it is read-only.
     pub fn records_missing_from(&self, other: &Self) -> Vec<RawRecord> {
         let (mode, mut records) = (Key::Mode(GLOBAL.to_owned()), Vec::new());

@@ -6,6 +6,7 @@
 
 mod follower;
 mod leader;
+mod loading;
 mod validation;
 
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
@@ -18,7 +19,7 @@ use base::{
 };
 use metadata::{ClusterImage, MetadataVersion, SCHEMAS_TOPIC};
 use protocol::{
-    BrokerId, ErrorCode, PartitionIndex,
+    BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId,
     api::call_registry::{CallRegistryRequest, CallRegistryResponse},
     bug,
 };
@@ -26,10 +27,11 @@ use registry::limits::BODY_BYTES_MAX;
 use registry::{Code, Decision, Error, Request, Right};
 use replica_manager::{Partitions, partition::Partition};
 use tokio::{
-    sync::{Mutex, Semaphore},
+    sync::{Mutex, Semaphore, watch},
     time::{Instant, sleep, timeout},
 };
 
+pub(crate) use self::loading::{Loading, STORE_WAIT_MAX};
 use self::{
     follower::{Follower, Replayed},
     leader::SchemasShard,
@@ -66,6 +68,8 @@ pub(crate) struct SchemaRegistry {
     decisions: Arc<Semaphore>,
     /// Held by the leader from a decision until its commit.
     changing: Mutex<()>,
+    /// The last leadership whose changes need not wait for the object store. `None` without tiered storage.
+    store_checked: Option<watch::Sender<Option<(TopicId, LeaderEpoch)>>>,
 }
 
 impl SchemaRegistry {
@@ -96,6 +100,7 @@ impl SchemaRegistry {
             follower: Follower::default(),
             decisions: Arc::new(Semaphore::new(DECISIONS_MAX)),
             changing: Mutex::default(),
+            store_checked: config.remote_storage.is_some().then(|| watch::Sender::new(None)),
         }
     }
 

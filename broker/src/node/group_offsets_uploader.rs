@@ -9,17 +9,23 @@ use std::{
     sync::Arc,
 };
 
-use base::{remote_storage::RemoteStorage, runtime::Supervisor};
+use base::{
+    remote_storage::RemoteStorage,
+    runtime::{Supervisor, blocking},
+};
 use metadata::ClusterImage;
 use protocol::{
-    Stored as _, TopicId,
+    LeaderEpoch, Offset, Stored as _, TopicId,
     group_record::{OffsetCommitKey, OffsetCommitValue},
+    sometimes,
 };
-use tiering::{CommittedOffset, OffsetsUpload, UploadDirectory, UploadKind, seal};
+use tiering::{
+    CommittedOffset, Descent, LostOffsets, OffsetsUpload, UploadDirectory, UploadKind, seal,
+};
 use tokio::{task::JoinHandle, time::sleep};
 use tracing::warn;
 
-use super::uploads::Uploaded;
+use super::uploads::{Destination, Failure, Uploaded};
 use crate::{api::Broker, coordinators::group::ShardTerm};
 
 /// The largest upload of one shard. It holds about a million offsets.
@@ -28,6 +34,9 @@ const UPLOAD_BYTES_MAX: usize = 64 << 20;
 /// The memory of an offset without its metadata.
 const OFFSET_BYTES: usize = size_of::<CommittedOffset>();
 
+/// The most groups that a warning about lost offsets names.
+const LOGGED_GROUPS_MAX: usize = 20;
+
 /// Starts the task, if the broker has tiered storage.
 pub(super) fn start(broker: &Arc<Broker>, supervisor: &Supervisor) -> Option<JoinHandle<()>> {
     let (remote, broker) = (broker.replicas.remote.clone()?, Arc::clone(broker));
@@ -35,8 +44,15 @@ pub(super) fn start(broker: &Arc<Broker>, supervisor: &Supervisor) -> Option<Joi
     Some(supervisor.spawn("group offsets upload", task))
 }
 
+/// The state of one shard, during one leadership.
+#[derive(Debug, Default)]
+struct ShardState {
+    uploaded: Uploaded,
+    lost: LostOffsets,
+}
+
 async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
-    let mut states: BTreeMap<ShardTerm, Uploaded> = BTreeMap::new();
+    let mut states: BTreeMap<ShardTerm, ShardState> = BTreeMap::new();
     loop {
         sleep(remote.config.offsets_interval).await;
         let mut previous = std::mem::take(&mut states);
@@ -52,27 +68,69 @@ async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
                 warn!(%partition, limit = UPLOAD_BYTES_MAX, "group offsets are too large to upload");
                 continue;
             };
+
+            // It is read after the offsets, so that a log which reaches it has all of them.
+            let Some(position) = shard.view_position(term).await else { continue };
             let directory = UploadDirectory {
                 cluster_id: broker.cluster.cluster_id.clone(),
                 kind: UploadKind::Offsets,
                 topic_id: term.topic_id,
                 shard: partition,
             };
-            let upload = OffsetsUpload { uploaded_at: broker.env.clock.now(), ..upload };
-            // A shard without offsets has no object, so a deleted topic leaves none behind.
-            let object = async { (!upload.groups.is_empty()).then(|| seal(&upload)) };
-            if let Err(error) = Box::pin(state.update(
-                &broker,
-                &remote,
-                (directory, term.leader_epoch),
-                digest,
-                object,
-            ))
-            .await
-            {
+            let to = Destination {
+                broker: &broker,
+                remote: &remote,
+                directory,
+                leader_epoch: term.leader_epoch,
+            };
+            if let Err(error) = Box::pin(state.upload(&to, upload, digest, position)).await {
                 warn!(%partition, %error, "upload of group offsets failed; retrying at the next interval");
             }
         }
+    }
+}
+
+impl ShardState {
+    /// Uploads the shard's own offsets, together with those that only earlier uploads have.
+    async fn upload(
+        &mut self,
+        to: &Destination<'_>,
+        mut upload: OffsetsUpload,
+        mut digest: u64,
+        (last_epoch, end_offset): (LeaderEpoch, Offset),
+    ) -> Result<(), Failure> {
+        let predecessors = self.uploaded.review::<OffsetsUpload>(to).await?;
+        let has_read = !predecessors.is_empty();
+        for predecessor in predecessors {
+            self.lost.add(predecessor.upload, predecessor.ancestry);
+            self.uploaded.release(predecessor.id);
+        }
+
+        if self.lost.groups().len() > 0 {
+            let image = to.broker.cluster.metadata.owned_image();
+            let mut lost = std::mem::take(&mut self.lost);
+            let merging = blocking::spawn(move || {
+                lost.merge_into(&mut upload, |id| image.remote_logs().active(id).is_some());
+                (digest_of(&upload), upload, lost)
+            });
+            (digest, upload, self.lost) = merging.await.expect("merging offsets does not panic");
+        }
+        if has_read && self.lost.groups().len() > 0 {
+            sometimes!("an upload keeps offsets that the coordinator has lost");
+            warn!(
+                partition = %to.directory.shard,
+                groups = self.lost.groups().len(),
+                first_groups = ?self.lost.groups().take(LOGGED_GROUPS_MAX).collect::<Vec<_>>(),
+                "the object store has committed offsets that the cluster has lost, and keeps them; \
+                 `ottla restore --dry-run` shows them, and `ottla group reset-offsets` sets them"
+            );
+        }
+
+        upload.uploaded_at = to.broker.env.clock.now();
+        upload.descent = Descent { last_epoch, end_offset, ..self.uploaded.descent() };
+        // A shard without offsets has no object, so a deleted topic leaves none behind.
+        let object = async { (!upload.groups.is_empty()).then(|| seal(&upload)) };
+        self.uploaded.update(to, digest, object).await
     }
 }
 
@@ -97,9 +155,16 @@ fn collect(
         if bytes > UPLOAD_BYTES_MAX {
             return None;
         }
-        upload.push(group, CommittedOffset { topic_id, partition, offset, leader_epoch, metadata });
+        let committed =
+            CommittedOffset { topic_id, partition, offset, leader_epoch, metadata, is_lost: false };
+        upload.push(group, committed);
     }
+    let digest = digest_of(&upload);
+    Some((upload, digest))
+}
+
+fn digest_of(upload: &OffsetsUpload) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(&upload.to_bytes());
-    Some((upload, hasher.finish()))
+    hasher.finish()
 }

@@ -1,23 +1,35 @@
 //! The leader of `_schemas` uploads a snapshot of the registry after each change, for `ottla restore`. No request waits
-//! for it.
+//! for it. A new leader first reads the store's snapshot, and loads it if the topic has lost its records.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use base::{remote_storage::RemoteStorage, runtime::blocking};
 use metadata::{ClusterImage, SCHEMAS_TOPIC};
-use protocol::{LeaderEpoch, PartitionIndex, TopicId};
-use tiering::{SchemasRecord, SchemasUpload, UploadDirectory, UploadKind, seal};
+use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sometimes};
+use registry::Registry;
+use tiering::{Ancestry, Descent, SchemasRecord, SchemasUpload, UploadDirectory, UploadKind, seal};
 use tokio::time::{Instant, sleep, timeout};
-use tracing::warn;
+use tracing::{error, warn};
 
-use super::uploads::Uploaded;
-use crate::api::Broker;
+use super::uploads::{self, Destination, Predecessor, Uploaded};
+use crate::{
+    api::Broker,
+    coordinators::schemas::{Loading, STORE_WAIT_MAX},
+};
 
 /// The least pause between uploads. A series of changes shares the next one.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The pause is also this multiple of the last upload's duration, up to the interval of the group offsets.
 const PAUSE_PER_DURATION: u32 = 4;
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Upload(#[from] uploads::Failure),
+    #[error("failed to load the store's snapshot into {SCHEMAS_TOPIC}: {0}")]
+    Load(ErrorCode),
+}
 
 pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
     let term = |image: &ClusterImage| {
@@ -35,49 +47,128 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
     }
 }
 
-async fn upload_changes(
-    broker: &Broker,
-    remote: &RemoteStorage,
-    (topic_id, leader_epoch): (TopicId, LeaderEpoch),
-) {
+async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId, LeaderEpoch)) {
+    let (topic_id, leader_epoch) = term;
+    let directory = UploadDirectory {
+        cluster_id: broker.cluster.cluster_id.clone(),
+        kind: UploadKind::Schemas,
+        topic_id,
+        shard: PartitionIndex(0),
+    };
+    let to = Destination { broker, remote, directory, leader_epoch };
+    let (mut uploaded, interval) = (Uploaded::default(), remote.config.offsets_interval);
+
     // An older state must not replace the last leader's upload.
     while !broker.schemas.catch_up(Instant::now()).await {}
-    let (mut uploaded, interval) = (Uploaded::default(), remote.config.offsets_interval);
+
     loop {
-        let state = broker
-            .schemas
-            .replayed_when(|it| it.position.topic_id == topic_id && it.position.offset.0 > 0)
-            .await;
-        let (offset, uploaded_at, started_at) =
-            (state.position.offset, broker.env.clock.now(), Instant::now());
-        let encode = move || {
-            seal(&SchemasUpload {
-                uploaded_at,
-                records: state
-                    .registry
-                    .snapshot()
-                    .into_iter()
-                    .map(|(key, value)| SchemasRecord { key, value })
-                    .collect(),
-            })
+        let started_at = Instant::now();
+        let reviewed = {
+            // The review goes on when changes no longer wait for it.
+            let mut reviewing = pin!(review(&mut uploaded, &to));
+            let in_time = timeout(STORE_WAIT_MAX, &mut reviewing).await;
+            broker.schemas.end_store_wait(term);
+            match in_time {
+                Ok(reviewed) => reviewed,
+                Err(_) => reviewing.await,
+            }
         };
-        let object =
-            async { Some(blocking::spawn(encode).await.expect("encoding does not panic")) };
-        let directory = UploadDirectory {
-            cluster_id: broker.cluster.cluster_id.clone(),
-            kind: UploadKind::Schemas,
-            topic_id,
-            shard: PartitionIndex(0),
+        let result = match reviewed {
+            Ok(()) => Box::pin(upload(&mut uploaded, &to)).await,
+            Err(error) => Err(error),
         };
-        if let Err(error) = uploaded
-            .update(broker, remote, (directory, leader_epoch), offset.0.unsigned_abs(), object)
-            .await
-        {
-            warn!(%error, "upload of the schemas failed; retrying");
-        }
+
         sleep((started_at.elapsed() * PAUSE_PER_DURATION).min(interval).max(PAUSE_MIN)).await;
-        let _unchanged =
-            timeout(interval, broker.schemas.replayed_when(|it| it.position.offset != offset))
-                .await;
+        match result {
+            Ok(offset) => {
+                let changed = broker.schemas.replayed_when(|it| it.position.offset != offset);
+                let _unchanged = timeout(interval, changed).await;
+            }
+            Err(error) => {
+                warn!(%error, "upload of the schemas failed; retrying");
+                // Lost schemas are missed at once, but an outage of the store may last.
+                if matches!(error, Failure::Upload(uploads::Failure::Store(_))) {
+                    let offset = broker.schemas.replayed().map(|state| state.position.offset);
+                    let changed =
+                        broker.schemas.replayed_when(|it| Some(it.position.offset) != offset);
+                    let _unchanged = timeout(interval, changed).await;
+                }
+            }
+        }
     }
+}
+
+/// Decides about the snapshots of other leaders.
+async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<(), Failure> {
+    let schemas = &to.broker.schemas;
+    let predecessors = Box::pin(uploaded.review::<SchemasUpload>(to)).await?;
+    for Predecessor { id, upload, ancestry } in predecessors {
+        if ancestry == Ancestry::Included {
+            uploaded.release(id);
+            continue;
+        }
+
+        let state = schemas.replayed_when(|it| it.position.topic_id == to.directory.topic_id).await;
+        let comparing = blocking::spawn(move || {
+            let records: Vec<_> =
+                upload.records.into_iter().map(|record| (record.key, record.value)).collect();
+            let snapshot = Registry::from_records((0..).zip(&records));
+            let is_lost = ancestry == Ancestry::Lost || snapshot.is_ahead_of(&state.registry);
+            is_lost.then_some(snapshot)
+        });
+        let Some(snapshot) = comparing.await.expect("comparing registries does not panic") else {
+            uploaded.release(id);
+            continue;
+        };
+
+        let key = to.directory.key(id);
+        match Box::pin(schemas.load(snapshot)).await.map_err(Failure::Load)? {
+            Loading::Complete { versions } => {
+                sometimes!("the registry loads lost schemas from the bucket", versions > 0);
+                if versions > 0 {
+                    warn!(
+                        key,
+                        versions,
+                        "loaded schemas from the object store: {SCHEMAS_TOPIC} had lost them"
+                    );
+                }
+                uploaded.release(id);
+            }
+            Loading::Refused(reason) => {
+                error!(
+                    key,
+                    reason,
+                    "the object store has schemas that {SCHEMAS_TOPIC} lacks, and they cannot be loaded; keeping the \
+                     object, since older records may need its schemas"
+                );
+                uploaded.keep(id);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Uploads the current state if it has changed. Returns its offset.
+async fn upload(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<Offset, Failure> {
+    let (broker, topic_id) = (to.broker, to.directory.topic_id);
+    let state = broker.schemas.replayed_when(|it| it.position.topic_id == topic_id).await;
+    let (offset, uploaded_at) = (state.position.offset, broker.env.clock.now());
+    if offset == Offset(0) {
+        return Ok(offset);
+    }
+
+    // A mirror's records have the epochs of its source, which say nothing about this leader's.
+    let mut descent = uploaded.descent();
+    if !broker.image().mirrors().is_read_only(topic_id) {
+        descent = Descent { last_epoch: state.position.last_epoch, end_offset: offset, ..descent };
+    }
+
+    let encode = move || {
+        let records = state.registry.snapshot().into_iter();
+        let records = records.map(|(key, value)| SchemasRecord { key, value }).collect();
+        seal(&SchemasUpload { uploaded_at, records, descent })
+    };
+    let object = async { Some(blocking::spawn(encode).await.expect("encoding does not panic")) };
+    uploaded.update(to, offset.0.unsigned_abs(), object).await?;
+    Ok(offset)
 }

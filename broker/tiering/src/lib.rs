@@ -2,10 +2,12 @@
 
 mod batches;
 mod deletion;
+mod descent;
 mod download;
 mod identity;
 mod key;
 mod lineage;
+mod lost_offsets;
 mod manifest;
 pub mod restore;
 mod retention;
@@ -21,12 +23,14 @@ mod uploads;
 
 pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
 pub use deletion::DeletionMarker;
+pub use descent::{Ancestry, Descent, Upload};
 pub use download::{ReadRate, batches_in_prefix};
 pub use identity::{Heartbeat, StoreIdentity};
 pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};
 pub use lineage::{
     FollowerLog, FollowerStart, Lineage, LocalLog, SnapshotLocation, TieredStart, follower_start,
 };
+pub use lost_offsets::LostOffsets;
 pub use manifest::{
     ConfigEntry, Entry, EpochStart, Location, Manifest, Origin, Page, TopicDescription,
 };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use protocol::{GroupId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
-use crate::ObjectId;
+use crate::{Descent, ObjectId, Upload};
 
 /// The content of an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +30,13 @@ protocol::stored! {
     SchemasUpload {
         uploaded_at: Timestamp { 0.. },
         records: Vec<SchemasRecord> { 0.. },
+        descent: Descent { 0.., tag 0 },
+    }
+}
+
+impl Upload for SchemasUpload {
+    fn descent(&self) -> &Descent {
+        &self.descent
     }
 }
 
@@ -47,6 +54,13 @@ protocol::stored! {
     OffsetsUpload {
         uploaded_at: Timestamp { 0.. },
         groups: Vec<GroupOffsets> { 0.. },
+        descent: Descent { 0.., tag 0 },
+    }
+}
+
+impl Upload for OffsetsUpload {
+    fn descent(&self) -> &Descent {
+        &self.descent
     }
 }
 
@@ -67,6 +81,8 @@ protocol::wire_struct! {
         /// -1 if it is unknown.
         leader_epoch: LeaderEpoch { 0.. },
         metadata: String { 0.. },
+        /// Whether it comes from an earlier upload, because `__consumer_offsets` has lost it.
+        is_lost: bool { 0.., tag 0 },
     }
 }
 
@@ -121,10 +137,10 @@ impl UploadDirectory {
         (directory.key(id) == key).then_some((directory, id))
     }
 
-    /// Whether the key is an upload of this directory that precedes `id`. A later coordinator's never does.
+    /// The id in the key of one of this directory's uploads.
     #[must_use]
-    pub fn is_older(&self, key: &str, id: ObjectId) -> bool {
-        Self::parse(key).is_some_and(|(directory, other)| directory == *self && other < id)
+    pub fn id_of(&self, key: &str) -> Option<ObjectId> {
+        Self::parse(key).filter(|(directory, _)| directory == self).map(|(_, id)| id)
     }
 }
 
@@ -149,17 +165,10 @@ mod tests {
     }
 
     #[test]
-    fn only_earlier_uploads_of_the_same_shard_are_older() {
+    fn only_uploads_of_the_same_shard_have_an_id() {
         let own = directory(1);
-        for (key, is_older) in [
-            (own.key(id(2, 99)), true),
-            (own.key(id(3, 3)), true),
-            (own.key(id(3, 4)), false),
-            (own.key(id(4, 0)), false),
-            (directory(10).key(id(2, 0)), false),
-            (format!("{}notes.txt", own.prefix()), false),
-        ] {
-            assert_eq!(own.is_older(&key, id(3, 4)), is_older, "{key}");
-        }
+        assert_eq!(own.id_of(&own.key(id(3, 4))), Some(id(3, 4)));
+        assert_eq!(own.id_of(&directory(10).key(id(2, 0))), None);
+        assert_eq!(own.id_of(&format!("{}notes.txt", own.prefix())), None);
     }
 }

@@ -7,7 +7,7 @@ use protocol::{
 };
 
 use super::{GroupShard, OffsetsView};
-use crate::coordinators::runtime::Shard;
+use crate::coordinators::runtime::{Shard, View};
 
 /// One leadership of a partition of `__consumer_offsets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +49,15 @@ impl Shard<GroupShard> {
         let result = reading.await.expect("reading offsets does not panic");
         // The view of a shard that has resigned may have been reset during the scan.
         self.loaded_view(term).and(result)
+    }
+
+    /// The leader epoch of the last record in the view, and the offset after it. `None` unless this broker is the
+    /// coordinator.
+    pub(crate) async fn view_position(&self, term: ShardTerm) -> Option<(LeaderEpoch, Offset)> {
+        let view = self.loaded_view(term)?;
+        let read = view.0.on_pool(View::stamp).await;
+        let stamp = read.inspect_err(|error| view.report_failure(error)).ok()?;
+        self.loaded_view(term).map(|_| (stamp.leader_epoch, stamp.offset))
     }
 
     fn loaded_view(&self, term: ShardTerm) -> Option<OffsetsView> {

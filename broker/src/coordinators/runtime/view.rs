@@ -107,7 +107,7 @@ impl View {
     }
 
     /// The view's position. A view without a stamp of a known version is reset.
-    pub(super) fn stamp(&self) -> Result<Stamp, Error> {
+    pub(in crate::coordinators) fn stamp(&self) -> Result<Stamp, Error> {
         let stored = self.store.get(&self.key(STAMP, &[]))?;
         let Some(StoredStamp { leader_epoch, offset, covers_auxiliary }) =
             stored.and_then(|bytes| StoredStamp::from_bytes(bytes.into()).ok())

@@ -39,6 +39,8 @@ impl SchemaRegistry {
         caller: &Caller,
         request: &Request,
     ) -> Result<CallRegistryResponse, Error> {
+        self.wait_for_store().await;
+
         // One change at a time, from its decision to its commit, so that each sees the one before.
         let _changing =
             Some(self.changing.lock().await).filter(|_| !bug!(RegistryIgnoresUncommitted));
@@ -61,30 +63,8 @@ impl SchemaRegistry {
             return Err(Code::NotPermitted.error(defect));
         }
 
-        // The records are appended only if the log still ends at the state that they were decided on.
-        let position = &state.position;
         let mut is_appended = false;
-        let appending = shard.submit(|_, id, _| {
-            // A change that has timed out may still be uncommitted, and so is not in the state.
-            let leadership = log_after(shard.partition(), position, &FetchWaiter::new(1))
-                .ok()
-                .and_then(|log| log.leadership);
-            is_appended = leadership
-                .is_some_and(|leadership| leadership.end_offset == position.offset)
-                || bug!(RegistryIgnoresUncommitted);
-            Ok(if is_appended {
-                Effects { responses: Vec::new(), write: Some((id, records)) }
-            } else {
-                respond(id, Err(ErrorCode::NotCoordinator))
-            })
-        });
-
-        // The sync is explicit, because a topic that another registry created has no flush.messages.
-        let committed = async {
-            appending.await??;
-            shard.sync().await
-        };
-        match committed.await {
+        match append(&shard, &state.position, records, &mut is_appended).await {
             Ok(()) => Ok(success(decision)),
             Err(ErrorCode::MessageTooLarge) => Err(Code::TooLarge
                 .error(format!("the record exceeds max.message.bytes of {SCHEMAS_TOPIC}"))),
@@ -136,6 +116,34 @@ impl SchemaRegistry {
             batches,
         })
     }
+}
+
+/// Commits records, if the log still ends at the `position` that they were decided on. After an error, `is_appended`
+/// says whether they may still commit.
+pub(super) async fn append(
+    shard: &Shard<SchemasShard>,
+    position: &ReadSchemasRequest,
+    records: Vec<RawRecord>,
+    is_appended: &mut bool,
+) -> Result<(), ErrorCode> {
+    let appending = shard.submit(|_, id, _| {
+        // A change that has timed out may still be uncommitted, and so is not in the state.
+        let leadership = log_after(shard.partition(), position, &FetchWaiter::new(1))
+            .ok()
+            .and_then(|log| log.leadership);
+        *is_appended = leadership
+            .is_some_and(|leadership| leadership.end_offset == position.offset)
+            || bug!(RegistryIgnoresUncommitted);
+        Ok(if *is_appended {
+            Effects { responses: Vec::new(), write: Some((id, records)) }
+        } else {
+            respond(id, Err(ErrorCode::NotCoordinator))
+        })
+    });
+    appending.await??;
+
+    // The sync is explicit, because a topic that another registry created has no flush.messages.
+    shard.sync().await
 }
 
 /// The leader's log, if a reader at `position` can continue in it.

@@ -43,7 +43,8 @@ fn only_topic(inventory: &Inventory, owns_objects: bool) -> TopicPlan {
 
 /// An upload with a group, topic, partition, offset and leader epoch in each row.
 fn upload(uploaded_at: i64, rows: &[(&str, u8, i32, i64, i32)]) -> OffsetsUpload {
-    let mut upload = OffsetsUpload { uploaded_at: Timestamp(uploaded_at), groups: Vec::new() };
+    let mut upload =
+        OffsetsUpload { uploaded_at: Timestamp(uploaded_at), ..OffsetsUpload::default() };
     for &(group, topic, partition, offset, epoch) in rows {
         let offset = CommittedOffset {
             topic_id: Uuid([topic; 16]),
@@ -51,6 +52,7 @@ fn upload(uploaded_at: i64, rows: &[(&str, u8, i32, i64, i32)]) -> OffsetsUpload
             offset: Offset(offset),
             leader_epoch: LeaderEpoch(epoch),
             metadata: "note".to_owned(),
+            is_lost: false,
         };
         upload.push(group.into(), offset);
     }
