@@ -367,7 +367,8 @@ impl Controller {
         &self,
         request: AllocateProducerIdsRequest,
     ) -> Result<AllocateProducerIdsResponse, ErrorCode> {
-        self.decide(move |image, _| image.allocate_producer_ids(&request)).await
+        self.decide(move |image, context| image.allocate_producer_ids(&request, (context.new_id)()))
+            .await
     }
 
     /// Handles AlterPartition. `version` is the request's version.

@@ -127,10 +127,12 @@ impl Session {
 
     /// The transcript, with placeholders for the texts that vary between runs.
     pub(crate) fn transcript(&self) -> String {
-        let text =
-            self.replaced.iter().fold(self.transcript.clone(), |text, (actual, placeholder)| {
-                text.replace(actual.as_str(), placeholder)
-            });
+        // The digits of a producer id may contain the port.
+        let text = without_producer_ids(&self.transcript);
+        let text = self
+            .replaced
+            .iter()
+            .fold(text, |text, (actual, placeholder)| text.replace(actual.as_str(), placeholder));
         without_times(&without_ids(&text))
     }
 }
@@ -180,6 +182,20 @@ fn without_ids(text: &str) -> String {
         rest = after;
     }
     replaced + rest
+}
+
+/// The placeholder for a producer id of a new cluster, which has 15 digits.
+const PRODUCER_ID: &str = "100000000000000";
+
+fn without_producer_ids(text: &str) -> String {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric();
+    let replace = |word: &str| {
+        let bare = word.trim_end_matches(is_separator);
+        let is_id =
+            bare.len() == PRODUCER_ID.len() && bare.bytes().all(|byte| byte.is_ascii_digit());
+        if is_id { word.replace(bare, PRODUCER_ID) } else { word.to_owned() }
+    };
+    text.split_inclusive(is_separator).map(replace).collect()
 }
 
 /// The placeholders for a time in RFC 3339 and in milliseconds.

@@ -308,7 +308,10 @@ impl History {
                     broker_id: BrokerId(broker),
                     broker_epoch: cluster.epoch(broker),
                 };
-                let block = cluster.decide(|image, _| image.allocate_producer_ids(&request));
+                // No gap, so that an overlap would show.
+                let random = protocol::Uuid::ZERO;
+                let block =
+                    cluster.decide(|image, _| image.allocate_producer_ids(&request, random));
                 if block.error_code.is_none() {
                     let ids = (0..i64::from(block.producer_id_len))
                         .map(|id| block.producer_id_start.0 + id);

@@ -21,10 +21,12 @@ impl ProducerIds {
         Self { cluster, block: Mutex::default() }
     }
 
-    /// The next id. Requests a new block from the controller if the current one is used up.
+    /// The next id. Requests a new block from the controller if the current one is used up, or if
+    /// another cluster may have the same ids.
     pub async fn next(&self) -> Result<ProducerId, ErrorCode> {
         let mut block = self.block.lock().await;
-        if block.is_empty() {
+        let is_shared = self.cluster.metadata.image().has_left_producer_id(ProducerId(block.start));
+        if block.is_empty() || is_shared {
             *block = self.allocate().await?;
         }
         block.next().map(ProducerId).ok_or(ErrorCode::CoordinatorLoadInProgress)

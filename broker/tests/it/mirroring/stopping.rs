@@ -109,7 +109,7 @@ async fn promoted_topic_is_an_ordinary_topic_while_the_others_are_still_copied()
 }
 
 #[tokio::test]
-async fn failover_aborts_the_open_transaction_whose_producer_id_is_then_reused() {
+async fn failover_aborts_the_open_transaction_and_gives_out_other_producer_ids() {
     let (source, destination) = start().await;
     let _open = begin(&source, "app", "orders", "open").await;
     append(&source, "orders", batch(&["behind"])).await;
@@ -130,7 +130,7 @@ async fn failover_aborts_the_open_transaction_whose_producer_id_is_then_reused()
 
     // The abort marker has offset 4.
     begin(&destination, "other", "orders", "local").await.commit().await.unwrap();
-    assert_eq!(producer_id_at(&destination, 5).await, producer_id_at(&destination, 2).await);
+    assert_ne!(producer_id_at(&destination, 5).await, producer_id_at(&destination, 2).await);
     assert_eq!(consume(&destination, "orders", "local").await, ["a", "b", "behind", "local"]);
 
     mirror.act(DELETE).await;

@@ -40,7 +40,10 @@ impl ClusterImage {
         mirror.is_paused &= !mirror.is_stopped();
         let states = topics.iter().filter_map(|topic| self.mirrors().topic(topic.id));
         let stopped = states.map(|it| MirrorTopicRecord { is_stopped: true, ..(**it).clone() });
-        stopped.map(MetadataRecord::from).chain([next_epoch(mirror).into()]).collect()
+
+        let range = self.own_producer_id_range(mirror.id).map(MetadataRecord::from);
+        let records = range.into_iter().chain(stopped.map(MetadataRecord::from));
+        records.chain([next_epoch(mirror).into()]).collect()
     }
 
     /// Refuses an administrator's change to a topic config that the topic's mirror would undo.

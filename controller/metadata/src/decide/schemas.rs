@@ -1,6 +1,8 @@
 //! Whether the cluster has a schema registry, and the changes that would cost it schemas.
 
-use protocol::{BrokerId, ErrorCode, TopicName};
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::{BrokerId, ErrorCode, TopicName, Uuid};
 
 use super::Refusal;
 use crate::{
@@ -52,6 +54,29 @@ impl ClusterImage {
         } else {
             None
         }
+    }
+
+    /// An id for each event that has given this cluster records whose schemas its registry may lack: the promotion or
+    /// failover of a mirror, the restore of a cluster, and the last disaster recovery.
+    #[must_use]
+    pub fn takeovers(&self) -> BTreeSet<Uuid> {
+        let stopped = self.mirrors().topics().filter(|topic| topic.is_stopped);
+        let mut takeovers: BTreeSet<_> = stopped.map(|topic| topic.mirror_id).collect();
+
+        // One of its topics stands for a restore.
+        let mut restores = BTreeMap::new();
+        for log in self.remote_logs().all_active() {
+            if let Some((cluster, _)) =
+                log.source.as_deref().and_then(|prefix| prefix.split_once('/'))
+            {
+                restores.entry(cluster).or_insert(log.topic_id);
+            }
+        }
+        takeovers.extend(restores.into_values());
+
+        let generation = self.generation();
+        takeovers.extend(generation.is_recovered().then_some(generation.id));
+        takeovers
     }
 
     /// Refuses to delete the registry's topic, or to add partitions to it.

@@ -15,8 +15,9 @@ use crate::{
 pub const EPOCH_MARGIN: i32 = 1_000_000;
 /// How far broker epochs advance in each generation.
 pub const BROKER_EPOCH_MARGIN: i64 = 1_000_000;
-/// How far the next producer id advances in each generation: a million blocks.
-pub const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
+/// How far the next producer id advances in each generation: the move to a range of the cluster's
+/// own, and a million blocks with their gaps.
+pub const PRODUCER_ID_MARGIN: i64 = 1_000_000_000_000_000;
 
 /// The parameters of a recovery.
 #[derive(Clone, Debug, Default)]
@@ -63,7 +64,9 @@ impl ClusterImage {
         let steps = number.checked_sub(current).filter(|steps| *steps > 0);
         let steps = steps.ok_or(AdvanceError::NotNewer { current, new: number })?;
         let advance = |value: i64, margin: i64, name| {
-            value.checked_add(margin * i64::from(steps)).ok_or(AdvanceError::Overflow(name))
+            let distance = margin.checked_mul(i64::from(steps));
+            let advanced = distance.and_then(|distance| value.checked_add(distance));
+            advanced.ok_or(AdvanceError::Overflow(name))
         };
         let mut image = Self::default();
         for mut record in self.to_records() {

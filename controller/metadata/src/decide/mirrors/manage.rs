@@ -76,7 +76,9 @@ impl ClusterImage {
         check_request(request)?;
         let name = &request.name;
         if request.action == CREATE {
-            return Ok((vec![self.new_mirror(request, context)?.into()], Vec::new()));
+            let mirror = self.new_mirror(request, context)?;
+            let range = self.own_producer_id_range(mirror.id).map(MetadataRecord::from);
+            return Ok((range.into_iter().chain([mirror.into()]).collect(), Vec::new()));
         }
         let mirror = self.mirrors().get(name).ok_or_else(|| {
             Refusal::new(ErrorCode::ResourceNotFound, format!("Mirror '{name}' does not exist."))

@@ -8,6 +8,7 @@ use super::prefixes::PrefixUses;
 use crate::{
     ClusterImage, LeaderRecoveryState, MetadataRecord, Refusal,
     config::REMOTE_STORAGE_ENABLE,
+    decide::producer_ids::new_range,
     generation::advance::advanced_epoch,
     record::{PartitionRecord, ProducerIdsRecord, RemoteLogRecord},
 };
@@ -35,8 +36,8 @@ impl<'a> Restorer<'a> {
         Self { image, cluster_id, uses: None, next_producer_id: image.next_producer_id() }
     }
 
-    /// Makes a new topic continue `restore`. Returns the record that raises the next producer id, if
-    /// it is below the floor.
+    /// Makes a new topic continue `restore`. Returns the record that starts a new range of producer
+    /// ids, unless the cluster has its own above the floor.
     pub(in crate::decide) fn restore(
         &mut self,
         restore: &RestoreSource,
@@ -65,8 +66,10 @@ impl<'a> Restorer<'a> {
             partition.leader_recovery_state = LeaderRecoveryState::Recovering;
             partition.leader_epoch = restore.leader_epoch;
         }
-        let next_producer_id = restore.next_producer_id;
-        Ok((next_producer_id > self.next_producer_id).then(|| {
+
+        // The source may have given out any number of ids that its bucket does not show.
+        let range = new_range(self.next_producer_id, restore.next_producer_id, log.topic_id);
+        Ok(range.map(|next_producer_id| {
             self.next_producer_id = next_producer_id;
             ProducerIdsRecord { next_producer_id, ..ProducerIdsRecord::default() }.into()
         }))

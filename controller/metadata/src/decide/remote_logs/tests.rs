@@ -317,20 +317,24 @@ fn restored_partitions_start_recovering_above_the_source() {
 }
 
 #[test]
-fn restore_only_raises_the_next_producer_id() {
+fn restore_leaves_the_counted_producer_ids_and_passes_the_floor() {
     let mut cluster = cluster();
-    let topic = |(name, floor)| {
+    let mut restore = |name, floor, validate_only| {
         let mut topic = restored(name, OLD, &[]);
         topic.restore.next_producer_id = ProducerId(floor);
-        topic
-    };
-    for (validate_only, expected) in [(true, 0), (false, 90)] {
-        let topics = [("a", 50), ("b", 90), ("c", 70), ("d", -1)].map(topic).to_vec();
-        let request = CreateTopicsRequest { topics, validate_only, ..Default::default() };
+        let request =
+            CreateTopicsRequest { topics: vec![topic], validate_only, ..Default::default() };
         let response = cluster.decide(|image, context| image.create_topics(&request, context));
-        assert!(response.topics.iter().all(|topic| topic.error_code.is_none()), "{response:?}");
-        assert_eq!(cluster.image.next_producer_id(), ProducerId(expected));
-    }
+        assert!(response.topics[0].error_code.is_none(), "{response:?}");
+        cluster.image.next_producer_id().0
+    };
+    assert_eq!(restore("a", 50, true), 0);
+
+    let own = restore("a", 50, false);
+    assert!(own > 1 << 40);
+    assert_eq!([restore("b", own, false), restore("c", -1, false)], [own, own]);
+    assert!(restore("d", own + 1, false) > own + 1);
+    assert_eq!(cluster.image.takeovers().len(), 1, "all topics come from one cluster");
 }
 
 #[test]

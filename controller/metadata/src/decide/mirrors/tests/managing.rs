@@ -7,8 +7,8 @@ use protocol::ErrorCode::{
 
 use super::*;
 use crate::{
-    FeatureUpdate, MetadataVersion, SCHEMAS_TOPIC, UpgradeType, generation::NewGeneration,
-    record::QuorumGeneration, test_cluster::CLUSTER_ID,
+    FeatureUpdate, MetadataRecord, MetadataVersion, SCHEMAS_TOPIC, UpgradeType,
+    generation::NewGeneration, record::QuorumGeneration, test_cluster::CLUSTER_ID,
 };
 
 #[test]
@@ -286,4 +286,24 @@ fn own_schemas_topic_is_replaced_only_for_a_mirror_that_will_copy_it() {
     cluster.refuse(&replace, InvalidRequest, "has ended the copying");
     cluster.set_level(MetadataVersion::MIRROR_FINDINGS);
     cluster.refuse(&by_other, UnsupportedVersion, "ottla cluster upgrade");
+}
+
+#[test]
+fn takeover_leaves_the_producer_ids_that_an_earlier_release_counted() {
+    let counted = protocol::ProducerId(0);
+    let mut cluster = mirroring(&["a"]);
+    assert!(cluster.image.has_left_producer_id(counted));
+
+    // The same mirror, as an earlier release created it.
+    let records = cluster.image.to_records();
+    cluster.image = ClusterImage::default();
+    for record in records.iter().filter(|it| !matches!(it, MetadataRecord::ProducerIds(_))) {
+        cluster.image.replay(record);
+    }
+    assert!(!cluster.image.has_left_producer_id(counted) && cluster.image.takeovers().is_empty());
+
+    cluster.succeed(&action(FAIL_OVER, None));
+
+    assert!(cluster.image.has_left_producer_id(counted));
+    assert_eq!(Vec::from_iter(cluster.image.takeovers()), [cluster.mirror().id]);
 }
