@@ -63,7 +63,7 @@ use tokio::{
 };
 use tracing::error;
 
-use crate::coordinators::group::GroupCoordinator;
+use crate::coordinators::{group::GroupCoordinator, schemas::SchemaRegistry};
 
 /// How soon the manager looks again at a partition that is not open yet, or could not abort a transaction, and for
 /// tasks that have panicked.
@@ -92,6 +92,7 @@ struct Context {
     read_barrier: ReadBarrier,
     partitions: Arc<Partitions>,
     groups: Arc<GroupCoordinator>,
+    schemas: Arc<SchemaRegistry>,
     channel: BrokerChannel,
     /// The internal topics that a copy of offsets lacks.
     needed_topics: Mutex<BTreeSet<&'static str>>,
@@ -116,6 +117,8 @@ struct Mirror {
     coordination: Mutex<coordinator::Results>,
     /// The lasting failure of a comparison of keys.
     key_check_problem: Mutex<Option<Problem>>,
+    /// The source's registry, as far as the comparison of schema ids has read it.
+    source_schemas: Mutex<Option<schema_ids::SourceSchemas>>,
     totals: Arc<Mutex<Totals>>,
 }
 
@@ -172,6 +175,7 @@ impl Mirrors {
         cluster: Arc<ClusterView>,
         partitions: Arc<Partitions>,
         groups: Arc<GroupCoordinator>,
+        schemas: Arc<SchemaRegistry>,
     ) -> Self {
         let context = Context {
             channel: BrokerChannel::new(&config, Arc::clone(&cluster), brokers, "mirror"),
@@ -185,6 +189,7 @@ impl Mirrors {
             cluster,
             partitions,
             groups,
+            schemas,
         };
         Self { context: Arc::new(context), totals: Mutex::default() }
     }
@@ -238,6 +243,7 @@ impl Mirrors {
             offsets: offsets::OffsetCopier::default(),
             coordination: Mutex::default(),
             key_check_problem: Mutex::default(),
+            source_schemas: Mutex::default(),
             totals: Arc::clone(self.totals.lock().entry(record.id).or_default()),
             config,
         });

@@ -14,6 +14,7 @@ mod schema;
 mod snapshot;
 mod state;
 mod subject;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod validation;
@@ -24,4 +25,5 @@ pub use protobuf::built_in::text as built_in_proto;
 pub use record::{RawRecord, topic_configs};
 pub use schema::{SchemaId, hyphenated, parse_uuid};
 pub use state::Registry;
+pub use takeover::IdDifferences;
 pub use validation::Strategy;

@@ -38,10 +38,12 @@ pub struct Registry {
     pub(crate) by_text: Index<Digest>,
     /// By the subject and the version that they refer to.
     pub(crate) referrers: Index<(String, i32)>,
-    /// Configs and modes.
+    /// Configs, modes and takeovers.
     pub(crate) settings: Tree<Key, Map<String, Value>>,
     /// The highest id of each context.
     max_ids: Tree<String, i32>,
+    /// No context gives out an id up to this one. Takeovers raise it.
+    pub(crate) id_floor: i32,
     /// The keys in other spellings than ours. Each needs its own tombstone, or compaction would revive its record.
     spellings: Tree<Key, Vec<Bytes>>,
 }
@@ -211,6 +213,10 @@ impl Registry {
             (Key::MaxId(context), Some(value)) => {
                 self.raise_max_id(&context, int(value.get("id")?)?)
             }
+            (key @ Key::Takeover(_), Some(value)) => {
+                self.id_floor = self.id_floor.max(int(value.get("id")?)?);
+                self.settings.insert_mut(key, value);
+            }
             (key, None) => drop(self.settings.remove_mut(&key)),
         }
         Some(())
@@ -260,6 +266,11 @@ impl Registry {
 
     pub(crate) fn max_id(&self, context: &str) -> i32 {
         self.max_ids.get(context).copied().unwrap_or(0)
+    }
+
+    /// The id after which the context's next schema gets its own.
+    pub(crate) fn last_taken_id(&self, context: &str) -> i32 {
+        self.max_id(context).max(self.id_floor)
     }
 
     pub(crate) fn max_id_record(&self, context: &str) -> RawRecord {

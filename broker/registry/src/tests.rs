@@ -1,6 +1,7 @@
 //! The rules, through the API.
 
 mod languages;
+mod takeovers;
 
 use std::collections::BTreeMap;
 

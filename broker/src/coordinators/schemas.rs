@@ -6,6 +6,7 @@
 
 mod follower;
 mod leader;
+mod takeover;
 mod validation;
 
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
@@ -30,10 +31,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use self::{
-    follower::{Follower, Replayed},
-    leader::SchemasShard,
-};
+pub(crate) use self::follower::Replayed;
+use self::{follower::Follower, leader::SchemasShard};
 use super::runtime::{CoordinatorRuntime, ShardContext};
 
 /// The limit on a request, with its waits for a leader and for the commit.

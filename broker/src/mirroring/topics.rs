@@ -22,7 +22,7 @@ use super::{
     comparison::{Comparison, Kind, listed},
     problem,
     router::Leaders,
-    source, topic_configs,
+    schema_ids, source, topic_configs,
 };
 
 /// The topics in one DescribeConfigs request, and so in one change.
@@ -68,6 +68,9 @@ pub(super) async fn copy(
             || stopped.iter().any(|pattern| pattern.matches(name.as_str()))
         {
             continue;
+        } else if local.is_some() && name.as_str() == SCHEMAS_TOPIC && image.has_registry() {
+            let cause = "this cluster's registry has its own topic, so the source's is not copied";
+            problems.push(of_topic(name, problem(cause, schema_ids::remedy(mirror, &image))));
         } else if local.is_some() {
             let conflict = problem(
                 "this cluster has another topic of that name, so the source's is not copied",
@@ -95,7 +98,7 @@ pub(super) async fn copy(
     copied.compared =
         compare_topics(mirror, &response.topics, &copied.problems, in_scope, comparison);
     compare_configs(mirror, &copied, in_scope, comparison);
-    compare_schema_ids(mirror, &response.topics, in_scope, comparison);
+    Box::pin(schema_ids::compare(mirror, &response, in_scope, comparison)).await;
     Ok(copied)
 }
 
@@ -170,37 +173,6 @@ fn compare_topics(
         );
     }
     compared
-}
-
-/// Copied records name the source's schema ids, which this cluster's registry must not give to other schemas.
-fn compare_schema_ids(
-    mirror: &Mirror,
-    source: &[MetadataResponseTopic],
-    in_scope: Scope<'_>,
-    comparison: &mut Comparison,
-) {
-    let image = mirror.context.cluster.metadata.owned_image();
-    if !image.has_registry()
-        || !source.iter().any(|it| it.name.as_ref().is_some_and(|it| it.as_str() == SCHEMAS_TOPIC))
-    {
-        return;
-    }
-    let read_only = image.mirrors().topics_of(mirror.record.id).filter(|it| !it.is_stopped);
-    let later = read_only
-        .filter_map(|it| image.topics().by_id(it.topic_id))
-        .map(|it| &it.name)
-        .filter(|it| !in_scope(it.as_str()));
-    let found = match image.topics().get(SCHEMAS_TOPIC).and_then(|it| image.mirrors().topic(it.id)) {
-Some(copy) if copy.mirror_id == mirror.record.id && !copy.is_stopped && in_scope(SCHEMAS_TOPIC) => listed(later).map(|names| {
-problem(format!("both registries would give out the same ids while the mirror still copies {names}"), format!("promote {SCHEMAS_TOPIC} with the last topics"))
-}),
-None if !mirror.config.excludes_topic(SCHEMAS_TOPIC) => Some(problem(
-format!("{SCHEMAS_TOPIC} has no copy, so this cluster's registry would give the ids in the copied records to other schemas"),
-format!("include {SCHEMAS_TOPIC} with `ottla mirror alter NAME --topics REGEX`"),
-)),
-_ => None,
-};
-    found.into_iter().for_each(|problem| comparison.block("schema-ids", problem));
 }
 
 fn compare_configs(

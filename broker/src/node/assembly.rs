@@ -121,6 +121,17 @@ pub(super) fn assemble(
         Arc::clone(&share_coordinator),
         shutdown.draining.clone(),
     ));
+
+    let (authorizer, controller_authorizer) =
+        authorizers::create(&config, &audit, controller.as_ref());
+    let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
+
+    let schemas = Arc::new(SchemaRegistry::new(
+        &config,
+        &inter_broker_env,
+        Arc::clone(&cluster),
+        Arc::clone(&authorizer),
+    ));
     let mirrors = Arc::new(Mirrors::new(
         Arc::clone(&config),
         env.clone(),
@@ -128,19 +139,11 @@ pub(super) fn assemble(
         Arc::clone(&cluster),
         Arc::clone(&replicas.partitions),
         Arc::clone(&groups),
+        Arc::clone(&schemas),
     ));
 
-    let (authorizer, controller_authorizer) =
-        authorizers::create(&config, &audit, controller.as_ref());
-    let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
-
     Broker {
-        schemas: Arc::new(SchemaRegistry::new(
-            &config,
-            &inter_broker_env,
-            Arc::clone(&cluster),
-            Arc::clone(&authorizer),
-        )),
+        schemas,
         tls,
         authenticator,
         authorizer,

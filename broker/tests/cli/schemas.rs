@@ -176,7 +176,69 @@ fn mirror_of_another_registrys_topic_is_read_only_until_its_promotion() {
     assert_eq!(new.retry("schema show --id 41", WAIT_MAX).unwrap(), "\"long\"\n");
     assert_says(&new, REGISTER, ORDER, false, "read-only mirror");
     new.run("mirror failover m").unwrap();
-    assert_says(&new, REGISTER, ORDER, true, "has the id 42");
+    assert!(register(&new, "Order") > 100_041, "the source may have given out later ids");
+}
+
+/// Registers the Avro enum `name` under a subject of that name. Returns its id.
+fn register(cli: &Cli, name: &str) -> i64 {
+    let schema = json!({"type": "enum", "name": name, "symbols": ["A"]}).to_string();
+    let output = cli.output(&format!("schema register {name} -"), &schema).unwrap();
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let (_, rest) = said.split_once("has the id ").unwrap_or_else(|| panic!("{said}"));
+    rest.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn schema_ids_stay_unique_through_failovers_and_ways_back() {
+    let (mut from, mut to) = (start(&[REGISTRY]), start(&[REGISTRY]));
+    let mut copied = vec![(register(&from.1, "First"), "First".to_owned())];
+    let mut given_out = vec![copied[0].0];
+
+    for round in 0..4 {
+        let ((source_node, source), (_, target)) = (&from, &to);
+        target
+            .run(&format!(
+                "mirror create m --source {} --exclude _schemas \
+                 --config mirror.metadata.refresh.interval.ms=100",
+                source_node.address()
+            ))
+            .unwrap();
+        wait_until("the exclusion does not hide the missing ids", || {
+            let status = target.output("mirror status m", "").unwrap();
+            String::from_utf8_lossy(&status.stdout).contains("this cluster's registry lacks")
+        });
+        assert_says(target, "mirror replace-schemas m", "", false, "leaves out _schemas");
+
+        target.run("mirror alter m --delete-config mirror.topics.exclude").unwrap();
+        target.run("mirror replace-schemas m").unwrap();
+        for (id, name) in copied.iter().rev() {
+            let schema = target.retry(&format!("schema show --id {id}"), WAIT_MAX).unwrap();
+            assert!(schema.contains(name), "the id {id} was {name}, and is {schema}");
+        }
+
+        // The source registers one more schema, which the copy lacks.
+        target.run("mirror failover m").unwrap();
+        target.run("mirror delete m").unwrap();
+        let name = format!("Kept{round}");
+        let ids = [register(source, &format!("Lost{round}")), register(target, &name)];
+        assert!(ids[1] >= ids[0] + 100_000, "{ids:?}");
+        assert!(ids.iter().all(|id| !given_out.contains(id)), "{ids:?} after {given_out:?}");
+
+        given_out.extend(ids);
+        copied.push((ids[1], name));
+        std::mem::swap(&mut from, &mut to);
+    }
+}
+
+#[test]
+fn schemas_are_not_replaced_from_a_source_without_any() {
+    let ((source, _), (_target, cli)) = (start(&[]), start(&[REGISTRY]));
+    let id = register(&cli, "Order");
+    cli.run(&format!("mirror create m --source {}", source.address())).unwrap();
+
+    assert_says(&cli, "mirror replace-schemas m", "", false, "the source has no such topic");
+
+    assert!(cli.run(&format!("schema show --id {id}")).unwrap().contains("Order"));
 }
 
 #[test]

@@ -268,7 +268,7 @@ impl<'a> Call<'a> {
             .in_context(digest(&offered.schema.text), context)
             .find(|it| it.schema == offered.schema);
         let Some(id) =
-            known.map(|it| it.id).or_else(|| self.registry.max_id(context).checked_add(1))
+            known.map(|it| it.id).or_else(|| self.registry.last_taken_id(context).checked_add(1))
         else {
             refuse!(NotPermitted, "the context has no ids left")
         };

@@ -45,7 +45,7 @@ pub(super) struct Follower {
 }
 
 impl Replayed {
-    fn empty(topic_id: TopicId) -> Self {
+    pub(crate) fn empty(topic_id: TopicId) -> Self {
         Self {
             registry: Registry::default(),
             position: ReadSchemasRequest {
@@ -56,7 +56,7 @@ impl Replayed {
         }
     }
 
-    fn apply(mut self, response: &ReadSchemasResponse) -> Result<Self, BatchError> {
+    pub(crate) fn apply(mut self, response: &ReadSchemasResponse) -> Result<Self, BatchError> {
         let (LogChunk { entries, end }, position) =
             (LogChunk::read(&response.batches, self.position.offset)?, &mut self.position);
         let mut malformed = Vec::new();
@@ -118,6 +118,7 @@ impl SchemaRegistry {
                 biased;
                 () = self.cluster.metadata.watch_until(|image| topic_id(image) != id) => {}
                 () = Box::pin(self.follow(id.unwrap_or_default())), if id.is_some_and(|id| id != TopicId::ZERO) => {}
+                () = Box::pin(self.skip_ids_after_takeover()), if id.is_some() => {}
             }
         }
     }

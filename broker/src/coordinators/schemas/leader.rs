@@ -23,7 +23,8 @@ use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Caller, SchemaRegistry, follower::POLL_WAIT_MAX, not_leader, success, unknown_outcome,
+    Caller, SchemaRegistry, follower::POLL_WAIT_MAX, not_leader, success, takeover::skip_ids,
+    unknown_outcome,
 };
 use crate::coordinators::runtime::{
     Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -52,12 +53,15 @@ impl SchemaRegistry {
         let is_current = self.catch_up(Instant::now()).await;
         let Some(state) = self.replayed().filter(|_| is_current) else { return Ok(not_leader()) };
 
-        let mut decision = self.decide(Arc::clone(&state), caller, request).await?;
-        let records = std::mem::take(&mut decision.records);
+        // One image says whether the topic is writable, and which takeover has made it so.
+        let image = self.cluster.metadata.owned_image();
+        let (mut records, after_skip) = skip_ids(&state, &image);
+        let mut decision = self.decide(after_skip, caller, request).await?;
+        records.append(&mut decision.records);
         if records.is_empty() {
             return Ok(success(decision));
         }
-        if let Some(defect) = self.cluster.metadata.image().schemas_topic_defect() {
+        if let Some(defect) = image.schemas_topic_defect() {
             return Err(Code::NotPermitted.error(defect));
         }
 

@@ -1,0 +1,74 @@
+//! Keeps ids unique when a cluster takes over another's records.
+//!
+//! The other registry may have given out ids that this one never saw, and records may carry them. So this one skips a
+//! margin of ids. Its length is random, because two registries may skip from the same state, as a primary does that
+//! returns without its standby's schemas.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use serde_json::json;
+
+use crate::{RawRecord, Registry, record::Key, schema::digest, subject::DEFAULT_CONTEXT};
+
+/// The number of ids that a takeover skips.
+const MARGIN: Range<i32> = 100_000..1_000_000;
+
+/// The ids of another registry that do not name the same schemas in this one.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct IdDifferences {
+    /// The ids that name other schemas here.
+    pub conflicting: Vec<String>,
+    /// The ids that name no schema here.
+    pub missing: Vec<String>,
+}
+
+impl Registry {
+    /// Whether ids were skipped for the takeover with this name.
+    pub fn has_skipped_ids(&self, takeover: &str) -> bool {
+        self.settings.contains_key(&Key::Takeover(takeover.to_owned()))
+    }
+
+    /// The records that skip one margin in every context, unless that was done for all of these takeovers. Their names
+    /// must be random.
+    pub fn skip_ids(&self, takeovers: &[String]) -> Vec<RawRecord> {
+        let new: Vec<_> = takeovers.iter().filter(|name| !self.has_skipped_ids(name)).collect();
+        let Some(first) = new.first() else { return Vec::new() };
+
+        let [a, b, c, d, ..] = digest(first);
+        let random = i32::from_be_bytes([a, b, c, d]);
+        let margin = MARGIN.start + random.rem_euclid(MARGIN.end - MARGIN.start);
+        // An import may have brought a context close to its last id.
+        let after_margin = |id: i32| json!({ "id": id + margin.min((i32::MAX - id) / 2) });
+
+        // The takeovers come last, so that an interrupted write is repeated.
+        let contexts = self.contexts().map(|context| {
+            Key::MaxId(context.to_owned()).record(after_margin(self.last_taken_id(context)))
+        });
+        let takeovers = new
+            .iter()
+            .map(|name| Key::Takeover(String::clone(name)).record(after_margin(self.id_floor)));
+        contexts.chain(takeovers).collect()
+    }
+
+    /// Compares every id of `source`, also the soft-deleted ones, which records may still carry.
+    pub fn id_differences(&self, source: &Self) -> IdDifferences {
+        let (mut differences, mut compared) = (IdDifferences::default(), BTreeSet::new());
+        for theirs in source.versions.all(()) {
+            let (id, context) = (theirs.id, theirs.context());
+            if !compared.insert((context, id)) {
+                continue;
+            }
+
+            let list = match self.by_id.in_context(id, context).next() {
+                Some(own) if own.schema == theirs.schema => continue,
+                Some(_) => &mut differences.conflicting,
+                None => &mut differences.missing,
+            };
+            list.push(match context {
+                DEFAULT_CONTEXT => id.to_string(),
+                _ => format!("{id} of the context {context}"),
+            });
+        }
+        differences
+    }
+}
