@@ -20,6 +20,7 @@ mod router;
 mod source;
 mod source_ends;
 mod status;
+mod stored_differences;
 mod topic_configs;
 mod topics;
 mod visibility;

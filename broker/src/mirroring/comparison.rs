@@ -6,6 +6,7 @@ use std::{
     fmt::Display,
 };
 
+use metadata::record::MirrorDifferencesRecord;
 use protocol::{
     TopicName,
     api::describe_mirrors::{
@@ -17,7 +18,7 @@ use protocol::{
 use super::{Problem, problem, response::COPY_AGAIN, router::DELETE_OR_KEEP};
 
 /// The most differences of a comparison. The least severe ones are dropped.
-const DIFFERENCES_MAX: usize = 500;
+const DIFFERENCES_MAX: usize = MirrorDifferencesRecord::DIFFERENCES_MAX;
 
 /// The most items that one cause names.
 const NAMES_MAX: usize = 10;
@@ -78,9 +79,18 @@ impl Comparison {
                 self.add_count(index, *copied, *left_out);
             }
         }
-        for MirrorDifference { name, severity, cause, remedy } in &part.differences {
+        self.add_differences(&part.differences);
+    }
+
+    pub(super) fn add_differences(&mut self, differences: &[MirrorDifference]) {
+        for MirrorDifference { name, severity, cause, remedy } in differences {
             self.insert(*severity, name.clone(), problem(cause, remedy));
         }
+    }
+
+    /// Whether any part has compared this kind.
+    pub(super) fn has_count(&self, kind: Kind) -> bool {
+        self.counts[kind as usize].is_some()
     }
 
     /// Removes a count that lacks a part, since it would pass for the whole.
@@ -110,9 +120,7 @@ impl Comparison {
             self.block(format!("deleted-keys:{topic}"), problem);
         }
         let mut problems = reports.iter().filter_map(|it| it.problem.as_ref());
-        let Some(failure) =
-            problems.find(|it| [COPY_AGAIN, DELETE_OR_KEEP].contains(&it.remedy.as_str()))
-        else {
+        let Some(failure) = problems.find(|problem| is_failed_copy(problem)) else {
             return true;
         };
         let name = format!("failed-copy:{topic}");
@@ -160,6 +168,22 @@ impl Comparison {
     }
 }
 
+/// Whether a partition's problem ends its copy for good: the source's topic is gone, or has other records.
+pub(super) fn is_failed_copy(problem: &Problem) -> bool {
+    [COPY_AGAIN, DELETE_OR_KEEP].contains(&problem.remedy.as_str())
+}
+
+/// Whether a partition's earlier problem stays when a later attempt fails, because that failure does not disprove it.
+/// `is_shared` says that the attempt had no response about this partition.
+pub(super) fn outlasts(earlier: &Problem, later: &Problem, is_shared: bool) -> bool {
+    match earlier.remedy.as_str() {
+        COPY_AGAIN => !is_failed_copy(later),
+        // A broker with stale metadata also reports a missing topic, so any other response about it counts.
+        DELETE_OR_KEEP => is_shared,
+        _ => false,
+    }
+}
+
 /// The problem of a topic whose copy has `count` keys too many.
 pub(super) fn deleted_keys(topic: &TopicName, count: i64) -> Option<Problem> {
     (count > 0).then(|| Problem { topic: Some(topic.clone()), ..problem(
@@ -197,6 +221,16 @@ mod tests {
         let mut whole = Comparison::default();
         whole.add(&part.to_wire());
         assert_eq!(Vec::from_iter(whole.waits()), ["topic:last: not copied"]);
+    }
+
+    #[test]
+    fn failed_copy_outlasts_an_outage() {
+        let [diverged, deleted, other] =
+            [COPY_AGAIN, DELETE_OR_KEEP, "check the network"].map(|remedy| problem("", remedy));
+        assert!(outlasts(&diverged, &other, true) && outlasts(&diverged, &other, false));
+        assert!(outlasts(&deleted, &other, true) && !outlasts(&deleted, &other, false));
+        assert!(!outlasts(&deleted, &diverged, false) && !outlasts(&diverged, &deleted, false));
+        assert!(!outlasts(&other, &other, true));
     }
 
     #[test]

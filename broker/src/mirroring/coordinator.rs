@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{
-    Mirror, Problem, acls, comparison::Comparison, problem, promotion, source_ends, topics,
-    visibility,
+    Mirror, Problem, acls, comparison::Comparison, problem, promotion, source_ends,
+    stored_differences, topics, visibility,
 };
 
 /// How often a broker checks whether it has become the coordinator, and the pause after a failed refresh.
@@ -49,6 +49,9 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
             if refresh_at <= Instant::now() {
                 let interval = mirror.config.refresh_interval;
                 let is_complete = Box::pin(mirror.refresh(&mut warnings)).await;
+                if is_complete {
+                    Box::pin(stored_differences::update(&mirror)).await;
+                }
                 refresh_at =
                     Instant::now() + if is_complete { interval } else { interval.min(pause) };
             }

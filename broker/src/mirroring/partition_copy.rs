@@ -17,7 +17,7 @@ use replica_manager::partition::{FetchIsolation, MirrorLog, Partition};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use super::{Problem, key_check, problem};
+use super::{Problem, comparison::outlasts, key_check, problem};
 
 /// A partition that has all records counts as current for this long after the last response. An idle fetch takes
 /// `replica.fetch.wait.max.ms`.
@@ -187,6 +187,10 @@ impl PartitionCopy {
     /// Records a failure. One that lasts is logged, unless `is_shared`: then its fetcher or router logs it once.
     pub(super) fn failed(&self, problem: Problem, is_shared: bool) {
         let mut progress = self.progress.lock();
+        if progress.problem.as_ref().is_some_and(|earlier| outlasts(earlier, &problem, is_shared)) {
+            return;
+        }
+
         let (partition, Problem { cause, remedy, .. }) = (self.partition.name(), &problem);
         if !is_shared && progress.logged.as_ref() != Some(cause) && progress.warnings.are_due() {
             warn!(%partition, cause, remedy, "mirror partition has failed; retrying");

@@ -85,7 +85,7 @@ impl Context {
         records.map(describe).collect()
     }
 
-    async fn describe(&self, name: Option<&str>) -> Vec<DescribedMirror> {
+    pub(super) async fn describe(&self, name: Option<&str>) -> Vec<DescribedMirror> {
         let image = self.cluster.metadata.owned_image();
         let records = image.mirrors().iter().filter(|it| name.is_none_or(|name| it.name == name));
         let records: Vec<_> = records.collect();
@@ -180,6 +180,7 @@ fn merge(
             merged.promotion_waits.extend(report.promotion_waits.iter().cloned());
         }
     }
+    merged.stored_differences = image.mirrors().differences(record.id).map(<[_]>::to_vec);
     if !record.is_stopped() {
         merged.comparison = compare(record, &merged, reports).to_wire();
     }
@@ -203,6 +204,10 @@ fn compare(
     }
     if merged.offsets_age_ms < 0 {
         comparison.forget(Kind::Groups);
+    }
+    // The mirror is paused, or its coordinator has not reached the source since it started.
+    if !comparison.has_count(Kind::Topics) {
+        comparison.add_differences(merged.stored_differences.as_deref().unwrap_or_default());
     }
     comparison
 }

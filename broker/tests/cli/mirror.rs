@@ -150,3 +150,28 @@ fn failover_reports_the_state_at_the_last_contact() {
     assert_eq!(to.run("consume orders --group billing -n 2").unwrap(), "c\nd\n");
     run(&to, "cluster status --check", 0);
 }
+
+#[test]
+fn failover_names_the_topics_that_have_no_copy_or_were_created_again() {
+    let ((source, from), (_destination, to)) = (start(&[]), start(&[]));
+    create_orders(&from);
+    for cli in [&from, &to] {
+        run(cli, "topic create payments --partitions 1", 0);
+    }
+    run(&to, &format!("mirror create m --source {} {SHORT_INTERVALS}", source.address()), 0);
+    wait_for_status(&to, |status| status["topics"][0]["partitions"][0]["high_watermark"] == 3);
+    run(&from, "topic delete orders", 0);
+    run(&from, "topic create orders --partitions 1", 0);
+
+    wait_for_status(&to, |status| status["comparison"].to_string().contains("failed-copy:orders"));
+
+    drop(source);
+    wait_for_status(&to, |status| status["problems"].to_string().contains("advertised"));
+
+    for line in ["mirror failover m --dry-run", "mirror failover m"] {
+        let report = to.json(line).unwrap();
+        assert_eq!(report["uncopied_topics"], json!(["payments"]), "{report:#}");
+        assert_eq!(report["differences"][0]["name"], "failed-copy:orders", "{report:#}");
+        assert_eq!(report["missing_records"], Value::Null, "{report:#}");
+    }
+}

@@ -201,6 +201,7 @@ impl ClusterImage {
             }
             MetadataRecord::MirrorAcl(record) => self.mirrors_mut().set_acl(record),
             MetadataRecord::MirrorPartition(record) => self.mirrors_mut().set_partition(record),
+            MetadataRecord::MirrorDifferences(record) => self.mirrors_mut().set_differences(record),
             MetadataRecord::TrashTopic(record) => self.trash_topic(record),
             MetadataRecord::DeletedTopic(record) => self.set_deleted_topic(record.into()),
             MetadataRecord::PurgedTopic(record) => {
@@ -283,6 +284,9 @@ impl ClusterImage {
         }
         if level < MetadataVersion::LIVES {
             self.life = None;
+        }
+        if level < MetadataVersion::MIRROR_DIFFERENCES {
+            self.mirrors_mut().drop_differences();
         }
         if level < MetadataVersion::MIRROR_FINDINGS {
             self.mirrors_mut().drop_findings();

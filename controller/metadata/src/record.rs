@@ -45,8 +45,8 @@ pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use history::{HistoryEpoch, HistoryRecord};
 pub use life::{LifeOrigin, LifeRecord};
 pub use mirror::{
-    MirrorAclRecord, MirrorConfigEntry, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord,
-    RemoveMirrorRecord,
+    MirrorAclRecord, MirrorConfigEntry, MirrorDifferencesRecord, MirrorPartitionRecord,
+    MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord,
 };
 pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
@@ -167,6 +167,8 @@ family! {
     MirrorAcl(MirrorAclRecord) { 5 => 0 }
     /// The findings about a partition that a mirror copies.
     MirrorPartition(MirrorPartitionRecord) { 6 => 0 }
+    /// The blocking differences of a mirror's last comparison.
+    MirrorDifferences(MirrorDifferencesRecord) { 7 => 0 }
     /// Keeps a topic that is about to be removed, for an undelete.
     TrashTopic(TrashTopicRecord) { 7 => 0 }
     /// A topic that can be undeleted. Only in snapshots.

@@ -51,6 +51,8 @@ impl MetadataVersion {
     pub const STORE_IDENTITY: Self = Self(6);
     /// The first level that stores a mirror's findings, and the differences that a promotion accepts.
     pub const MIRROR_FINDINGS: Self = Self(6);
+    /// The first level that stores the blocking differences of a mirror's last comparison, for a failover.
+    pub const MIRROR_DIFFERENCES: Self = Self(7);
     /// The first level at which a share-partition's state is stored as changes, with the epochs of its log.
     pub const SHARE_STATE_CHANGES: Self = Self(6);
 

@@ -151,6 +151,7 @@ fn hide_forbidden_topics(source: &Source<'_>, mirror: &mut DescribedMirror) {
     mirror.promotion = None;
     mirror.comparison.differences.clear();
     mirror.promoted.differences.clear();
+    mirror.stored_differences = None;
 }
 
 fn summary(mirror: &DescribedMirror) -> Value {

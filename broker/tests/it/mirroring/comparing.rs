@@ -14,7 +14,8 @@ use protocol::{
 
 use super::{
     Mirror, NAME, admin, append, assert_copied, batch, commit, committed, create_topic,
-    delete_records, entry, find_topic, first_partition, request, start, start_with, wait_for,
+    delete_records, delete_topic, entry, find_topic, first_partition, request, start, start_with,
+    wait_for,
 };
 
 fn differences(comparison: &MirrorComparison) -> Vec<(&str, i8)> {
@@ -75,6 +76,30 @@ async fn finding_outlasts_a_crash_until_it_is_accepted() {
     mirror.wait_for_difference("skipped:orders", WARNING).await;
     mirror.accept(ALTER, "skipped:orders").await;
     mirror.wait_for_partition("orders", |it| it.lag_records == 0 && it.skipped_offsets == 0).await;
+}
+
+#[tokio::test]
+async fn blocking_differences_outlast_the_source_and_a_crash() {
+    let (source, destination) = start().await;
+    create_topic(&source, "taken", &["theirs"]).await;
+    create_topic(&destination, "taken", &["ours"]).await;
+    let mirror = Mirror::create(&source, &destination, &[]).await;
+    assert_copied(&source, &destination, "orders", (0, 2)).await;
+    delete_topic(&source, "orders").await;
+    create_topic(&source, "orders", &["new"]).await;
+    let expected = ["failed-copy:orders", "topic:taken"];
+    mirror
+        .wait_until("both differences are stored", |described| {
+            let stored = described.stored_differences.iter().flatten();
+            stored.map(|difference| difference.name.as_str()).eq(expected)
+        })
+        .await;
+
+    let _source = source.kill().await;
+    let _destination = destination.kill().await.start().await;
+    for name in expected {
+        mirror.wait_for_difference(name, BLOCKING).await;
+    }
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! `ottla mirror failover`: makes topics writable without the source, and reports the possible loss.
 
+mod differences;
+
 use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
@@ -7,6 +9,7 @@ use protocol::api::{describe_mirrors::DescribedMirror, manage_mirror::FAIL_OVER}
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use self::differences::Differences;
 use super::{
     NEXT_STEPS, Target,
     selection::{POLL_INTERVAL, Selection, is_outage, is_writable, pattern},
@@ -49,10 +52,12 @@ pub(super) struct Report {
     outcome: &'static str,
     topics: Vec<String>,
     offsets_age_ms: Option<i64>,
-    /// `None` if that of any partition is unknown.
+    /// `None` if that of any partition is unknown, or a topic has no copy.
     missing_records: Option<i64>,
     aborted_transactions: i64,
     partitions: Vec<Loss>,
+    #[serde(flatten)]
+    differences: Differences,
 }
 
 #[derive(Serialize)]
@@ -62,7 +67,7 @@ struct Loss {
     writable: bool,
     copied_end_offset: Option<i64>,
     source_end_offset: Option<i64>,
-    /// As of the last contact with the source.
+    /// As of the last contact with the source. `None` for a failed copy, whose source has other records.
     missing_records: Option<i64>,
     contact_age_ms: Option<i64>,
     /// It includes those that the leader has yet to abort.
@@ -139,8 +144,11 @@ impl Report {
             let views = topic.partitions.iter().map(PartitionView::of);
             earlier.extend(views.map(|view| ((topic.topic_id, view.partition), view)));
         }
+
+        let differences = Differences::new(selection, before);
         let mut partitions = Vec::new();
         for topic in selection.topics(after) {
+            let failure = differences.failed_copy(topic.name.as_str());
             for now in topic.partitions.iter().map(PartitionView::of) {
                 let then = earlier.remove(&(topic.topic_id, now.partition)).unwrap_or_default();
                 let is_same_leader = now.leader == then.leader;
@@ -155,17 +163,21 @@ impl Report {
                     writable: is_writable(topic, &now),
                     copied_end_offset: copied,
                     source_end_offset: source,
-                    missing_records: missing,
+                    missing_records: missing.filter(|_| failure.is_none()),
                     contact_age_ms: now.contact_age_ms.or(then.contact_age_ms),
                     aborted_transactions: match is_same_leader {
                         true => aborted,
                         false => aborted.max(then.open_transactions),
                     },
-                    problem: then.problem.map(|problem| problem.cause),
+                    problem: failure
+                        .map(str::to_owned)
+                        .or(then.problem.map(|problem| problem.cause)),
                 });
             }
         }
+
         let missing: Option<Vec<_>> = partitions.iter().map(|it| it.missing_records).collect();
+        let missing = missing.filter(|_| differences.uncopied_topics.is_empty());
         Self {
             mirror: after.name.clone(),
             outcome,
@@ -174,6 +186,7 @@ impl Report {
             missing_records: missing.map(|missing| sum(missing.into_iter())),
             aborted_transactions: sum(partitions.iter().map(|it| it.aborted_transactions.into())),
             partitions,
+            differences,
         }
     }
 
@@ -186,11 +199,6 @@ impl Report {
             _ => ("Already writable:", NEXT_STEPS),
         };
         let missing = sum(self.partitions.iter().filter_map(|it| it.missing_records));
-        let unknown = match self.partitions.iter().filter(|it| it.missing_records.is_none()).count()
-        {
-            0 => String::new(),
-            count => format!(", and an unknown number in {}", counted(count, "partition")),
-        };
         let aborted = match self.aborted_transactions {
             0 => "no open transaction".to_owned(),
             count => format!("{count}, counted in each partition"),
@@ -201,14 +209,32 @@ impl Report {
         };
         format!(
             "{heading} {subject}.\n\n{}\n\
-             missing: {missing} records as of the last contact{unknown}. Records that the source \
+             missing: {missing} records as of the last contact{}. Records that the source \
              received after that contact are missing too, and cannot be counted.\n\
              aborted: {aborted}. A recent transaction may be committed in one partition, and aborted \
              or missing in another.\n\
              repeated: {repeated}. Consumers read again the records that they had processed since \
-             that copy.\n\n{ending}\n",
-            self.table()
+             that copy.\n{}\n{ending}\n",
+            self.table(),
+            self.unknown_loss(),
+            self.differences.text()
         )
+    }
+
+    /// The end of the sentence about the missing records.
+    fn unknown_loss(&self) -> String {
+        let partitions = self.partitions.iter().filter(|it| it.missing_records.is_none()).count();
+        let topics = self.differences.uncopied_topics.len();
+        let places = [
+            (partitions > 0).then(|| counted(partitions, "partition")),
+            (topics > 0).then(|| format!("{} without a copy", counted(topics, "topic"))),
+        ];
+
+        let places: Vec<_> = places.into_iter().flatten().collect();
+        match places.is_empty() {
+            true => String::new(),
+            false => format!(", and an unknown number in {}", places.join(" and ")),
+        }
     }
 
     fn table(&self) -> Table {

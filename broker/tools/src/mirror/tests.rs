@@ -7,7 +7,9 @@ use controller::events::ClusterEvent;
 use protocol::{
     BrokerId, Offset, PartitionIndex,
     api::{
-        describe_mirrors::{MirrorPartition, MirrorProblem, MirrorTopic},
+        describe_mirrors::{
+            BLOCKING, MirrorDifference, MirrorPartition, MirrorProblem, MirrorTopic,
+        },
         manage_mirror::MirrorConfigEntry,
     },
 };
@@ -130,6 +132,37 @@ fn failover_report_keeps_the_facts_that_a_new_leader_lacks() {
     {
         assert!(text.contains(words), "{text}");
     }
+}
+
+#[test]
+fn failover_report_names_the_selected_topics_without_a_valid_copy() {
+    let blocking = |name: &str, cause: &str| MirrorDifference {
+        name: name.into(),
+        severity: BLOCKING,
+        cause: cause.into(),
+        remedy: String::new(),
+    };
+    let report = |mirror: &DescribedMirror, topics| {
+        let selection = Selection::new(topics, mirror).unwrap();
+        let report = failover::Report::new("dry-run", &selection, mirror, mirror);
+        (serde_json::to_value(&report).unwrap(), report.text())
+    };
+    let mut mirror = mirror(vec![partition(0, 100)]);
+    assert!(report(&mirror, None).1.contains("\nnot compared: "));
+
+    mirror.stored_differences = Some(vec![blocking("topic:payments", "taken")]);
+    let (json, text) = report(&mirror, None);
+    assert_eq!(json["uncopied_topics"], json!(["payments"]));
+    assert!(json["missing_records"].is_null() && !text.contains("not compared"), "{text}");
+    assert!(text.contains("an unknown number in 1 topic without a copy."), "{text}");
+    assert!(text.contains("\n  topic:payments: taken\n"), "{text}");
+    assert_eq!(report(&mirror, Some("t")).0["missing_records"], 0);
+
+    mirror.comparison.differences = vec![blocking("failed-copy:t", "created again")];
+    let (json, _) = report(&mirror, Some("t"));
+    assert_eq!(json["differences"], json!([{ "name": "failed-copy:t", "cause": "created again" }]));
+    assert_eq!(json["partitions"][0]["problem"], "created again");
+    assert!(json["missing_records"].is_null());
 }
 
 #[test]

@@ -56,6 +56,8 @@ crate::api! {
         comparison: MirrorComparison { 0.., tag 0 },
         /// The last check of the last promotion; empty after a failover.
         promoted: MirrorComparison { 0.., tag 1 },
+        /// The blocking differences of the last comparison that the metadata has; null if it has none.
+        stored_differences: Option<Vec<MirrorDifference>> { 0.., tag 2 },
     }
 
     struct MirrorComparison {

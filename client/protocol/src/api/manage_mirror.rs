@@ -51,6 +51,8 @@ crate::api! {
         mirror_epoch: i32 { 0.., default -1 },
         /// The read-only topics that a promotion, a failover or a deletion applies to.
         topics: Vec<TopicName> { 0.. },
+        /// For the operator, such as the names of the topics that a change adds to the mirror.
+        warnings: Vec<String> { 0.., tag 0 },
     }
 
     struct MirrorConfigEntry without Debug {

@@ -3,7 +3,7 @@
 
 use super::{
     create_acls::AclCreation,
-    describe_mirrors::{MirrorComparison, MirrorFindings},
+    describe_mirrors::{MirrorComparison, MirrorDifference, MirrorFindings},
     manage_mirror::MirrorConfigEntry,
 };
 use crate::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName, Uuid};
@@ -27,6 +27,8 @@ crate::api! {
         comparison: MirrorComparison { 0.., tag 0 },
         /// From the partitions' leaders.
         findings: Vec<PartitionFindings> { 0.., tag 1 },
+        /// The blocking differences of the last comparison, to store; null leaves them unchanged.
+        differences: Option<Vec<MirrorDifference>> { 0.., tag 2 },
     }
 
     /// The result.

@@ -16,6 +16,7 @@ impl ClusterImage {
                 MetadataRecord::RemoteLog(_)
                 | MetadataRecord::Mirror(_)
                 | MetadataRecord::MirrorAcl(_)
+                | MetadataRecord::MirrorDifferences(_)
                 | MetadataRecord::DeletedTopic(_)
                 | MetadataRecord::PurgedTopic(_)
                 | MetadataRecord::RestoredTopic(_)

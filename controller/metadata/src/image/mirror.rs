@@ -5,13 +5,17 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{PartitionIndex, TopicId, Uuid, acl::Acl, api::describe_mirrors::MirrorFindings};
+use protocol::{
+    PartitionIndex, TopicId, Uuid,
+    acl::Acl,
+    api::describe_mirrors::{MirrorDifference, MirrorFindings},
+};
 
 use crate::{
     MetadataRecord,
     record::{
-        AclRecord, MirrorAclRecord, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord,
-        RemoveMirrorRecord,
+        AclRecord, MirrorAclRecord, MirrorDifferencesRecord, MirrorPartitionRecord, MirrorRecord,
+        MirrorTopicRecord, RemoveMirrorRecord,
     },
 };
 
@@ -23,6 +27,8 @@ pub struct Mirrors {
     partitions: Arc<BTreeMap<(TopicId, PartitionIndex), MirrorPartitionRecord>>,
     /// By mirror id. No set is empty, and the cluster has each of the ACLs.
     acls: BTreeMap<Uuid, Arc<BTreeSet<Acl>>>,
+    /// By mirror id.
+    differences: BTreeMap<Uuid, Arc<MirrorDifferencesRecord>>,
 }
 
 impl Mirrors {
@@ -77,6 +83,12 @@ impl Mirrors {
         self.partitions.get(&key).map(|it| it.findings.clone()).unwrap_or_default()
     }
 
+    /// The blocking differences of a mirror's last comparison. `None` if no comparison is stored.
+    #[must_use]
+    pub fn differences(&self, mirror_id: Uuid) -> Option<&[MirrorDifference]> {
+        self.differences.get(&mirror_id).map(|record| record.differences.as_slice())
+    }
+
     /// The ACLs that a mirror has created, in order. An ACL that an administrator created first, or
     /// has deleted since, is not among them.
     pub fn copied_acls(&self, mirror_id: Uuid) -> impl Iterator<Item = &Acl> {
@@ -98,7 +110,9 @@ impl Mirrors {
             })
         });
         let partitions = self.partitions.values().map(|it| it.clone().into());
-        mirrors.chain(topics).chain(partitions).chain(acls)
+        let differences =
+            self.differences.values().map(|record| MirrorDifferencesRecord::clone(record).into());
+        mirrors.chain(topics).chain(partitions).chain(acls).chain(differences)
     }
 
     pub(super) fn set(&mut self, record: &MirrorRecord) {
@@ -109,6 +123,7 @@ impl Mirrors {
         let mirror = self.by_name.remove(name).expect("the removed mirror exists");
         let are_stopped = self.topics_of(mirror.id).all(|topic| topic.is_stopped);
         assert!(are_stopped, "removed mirror {name} has a read-only topic");
+        self.differences.remove(&mirror.id);
         // Its ACLs now belong to the cluster, so no other mirror removes them either.
         for acl in self.acls.remove(&mirror.id).unwrap_or_default().iter() {
             self.forget_acl(acl, |_| true);
@@ -127,6 +142,15 @@ impl Mirrors {
     pub(super) fn set_partition(&mut self, record: &MirrorPartitionRecord) {
         Arc::make_mut(&mut self.partitions)
             .insert((record.topic_id, record.partition), record.clone());
+    }
+
+    pub(super) fn set_differences(&mut self, record: &MirrorDifferencesRecord) {
+        self.differences.insert(record.mirror_id, Arc::new(record.clone()));
+    }
+
+    /// After a downgrade.
+    pub(super) fn drop_differences(&mut self) {
+        self.differences.clear();
     }
 
     /// After a downgrade. The leaders then compare the keys again.

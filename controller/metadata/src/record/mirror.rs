@@ -4,7 +4,7 @@ pub use protocol::api::manage_mirror::MirrorConfigEntry;
 use protocol::{
     Context, DecodeError, LeaderEpoch, PartitionIndex, Reader, Sink, Stored, Timestamp, TopicId,
     Uuid, Wire,
-    api::describe_mirrors::{MirrorComparison, MirrorFindings},
+    api::describe_mirrors::{MirrorComparison, MirrorDifference, MirrorFindings},
 };
 
 use super::AclRecord;
@@ -66,10 +66,25 @@ protocol::stored! {
         partition: PartitionIndex { 0.. },
         findings: MirrorFindings { 0.. },
     }
+
+    /// The blocking differences of a mirror's last comparison with its source. A failover reports them, when the
+    /// source can no longer be compared. They last as long as the mirror.
+    type 95, versions 0..=0;
+    MirrorDifferencesRecord {
+        mirror_id: Uuid { 0.. },
+        /// Sorted by name.
+        differences: Vec<MirrorDifference> { 0.. },
+    }
 }
 
 impl Eq for MirrorRecord {}
 impl Eq for MirrorPartitionRecord {}
+impl Eq for MirrorDifferencesRecord {}
+
+impl MirrorDifferencesRecord {
+    /// The most differences of a comparison.
+    pub const DIFFERENCES_MAX: usize = 500;
+}
 
 impl MirrorRecord {
     /// The pattern of a promotion or a failover of the whole mirror.

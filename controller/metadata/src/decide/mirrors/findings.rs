@@ -1,16 +1,20 @@
-//! The stored findings of a mirror's partitions, and an administrator's acceptance of differences.
+//! The stored findings of a mirror's partitions, the stored differences of its last comparison, and an
+//! administrator's acceptance of differences.
 
 use std::collections::BTreeSet;
 
 use protocol::{
     ErrorCode, PartitionIndex, TopicId,
-    api::{describe_mirrors::MirrorFindings, update_mirror::PartitionFindings},
+    api::{
+        describe_mirrors::{MirrorDifference, MirrorFindings},
+        update_mirror::PartitionFindings,
+    },
 };
 
 use super::{invalid, update::outdated};
 use crate::{
     ClusterImage, MetadataRecord, MetadataVersion, Refusal,
-    record::{MirrorPartitionRecord, MirrorRecord},
+    record::{MirrorDifferencesRecord, MirrorPartitionRecord, MirrorRecord},
 };
 
 /// The limit on the names that one promotion accepts, with their separators.
@@ -21,6 +25,31 @@ impl ClusterImage {
     #[must_use]
     pub fn stores_mirror_findings(&self) -> bool {
         self.metadata_version() >= MetadataVersion::MIRROR_FINDINGS
+    }
+
+    /// Whether `metadata.version` can store the differences of a mirror's last comparison.
+    #[must_use]
+    pub fn stores_mirror_differences(&self) -> bool {
+        self.metadata_version() >= MetadataVersion::MIRROR_DIFFERENCES
+    }
+
+    /// The record that replaces a mirror's stored differences, if they change. A request that a downgrade has
+    /// overtaken stores nothing.
+    pub(super) fn store_differences(
+        &self,
+        mirror: &MirrorRecord,
+        differences: &[MirrorDifference],
+    ) -> Result<Option<MetadataRecord>, Refusal> {
+        let limit = MirrorDifferencesRecord::DIFFERENCES_MAX;
+        if differences.len() > limit {
+            return Err(invalid(format!("A comparison can have at most {limit} differences.")));
+        }
+
+        let has_changed = self.mirrors().differences(mirror.id) != Some(differences);
+        Ok((has_changed && self.stores_mirror_differences()).then(|| {
+            MirrorDifferencesRecord { mirror_id: mirror.id, differences: differences.to_vec() }
+                .into()
+        }))
     }
 
     /// Only the current leader changes a partition's findings, and only if it has seen their last version.

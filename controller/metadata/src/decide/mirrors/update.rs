@@ -56,6 +56,9 @@ impl ClusterImage {
                 return Ok(());
             }
             update.add(self.store_findings(mirror, &request.findings)?);
+            if let Some(differences) = &request.differences {
+                update.add(Vec::from_iter(self.store_differences(mirror, differences)?));
+            }
             update.copy_topics(mirror, &request.topics, now, context);
             if let Some(acls) = &request.acls {
                 update.records.extend(update.image.copy_acls(mirror.id, acls)?);

@@ -5,7 +5,10 @@ use protocol::{
         InvalidConfig, InvalidRequest, InvalidTopicException, InvalidUpdateVersion,
         TopicAlreadyExists,
     },
-    api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+    api::{
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+        describe_mirrors::MirrorDifference,
+    },
 };
 
 use super::*;
@@ -133,4 +136,27 @@ fn administrator_adds_partitions_only_after_the_stop() {
     cluster.succeed(&action(FAIL_OVER, None));
     cluster.decide(|image, _| image.create_partitions(&request));
     assert_eq!(epochs(&cluster, "a"), [1_000_005; 3]);
+}
+
+#[test]
+fn stored_differences_keep_the_epoch_outlast_a_failover_and_end_with_the_mirror() {
+    let mut cluster = mirroring(&["a"]);
+    let (id, epoch) = (cluster.mirror().id, cluster.mirror().epoch);
+    let absent = MirrorDifference { name: "topic:b".to_owned(), ..Default::default() };
+    let store = |cluster: &mut TestCluster, count| {
+        let differences = Some(vec![absent.clone(); count]);
+        cluster.update(&UpdateMirrorRequest { differences, ..cluster.update_of("m") }).error_code
+    };
+    let stored = |cluster: &TestCluster| cluster.image.mirrors().differences(id).map(<[_]>::len);
+
+    assert_eq!(stored(&cluster), None);
+    assert_eq!((store(&mut cluster, 0), stored(&cluster)), (ErrorCode::None, Some(0)));
+    assert_eq!((store(&mut cluster, 1), stored(&cluster)), (ErrorCode::None, Some(1)));
+    assert_eq!(store(&mut cluster, 501), ErrorCode::InvalidRequest);
+    assert_eq!(cluster.mirror().epoch, epoch);
+
+    cluster.succeed(&action(FAIL_OVER, None));
+    assert_eq!(stored(&cluster), Some(1));
+    cluster.succeed(&action(DELETE, None));
+    assert_eq!(stored(&cluster), None);
 }
