@@ -10,6 +10,7 @@ use protocol::{
     api::{
         describe_acls::{DescribeAclsRequest, DescribeAclsResource},
         describe_configs::RESOURCE_BROKER,
+        describe_mirrors::{BLOCKING, WARNING},
         update_mirror::UpdateMirrorRequest,
     },
 };
@@ -78,7 +79,11 @@ pub(super) async fn copy(
             plan = image.plan_mirror_acls(&mirror.record, &acls);
         }
         compare(&image, &acls, &plan, comparison);
+        compare_local(&plan, BLOCKING, comparison);
         compare_default_access(mirror, comparison).await?;
+    } else if image.acls().iter().next().is_some() {
+        // The operator manages this cluster's ACLs, so they may differ on purpose.
+        compare_local(&image.plan_mirror_acls(&mirror.record, &acls), WARNING, comparison);
     }
     let copied = acls.iter().filter(|acl| image.acls().contains(acl)).count();
     comparison.count(Kind::Acls, copied, acls.len() - copied);
@@ -96,9 +101,10 @@ fn compare(
         "unless they only fence the source, create those that are needed here with `ottla acl add`";
     if let Some(acls) = listed(&plan.missing_denies) {
         let cause = format!(
-            "these Denies are not in force as a whole, since they would lock out moved applications: {acls}"
+            "these Denies are in force only for the read-only topics, since they would lock out moved applications: {acls}"
         );
-        comparison.block("missing-denies", problem(cause, ADD));
+        let remedy = "if they only fence the source, remove them there, and deny Write to User:* instead; otherwise create those that are needed here with `ottla acl add`";
+        comparison.block("missing-denies", problem(cause, remedy));
     }
     if let Some(acls) = listed(&plan.withheld) {
         let cause = format!(
@@ -106,7 +112,13 @@ fn compare(
         );
         comparison.warn("later-acls", problem(cause, ADD));
     }
-    let withheld: BTreeSet<_> = plan.withheld.iter().collect();
+    if let Some(acls) = listed(&plan.fences) {
+        let cause = format!(
+            "these Denies are newer than a promotion, so they count as the source's fence, and are not copied: {acls}"
+        );
+        comparison.warn("source-fence", problem(cause, ADD));
+    }
+    let withheld: BTreeSet<_> = plan.withheld.iter().chain(&plan.fences).collect();
     if let Some(acls) =
         listed(source.iter().filter(|acl| !image.acls().contains(acl) && !withheld.contains(acl)))
     {
@@ -115,14 +127,29 @@ fn compare(
             problem(format!("these ACLs are for resources that are not copied: {acls}"), ADD),
         );
     }
+}
+
+/// Compares in the other direction. After the way back, these are the ACLs of this cluster's earlier time as the
+/// primary: rights that were revoked since, and the Deny that fenced it.
+fn compare_local(plan: &MirrorAclPlan, severity: i8, comparison: &mut Comparison) {
+    const REMOVE: &str = "delete them here with `ottla acl remove`, unless they are intended";
+
     if let Some(acls) = listed(&plan.extra_allows) {
         let cause = format!(
-            "this cluster has ACLs of its own, or for moved applications, that the source lacks: {acls}"
+            "only this cluster has these Allows, so it may grant more than the source: {acls}"
         );
-        comparison.warn(
-            "local-acls",
-            problem(cause, "if they allow too much, delete them with `ottla acl remove`"),
+        comparison.insert(severity, "local-acls".to_owned(), problem(cause, REMOVE));
+    }
+    if let Some(acls) = listed(&plan.extra_denies) {
+        let cause = format!(
+            "only this cluster has these Denies, so it may refuse the applications that move here: {acls}"
         );
+        comparison.insert(severity, "local-denies".to_owned(), problem(cause, REMOVE));
+    }
+    if let Some(acls) = listed(&plan.kept) {
+        let cause =
+            format!("the source lacks these ACLs, which stay for moved applications: {acls}");
+        comparison.warn("moved-acls", problem(cause, REMOVE));
     }
 }
 

@@ -55,7 +55,7 @@ impl Comparison {
         self.add_count(kind as usize, copied, left_out);
     }
 
-    /// A difference that would lose records or positions, or widen access.
+    /// A difference that would lose records or positions, or change access.
     pub(super) fn block(&mut self, name: impl Into<String>, problem: Problem) {
         self.insert(BLOCKING, name.into(), problem);
     }
@@ -159,7 +159,7 @@ impl Comparison {
         *count = (count.0.saturating_add(copied), count.1.saturating_add(left_out));
     }
 
-    fn insert(&mut self, severity: i8, name: String, problem: Problem) {
+    pub(super) fn insert(&mut self, severity: i8, name: String, problem: Problem) {
         let severity = if self.accepted.contains(&name) { ACCEPTED } else { severity };
         self.differences.entry((severity, name)).or_insert(problem);
         if self.differences.len() > DIFFERENCES_MAX {

@@ -37,7 +37,7 @@ const CHECK_WAIT: Duration = Duration::from_secs(60);
 const EXAMPLES: &str = "\
 Stop the source's producers and consumers first. The brokers wait until the source is quiet, nothing
 lags, no transaction is open and no copied group has members. They then copy the group offsets once
-more, and compare both clusters. A difference that would lose records or positions, or widen access,
+more, and compare both clusters. A difference that would lose records or positions, or change access,
 holds the promotion until it is gone or accepted. The command waits for 300 s, or for --timeout.
 The promotion goes on without it.
 

@@ -3,6 +3,8 @@
 //! - A Deny is copied with every Allow that it limits.
 //! - An application that has moved keeps the rights that it had at its promotion. So a later change in the source,
 //!   such as the Deny that fences its producers there, reaches only the topics that are still read-only.
+//!   A later Deny of everyone's writes reaches none: read-only topics refuse writes anyway, so it would only lock
+//!   out the producers that move next.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +26,14 @@ pub struct MirrorAclPlan {
     pub withheld: Vec<Acl>,
     /// Those of `withheld` that deny a future topic which this cluster allows.
     pub missing_denies: Vec<Acl>,
-    /// This cluster's Allows on read-only topics and selected groups that the source lacks, and that stay.
+    /// The new Denies of everyone's writes that cover a moved topic. They fence the source, and are not copied.
+    pub fences: Vec<Acl>,
+    /// This cluster's Allows on the copied resources that the source lacks, and that the mirror will not remove.
     pub extra_allows: Vec<Acl>,
+    /// Likewise, its Denies.
+    pub extra_denies: Vec<Acl>,
+    /// The ACLs that the source lacks too, but that stay for the moved applications.
+    pub kept: Vec<Acl>,
 }
 
 /// A mirror's topics, and the applications that use them.
@@ -77,7 +85,9 @@ impl ClusterImage {
             let limited = || copied.limited_by(acl);
             let is_fence = covers_any(acl, &scope.stopped)
                 || limited().next().is_some() && limited().all(has_left);
-            if is_fence && !self.acls().contains(acl) {
+            if is_fence && denies_all_writes(acl) && !self.acls().contains(acl) {
+                plan.fences.push(acl.clone());
+            } else if is_fence && !self.acls().contains(acl) {
                 plan.withhold(acl, &scope);
                 if !is_one(acl)
                     && limited().any(|it| {
@@ -108,16 +118,14 @@ impl ClusterImage {
                 && !is_one(it)
         });
         plan.wanted.extend(patterns.filter(|it| scope.stays(it)).cloned());
+
         let extra = self.acls().iter().filter(|acl| {
-            acl.permission == Permission::Allow
-                && (covers_any(acl, &scope.read_only)
-                    || acl.resource_type == ResourceType::Group
-                        && is_selected(acl)
-                        && !has_left(acl))
+            is_selected(acl)
+                && !has_left(acl)
                 && !source.contains(acl)
                 && self.mirrors().copiers_of(acl).all(|id| id != mirror.id)
         });
-        plan.extra_allows = extra.cloned().collect();
+        plan.add_extra(self, extra, &scope);
         plan
     }
 }
@@ -126,6 +134,29 @@ impl MirrorAclPlan {
     fn withhold(&mut self, acl: &Acl, scope: &Scope<'_>) {
         self.wanted.extend(narrowed(acl, &scope.read_only));
         self.withheld.push(acl.clone());
+    }
+
+    /// Sorts the ACLs that only this cluster has.
+    fn add_extra<'a>(
+        &mut self,
+        image: &ClusterImage,
+        extra: impl Iterator<Item = &'a Acl>,
+        scope: &Scope<'_>,
+    ) {
+        let staying = Allows::new(image.acls().iter().filter(|acl| scope.stays(acl)));
+        let limits_moved = |deny: &Acl| {
+            !covers_any(deny, &scope.read_only) && staying.limited_by(deny).next().is_some()
+        };
+
+        for acl in extra {
+            let list = match acl.permission == Permission::Allow {
+                true if scope.stays(acl) => &mut self.kept,
+                true => &mut self.extra_allows,
+                false if limits_moved(acl) => &mut self.kept,
+                false => &mut self.extra_denies,
+            };
+            list.push(acl.clone());
+        }
     }
 }
 
@@ -191,6 +222,13 @@ impl<'a> Allows<'a> {
         };
         self.sharing_principal(acl).iter().any(|allow| allow.covers_operation(operation))
     }
+}
+
+fn denies_all_writes(deny: &Acl) -> bool {
+    deny.resource_type == ResourceType::Topic
+        && deny.operation == Operation::Write
+        && deny.principal == WILDCARD_PRINCIPAL
+        && deny.host == WILDCARD
 }
 
 fn is_one(acl: &Acl) -> bool {

@@ -1,5 +1,7 @@
 //! The ACLs that a mirror copies and removes.
 
+use std::collections::BTreeSet;
+
 use protocol::{
     acl::{Acl, CLUSTER_NAME, Operation, Permission, ResourceType},
     api::{create_acls::CreateAclsRequest, delete_acls::DeleteAclsRequest},
@@ -141,4 +143,44 @@ fn later_wildcard_deny_spares_the_moved_topic_and_is_named() {
     cluster.succeed(&action(FAIL_OVER, Some("a")));
     assert_eq!(cluster.follow(&[acl("*"), deny("*")]).missing_denies, [deny("*")]);
     assert_eq!(["a", "b"].map(|it| cluster.may_read(ResourceType::Topic, it)), [true, false]);
+}
+
+#[test]
+fn fence_after_one_stage_reaches_no_topic_of_the_next() {
+    let mut cluster = mirroring(&["a", "b"]);
+    let writes = Acl::allow("User:alice", Operation::Write, ResourceType::Topic, "*");
+    let fence = Acl::deny("User:*", Operation::Write, ResourceType::Topic, "*");
+    cluster.follow(std::slice::from_ref(&writes));
+    cluster.succeed(&action(FAIL_OVER, Some("a")));
+
+    let plan = cluster.follow(&[writes.clone(), fence.clone()]);
+    assert_eq!((plan.fences, plan.missing_denies), (vec![fence], vec![]));
+    assert!(cluster.image.acls().iter().eq(&[writes]));
+}
+
+#[test]
+fn allows_and_denies_that_only_this_cluster_has_are_named() {
+    let mut cluster = mirroring(&["a", "b"]);
+    let fence = Acl::deny("User:*", Operation::Write, ResourceType::Topic, "*");
+    let on_id = Acl::allow("User:bob", Operation::Write, ResourceType::TransactionalId, "t");
+    let on_cluster = Acl::allow("User:bob", Operation::All, ResourceType::Cluster, CLUSTER_NAME);
+    let own = [acl("a"), acl("b"), fence.clone(), on_id.clone(), on_cluster];
+    let creations = own.into_iter().map(Into::into).collect();
+    cluster.decide(|image, _| image.create_acls(CreateAclsRequest { creations }));
+
+    let plan = cluster.follow(&[acl("a")]);
+    assert_eq!(plan.extra_denies, [fence]);
+    assert_eq!(BTreeSet::from_iter(plan.extra_allows), BTreeSet::from([acl("b"), on_id]));
+}
+
+#[test]
+fn acls_that_stay_for_a_moved_application_are_no_extra_ones() {
+    let mut cluster = mirroring(&["a1", "b1"]);
+    cluster.follow(&[acl("a+"), deny("a-secret"), acl("b1")]);
+    cluster.succeed(&action(FAIL_OVER, Some("a1")));
+    cluster.follow(&[acl("b1")]);
+
+    let plan = cluster.follow(&[acl("b1")]);
+    assert_eq!((plan.extra_allows, plan.extra_denies), (vec![], vec![]));
+    assert_eq!(plan.kept, [deny("a-secret")]);
 }
