@@ -4,8 +4,8 @@ use base::config::topic_config::with_layers;
 use metadata::{
     ClusterImage, ConfigResource,
     config::{
-        Layers, MirrorConfig, Overrides, SourceValue, TopicConfig, describe_topic, topic_key,
-        translate_configs,
+        ConfigEntry, Layers, MirrorConfig, Overrides, REMOTE_STORAGE_ENABLE, SourceValue,
+        TopicConfig, describe_topic, topic_key, translate_configs,
     },
 };
 use protocol::{
@@ -20,6 +20,17 @@ use super::{Mirror, Problem, problem};
 
 /// The starts of the keys of tiered storage.
 const TIERED_KEY_STARTS: [&str; 2] = ["local.retention.", "remote."];
+
+/// For time and for size: the total retention, the local one, and the lag of the copy to the object store.
+const LIMIT_KEYS: [[&str; 3]; 2] = [
+    ["retention.ms", "local.retention.ms", "remote.copy.lag.ms"],
+    ["retention.bytes", "local.retention.bytes", "remote.copy.lag.bytes"],
+];
+
+/// Special values of the local retention, and of the copy's lag.
+const UNLIMITED: i64 = -1;
+const FOLLOWS_RETENTION: &str = "-2";
+const FOLLOWS_LOCAL_RETENTION: &str = "-1";
 
 /// The keys that decide which records a topic accepts and keeps. A value that the source's topic inherits from its
 /// brokers becomes an override, if this cluster would supply another.
@@ -114,6 +125,7 @@ fn changes_from(
     if TopicConfig::resolve(&Layers { topic: &wanted, ..*layers }).cleanup_policy.compact {
         wanted.retain(|key, _| !is_tiered_key(key));
     }
+    fit_local_limits(&mut wanted, layers.topic, &defaults);
     let normalized =
         |key: &str, text: &String| topic_key(key)?.parse(text).ok().map(|it| it.to_string());
     let differs = |key: &str, value: &String| {
@@ -132,6 +144,30 @@ fn changes_from(
             .map(|(key, value)| MirrorConfigEntry { name: key.clone(), value })
             .collect(),
         ..result
+    }
+}
+
+/// One local retention serves all topics of a mirror, and a topic with a shorter total retention would be refused.
+/// Such a topic's local limits follow its retention instead.
+fn fit_local_limits(wanted: &mut Overrides, current: &Overrides, defaults: &[ConfigEntry]) {
+    if !wanted.get(REMOTE_STORAGE_ENABLE).is_some_and(|it| it.trim().eq_ignore_ascii_case("true")) {
+        return;
+    }
+
+    let number = |wanted: &Overrides, key: &str| -> Option<i64> {
+        let own = current.get(key).filter(|_| is_tiered_key(key));
+        let default = || defaults.iter().find(|entry| entry.name == key)?.value.as_ref();
+        wanted.get(key).or(own).or_else(default)?.trim().parse().ok()
+    };
+    for [total, local, copy_lag] in LIMIT_KEYS {
+        let Some(limit) = number(wanted, total).filter(|limit| *limit >= 0) else { continue };
+
+        if number(wanted, local).is_some_and(|value| value == UNLIMITED || value > limit) {
+            wanted.insert(local.to_owned(), FOLLOWS_RETENTION.to_owned());
+        }
+        if number(wanted, copy_lag).is_some_and(|value| value > limit) {
+            wanted.insert(copy_lag.to_owned(), FOLLOWS_LOCAL_RETENTION.to_owned());
+        }
     }
 }
 
@@ -197,6 +233,21 @@ mod tests {
     fn removed_override_follows_and_a_local_key_stays() {
         let local = [("segment.ms", "60000"), ("retention.ms", "5"), ("min.insync.replicas", "2")];
         assert_eq!(changes(&[], &local, &[("retention.ms", "5")]).0, ["segment.ms"]);
+    }
+
+    #[test]
+    fn local_retention_follows_a_shorter_total_retention() {
+        let tiered = ("mirror.topic.config.remote.storage.enable", "true");
+        let mirror = [tiered, ("mirror.topic.config.local.retention.ms", "600")];
+        let short = changes(&mirror, &[], &[("retention.ms", "100")]).0;
+        assert_eq!(
+            short,
+            ["local.retention.ms=-2", "remote.storage.enable=true", "retention.ms=100"]
+        );
+
+        let local = [("local.retention.ms", "-2"), ("remote.storage.enable", "true")];
+        let raised = changes(&mirror, &local, &[("retention.ms", "900")]).0;
+        assert_eq!(raised, ["local.retention.ms=600", "retention.ms=900"]);
     }
 
     #[test]
