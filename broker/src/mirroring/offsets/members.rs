@@ -20,27 +20,38 @@ use protocol::{
 use super::source_groups::refused;
 use crate::mirroring::{Problem, source::failed};
 
+/// The state of a group whose members have their assignments.
+const STABLE: &str = "Stable";
+
 /// A group in any of the three responses.
 #[derive(Debug)]
 struct Described {
     group: GroupId,
     error: ErrorCode,
     has_members: bool,
-    topics: BTreeSet<TopicName>,
+    reads: Reads,
+}
+
+/// The topics that a group's members read.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Reads {
+    pub(super) topics: BTreeSet<TopicName>,
+    /// Whether they read no other. A rebalance, or a subscription that cannot be decoded, may hide some.
+    pub(super) is_complete: bool,
 }
 
 /// The search among the groups of one coordinator.
 #[derive(Debug, Default)]
 struct Search {
     not_found: Vec<GroupId>,
-    consumed: BTreeMap<GroupId, BTreeSet<TopicName>>,
+    consumed: BTreeMap<GroupId, Reads>,
 }
 
 /// Those of `groups` that have members, with the topics that the members read.
 pub(super) async fn consumed_topics(
     coordinator: &Connection,
     groups: Vec<GroupId>,
-) -> Result<BTreeMap<GroupId, BTreeSet<TopicName>>, Problem> {
+) -> Result<BTreeMap<GroupId, Reads>, Problem> {
     let mut search = Search { not_found: groups, ..Search::default() };
     let request = |groups| DescribeGroupsRequest { groups, ..Default::default() };
     if let Some(response) = search.call(coordinator, request).await? {
@@ -80,7 +91,7 @@ impl Search {
                 ErrorCode::None if !described.has_members => {}
                 // Kafka hides the members if they read a topic that the mirror may not describe.
                 ErrorCode::None | ErrorCode::TopicAuthorizationFailed => {
-                    self.consumed.insert(group, described.topics);
+                    self.consumed.insert(group, described.reads);
                 }
                 ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion => {
                     self.not_found.push(group)
@@ -93,10 +104,14 @@ impl Search {
 }
 
 fn classic(group: describe_groups::DescribedGroup) -> Described {
-    let mut topics = BTreeSet::new();
-    for member in group.members.iter().filter(|_| group.protocol_type == "consumer") {
+    let is_consumer = group.protocol_type == "consumer";
+    let (mut topics, mut is_complete) =
+        (BTreeSet::new(), is_consumer && group.group_state == STABLE);
+    for member in group.members.iter().filter(|_| is_consumer) {
         let subscription = ConsumerProtocolSubscription::from_bytes(member.member_metadata.clone());
-        topics.extend(subscription.into_iter().flat_map(|it| it.topics));
+        let subscribed: Vec<_> = subscription.into_iter().flat_map(|it| it.topics).collect();
+        is_complete &= !subscribed.is_empty();
+        topics.extend(subscribed);
         let assignment = ConsumerProtocolAssignment::from_bytes(member.member_assignment.clone());
         topics.extend(
             assignment.into_iter().flat_map(|it| it.assigned_partitions).map(|it| it.topic),
@@ -105,7 +120,8 @@ fn classic(group: describe_groups::DescribedGroup) -> Described {
     // Before version 6, a missing group or one of another type is `Dead`.
     let is_missing = group.error_code.is_none() && group.group_state == "Dead";
     let error = if is_missing { ErrorCode::GroupIdNotFound } else { group.error_code };
-    Described { group: group.group_id, error, has_members: !group.members.is_empty(), topics }
+    let reads = Reads { topics, is_complete };
+    Described { group: group.group_id, error, has_members: !group.members.is_empty(), reads }
 }
 
 fn consumer(group: consumer_group_describe::DescribedGroup) -> Described {
@@ -115,7 +131,10 @@ fn consumer(group: consumer_group_describe::DescribedGroup) -> Described {
         let assignments = [member.assignment, member.target_assignment].into_iter();
         topics.extend(assignments.flat_map(|it| it.topic_partitions).map(|it| it.topic_name));
     }
-    Described { group: group.group_id, error: group.error_code, has_members, topics }
+    // In a stable group, the assignments have the topics of every subscribed regular expression.
+    let is_complete = group.error_code.is_none() && group.group_state == STABLE;
+    let reads = Reads { topics, is_complete };
+    Described { group: group.group_id, error: group.error_code, has_members, reads }
 }
 
 fn streams(group: streams_group_describe::DescribedGroup) -> Described {
@@ -124,7 +143,9 @@ fn streams(group: streams_group_describe::DescribedGroup) -> Described {
         topics.extend(subtopology.source_topics);
         topics.extend(subtopology.repartition_source_topics.into_iter().map(|it| it.name));
     }
-    Described { group: group.group_id, error: group.error_code, has_members, topics }
+    // The description lacks the topology's regular expressions.
+    let reads = Reads { topics, is_complete: false };
+    Described { group: group.group_id, error: group.error_code, has_members, reads }
 }
 
 #[cfg(test)]
@@ -145,6 +166,19 @@ mod tests {
     }
 
     #[test]
+    fn topics_are_complete_only_if_every_member_shows_its_subscription() {
+        let subscription =
+            ConsumerProtocolSubscription { topics: vec!["orders".into()], ..Default::default() };
+        let member_metadata = subscription.to_bytes(0);
+        let member = DescribedGroupMember { member_metadata, ..Default::default() };
+
+        assert!(group("g", STABLE, vec![member.clone()]).reads.is_complete);
+        assert!(
+            !group("g", STABLE, vec![member, DescribedGroupMember::default()]).reads.is_complete
+        );
+    }
+
+    #[test]
     fn subscription_counts_without_an_assignment_and_a_dead_group_is_searched_further() {
         let subscription =
             ConsumerProtocolSubscription { topics: vec!["orders".into()], ..Default::default() };
@@ -160,7 +194,8 @@ mod tests {
             group("other", "Dead", Vec::new()),
         ];
         search.add(response.into_iter()).unwrap();
-        let expected = BTreeMap::from([("active".into(), BTreeSet::from(["orders".into()]))]);
+        let reads = Reads { topics: BTreeSet::from(["orders".into()]), is_complete: false };
+        let expected = BTreeMap::from([("active".into(), reads)]);
         assert_eq!(search.consumed, expected);
         assert_eq!(search.not_found, [GroupId::from("other")]);
         assert!(search.add(std::iter::empty()).is_err(), "an omitted group may have members");

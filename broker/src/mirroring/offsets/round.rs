@@ -214,11 +214,8 @@ impl<'a> Round<'a> {
 
     /// Notes why a group's offsets may still change in the source. `None` if it has none to copy.
     fn examine(&mut self, group: GroupId, read: SourceGroup) -> Option<(GroupId, SourceGroup)> {
-        let with_offset = read.offsets.keys().next().map(|at| &at.topic);
-        if let Some(consumed) = &read.consumed
-            && let Some(topic) = consumed.first().or(with_offset)
-        {
-            self.wait(format!("group {group} reads {topic}, and has members in the source"));
+        if let Some(reason) = members_wait(&group, &read) {
+            self.wait(reason);
         }
         if let Some(at) = &read.pending {
             self.wait(format!("group {group} has an offset for {at} in an open transaction"));
@@ -399,6 +396,19 @@ impl<'a> Round<'a> {
     }
 }
 
+/// The wait for a group's members in the source. An old offset in a topic that they do not read is final.
+fn members_wait(group: &GroupId, read: &SourceGroup) -> Option<String> {
+    if let Some(topic) = read.consumed.as_ref()?.first() {
+        return Some(format!("group {group} reads {topic}, and has members in the source"));
+    }
+
+    let topic = &read.offsets.keys().next().filter(|_| !read.is_consumed_complete)?.topic;
+    Some(format!(
+        "group {group} has members in the source, and an offset in {topic}; stop them, or if they no \
+         longer read it, run `ottla group delete-offsets {group} --topic {topic}` in the source"
+    ))
+}
+
 fn local(cause: impl Into<String>) -> Problem {
     problem(cause, LOCAL_REMEDY)
 }
@@ -443,5 +453,28 @@ async fn create_topic(mirror: &Mirror, name: &'static str, prefix: &str) -> Resu
                 "if this lasts, check that this cluster has {prefix}.replication.factor brokers"
             ),
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_offset_holds_a_promotion_only_if_the_members_may_read_its_topic() {
+        let wait = |consumed: Option<&[&str]>, is_consumed_complete| {
+            let at = TopicPartition { topic: "a".into(), partition: PartitionIndex(0) };
+            let read = SourceGroup {
+                offsets: BTreeMap::from([(at, (Offset(1), String::new()))]),
+                consumed: consumed.map(|names| names.iter().map(|name| (*name).into()).collect()),
+                is_consumed_complete,
+                ..SourceGroup::default()
+            };
+            members_wait(&"g".into(), &read).unwrap_or_default()
+        };
+
+        assert_eq!([wait(None, false), wait(Some(&[]), true)], ["", ""]);
+        assert!(wait(Some(&["a"]), true).contains("reads a"));
+        assert!(wait(Some(&[]), false).contains("delete-offsets g --topic a"));
     }
 }

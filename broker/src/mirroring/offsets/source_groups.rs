@@ -92,6 +92,8 @@ pub(super) struct SourceGroup {
     pub(super) pending: Option<TopicPartition>,
     /// The topics that its members read. `None` if it has no members, or the round is not final.
     pub(super) consumed: Option<BTreeSet<TopicName>>,
+    /// Whether the members are known to read no other topic of the round than `consumed`.
+    pub(super) is_consumed_complete: bool,
 }
 
 pub(super) type Results<T> = BTreeMap<GroupId, Result<T, Problem>>;
@@ -284,8 +286,10 @@ impl Reader<'_> {
             let is_listed_active = self.is_final
                 && self.listing.get(&group).is_some_and(|it| it.has_members == Some(true));
             if let Ok(read) = &mut result {
+                let reads = consumed.remove(&group);
+                read.is_consumed_complete = reads.as_ref().is_some_and(|it| it.is_complete);
                 read.consumed =
-                    consumed.remove(&group).or_else(|| is_listed_active.then(BTreeSet::new));
+                    reads.map(|it| it.topics).or_else(|| is_listed_active.then(BTreeSet::new));
                 read.consumed
                     .iter_mut()
                     .for_each(|it| it.retain(|it| self.topics.contains_key(it)));
