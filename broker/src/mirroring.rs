@@ -17,6 +17,7 @@ mod partition_copy;
 mod promotion;
 mod response;
 mod router;
+mod selection_change;
 mod source;
 mod source_ends;
 mod status;

@@ -42,7 +42,10 @@ pub(super) async fn handle(
             }
         }
     }
-    let validate_only = request.validate_only;
+    let (name, action, validate_only) =
+        (request.name.clone(), request.action, request.validate_only);
+    let stored = || broker.cluster.metadata.image().mirrors().get(&name).cloned();
+    let before = stored().filter(|_| action == ALTER);
     let decide = async |controller: &Controller, request: ManageMirrorRequest| {
         if !is_allowed() {
             return Err(ErrorCode::ClusterAuthorizationFailed);
@@ -56,10 +59,14 @@ pub(super) async fn handle(
         controller.manage_mirror(request).await
     };
     let decided = decide_or_forward(&broker, &context, request, decide, |_, _| true).await;
-    let response = decided.unwrap_or_else(|error_code| failure(error_code, None));
+    let mut response = decided.unwrap_or_else(|error_code| failure(error_code, None));
     // The image cannot show the change: it may still have an earlier mirror of that name, or none yet.
     if is_forwarded && response.error_code.is_none() && !validate_only {
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
+        if let Some(after) = stored().filter(|_| [CREATE, ALTER].contains(&action)) {
+            response.warnings =
+                Box::pin(broker.mirrors.selection_warnings(before.as_deref(), &after)).await;
+        }
     }
     response
 }

@@ -22,7 +22,7 @@ use round::Round;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{Mirror, Problem};
+use super::{Mirror, Problem, source::Source};
 
 /// The longest pause after a failed round, unless the mirror's interval is shorter.
 const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -77,6 +77,17 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
             }
         }
         sleep(interval.min(RETRY_BACKOFF_MAX)).await;
+    }
+}
+
+/// The source's groups that are `wanted`, sorted. It fails if any broker does.
+pub(super) async fn list_groups(
+    source: &Source,
+    wanted: impl FnMut(&GroupId) -> bool,
+) -> Result<Vec<GroupId>, Problem> {
+    match source_groups::list(source, wanted).await? {
+        (_, Some(failure)) => Err(failure),
+        (listing, None) => Ok(listing.into_keys().collect()),
     }
 }
 

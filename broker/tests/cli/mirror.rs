@@ -175,3 +175,22 @@ fn failover_names_the_topics_that_have_no_copy_or_were_created_again() {
         assert_eq!(report["missing_records"], Value::Null, "{report:#}");
     }
 }
+
+#[test]
+fn change_that_copies_more_names_the_topics_and_groups() {
+    let ((source, from), (_destination, to)) = (start(&[]), start(&[]));
+    create_orders(&from);
+    run(&from, "topic create __canary --partitions 1", 0);
+    let create = format!("mirror create m --source {} --groups none", source.address());
+    assert!(!run(&to, &create, 0).contains("warning"));
+    assert!(!run(&to, "mirror alter m --exclude __.*|test", 0).contains("warning"));
+
+    let altered = run(&to, "mirror alter m --exclude test --groups .*", 0);
+    for words in
+        ["topics: __canary\n", "groups: billing\n", "--exclude 'test|__.*' --delete-topics"]
+    {
+        assert!(altered.contains(words), "{altered}");
+    }
+    run(&to, "mirror alter m --exclude test|__.* --delete-topics", 0);
+    run(&to, "topic describe __canary", 3);
+}

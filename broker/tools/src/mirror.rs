@@ -128,7 +128,12 @@ impl Mirror {
             ..Default::default()
         };
         let sending = async { target.manage(&target.admin().await?, &request).await };
-        let topics = counted(target.connect.within(sending).await?.topics.len(), "read-only topic");
+        let response = target.connect.within(sending).await?;
+        for warning in &response.warnings {
+            context.warn(printable(warning));
+        }
+
+        let topics = counted(response.topics.len(), "read-only topic");
         let name = printable(&target.name);
         let (outcome, line) = match action {
             action::CREATE => (

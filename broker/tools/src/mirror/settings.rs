@@ -38,6 +38,7 @@ needs --source-config too.
 
 Examples:
   ottla mirror alter old-kafka --throttle none
+  ottla mirror alter old-kafka --exclude '__.*|scratch'
   ottla mirror alter old-kafka --source-config new-password.properties
   ottla mirror alter old-kafka --delete-config mirror.topics.include";
 
@@ -83,7 +84,7 @@ struct Flags {
     /// Copy the topics whose whole name matches [default: all].
     #[arg(long, value_name = "REGEX", value_parser = pattern)]
     topics: Option<String>,
-    /// Do not copy these topics [default: __.*].
+    /// Do not copy these topics. It replaces the earlier pattern [default: __.*].
     #[arg(long, value_name = "REGEX", value_parser = pattern)]
     exclude: Option<String>,
     /// Copy the offsets of these groups [default: all].

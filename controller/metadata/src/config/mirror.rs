@@ -5,6 +5,9 @@ use std::{collections::BTreeSet, time::Duration};
 use super::{ConfigDef, Effect, NamePattern, Overrides, topic_key};
 use crate::{generation::reports::INTERNAL_TOPICS, record::MirrorConfigEntry};
 
+/// The key of the pattern for the topics that a mirror leaves out.
+pub const TOPICS_EXCLUDE: &str = "mirror.topics.exclude";
+
 const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 const ACLS_ENABLE: &str = "mirror.acls.enable";
 const TOPIC_CONFIG_PREFIX: &str = "mirror.topic.config.";
@@ -100,6 +103,8 @@ pub struct MirrorConfig {
     /// The included and the excluded names.
     topics: [NamePattern; 2],
     groups: [NamePattern; 2],
+    /// The text of the pattern for the excluded topics.
+    exclusion: String,
     includes_groups: bool,
     excluded_configs: NamePattern,
 }
@@ -158,7 +163,8 @@ impl MirrorConfig {
             refresh_interval: time("mirror.metadata.refresh.interval.ms"),
             offsets_interval: time("mirror.offsets.interval.ms"),
             quiet_period: time("mirror.promote.quiet.ms"),
-            topics: ["mirror.topics.include", "mirror.topics.exclude"].map(pattern),
+            topics: ["mirror.topics.include", TOPICS_EXCLUDE].map(pattern),
+            exclusion: value(TOPICS_EXCLUDE).text().to_owned(),
             groups: ["mirror.groups.include", "mirror.groups.exclude"].map(pattern),
             includes_groups: !value("mirror.groups.include").text().is_empty(),
             excluded_configs: pattern("mirror.topic.properties.exclude"),
@@ -189,6 +195,15 @@ impl MirrorConfig {
     #[must_use]
     pub fn excludes_topic(&self, name: &str) -> bool {
         self.topics[1].matches(name)
+    }
+
+    /// The value of `mirror.topics.exclude` that also leaves out the topics that match `pattern`.
+    #[must_use]
+    pub fn exclusion_with(&self, pattern: &str) -> String {
+        match self.exclusion.as_str() {
+            "" => pattern.to_owned(),
+            exclusion => format!("{exclusion}|{pattern}"),
+        }
     }
 
     /// Whether the mirror's settings replace the source's value of a topic key, or leave it out.
