@@ -138,7 +138,10 @@ impl Mirror {
     /// Starts the promotion of the topics that match, or of all.
     pub(crate) async fn promote(&self, topics: Option<&str>) -> Result<()> {
         let has_begun = |it: &MirrorRecord| it.promotion.is_some() || !it.stopped_topics.is_empty();
-        self.repeat(request(PROMOTE, topics), has_begun).await
+
+        // A secured target's own workload grants rights on topics that the source lacks.
+        let accepted = Vec::from_iter(self.target.spec().is_secured().then(|| "local-acls".into()));
+        self.repeat(ManageMirrorRequest { accepted, ..request(PROMOTE, topics) }, has_begun).await
     }
 
     /// The names of the differences that stop a promotion.

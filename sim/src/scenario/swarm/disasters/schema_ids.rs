@@ -59,6 +59,11 @@ impl SchemaIds {
         Err(violation(SCHEMAS_KEPT, "the registry takes no new schema".to_owned()))
     }
 
+    /// Waits until every broker has all schemas.
+    pub(super) async fn expect_all(&self, world: &World) -> Result<()> {
+        self.expect(world, &Vec::from_iter(self.subjects.keys().copied())).await
+    }
+
     /// Waits until every broker has these schemas.
     pub(super) async fn expect(&self, world: &World, ids: &[i64]) -> Result<()> {
         let pool = Pool::new(world.client().await?);

@@ -102,11 +102,12 @@ impl TieredCluster {
         starts.max().context("the cluster has no broker")
     }
 
-    /// Starts the nodes after a disaster, and a client that knows no epoch from before it.
+    /// Starts the nodes after a disaster, and a client that knows no epoch from before it. The registry must get its
+    /// schemas back from the bucket.
     pub(super) async fn restart(&mut self) -> Result<()> {
         heal(&self.world).await?;
         self.fixture.cluster = self.world.client().await?;
-        Ok(())
+        self.schemas.expect_all(&self.world).await
     }
 
     /// Lets the brokers do their worst, checks the records, and ends the cluster.
