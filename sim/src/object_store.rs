@@ -48,6 +48,9 @@ const FOREIGN_CHECKS_MIN: u32 = 3;
 const NEIGHBOURS: [&str; 3] =
     ["!exports//report.csv", "CLUSTER0/topic/0/manifest/1", "~other/store/1"];
 
+/// Follows the cluster id in the keys of the history that a rollback has left in the bucket.
+pub(crate) const DIVERGED: &str = ".diverged.";
+
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The objects of a bucket, by key.
@@ -335,8 +338,9 @@ impl Client {
     /// Applies the faults that are the same for all requests, and returns any other that hits this one.
     async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
         let Self { bucket, broker, .. } = self;
+        let own = key.strip_prefix(bucket.observer.cluster_id());
         assert!(
-            key.strip_prefix(bucket.observer.cluster_id()).is_some_and(|it| it.starts_with('/')),
+            own.is_some_and(|rest| rest.starts_with('/') || rest.starts_with(DIVERGED)),
             "{verb:?} of a neighbour's {key}"
         );
         bucket.state.lock().requests += 1;

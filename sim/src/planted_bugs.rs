@@ -6,6 +6,7 @@
 
 mod controllers;
 mod groups;
+mod lives;
 mod mirrors;
 mod replication;
 mod schemas;
@@ -136,6 +137,7 @@ const TABLES: &[&[Definition]] = &[
     mirrors::BUGS,
     schemas::BUGS,
     trash::BUGS,
+    lives::BUGS,
 ];
 
 /// All planted bugs, in the order of [`Bug::ALL`].

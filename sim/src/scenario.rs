@@ -497,6 +497,7 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
     ("journal", &[JOURNAL, JOURNAL_SWARMS, JOURNAL_DIVERGENCE_SWARMS]),
     ("operations", &[CLUSTER_OPERATIONS, GROUP_OPERATIONS, TRANSACTION_OPERATIONS, RECOVERY_SWARMS]),
     ("trash", &[UNDELETE_SWARMS, LAST_COPY_SWARMS, UNDELETE_SWARMS, TRASH, TIERED_TRASH]),
+    ("disasters", &[DISASTER_SWARMS]),
     ("security", &[CLUSTER_SECURITY, GROUP_SECURITY, TRANSACTION_SECURITY]),
     ("elections", &[
         CLUSTER_ELECTIONS, GROUP_ELECTIONS, TRANSACTION_ELECTIONS, SHARE_ELECTIONS, TIERED_ELECTIONS,
@@ -514,7 +515,7 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
 
 /// Returns the named scenario, or the swarm. With the name of a campaign the seed picks one of its scenarios:
 /// `transactions`, `shares`, `tiering`, `mirroring`, `journal`, `operations`, `security`, `elections`,
-/// `trash`, `conformance`, or `directed` for all but the swarms and the large clusters.
+/// `trash`, `disasters`, `conformance`, or `directed` for all but the swarms and the large clusters.
 ///
 /// # Errors
 /// No scenario has that name.

@@ -4,14 +4,18 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
 use controller::disaster_recovery::generation::ManageRecoveryRequest;
 use futures_util::future::join_all;
-use protocol::api::manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest};
+use protocol::{
+    Offset,
+    api::manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest},
+};
+use tiering::{Manifest, unseal};
 use tokio::time::sleep;
 
 use super::{
-    FIRST_IDS, STRAY_IDS, Site, any_shape,
-    schema_ids::SchemaIds,
+    FIRST_IDS, STEP_TIME_MAX, STRAY_IDS, Site, any_shape,
     tiered_cluster::{TASK_TIME, TieredCluster, expect_records, topic},
 };
 use crate::{
@@ -19,9 +23,10 @@ use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
     nemesis::{self, TEARDOWN_DELAY, operations::give_up_lost_replicas, restart::stop_or_kill},
-    object_store::{Effect, Fault, LANDING_TIME_MAX, Objects},
-    property::STORE_OFF_PRODUCE_PATH,
+    object_store::{DIVERGED, Effect, Fault, LANDING_TIME_MAX, Objects},
+    property::{RESTORE_MATCHES, STORE_OFF_PRODUCE_PATH},
     scenario::{
+        checks::eventually,
         group_fixture::require,
         partition_fixture::PartitionFixture,
         recovery::{manage, restore_backup, take_backup, wait_for_reports},
@@ -99,6 +104,7 @@ pub(super) async fn roll_back(site: &Site) -> Result<()> {
     if is_clean && world.spec().is_single() && task_rng().gen_bool(0.4) {
         cluster.fixture.forget_from(snapshot_end);
         Box::pin(restart_without_bucket(&mut cluster)).await?;
+        expect_other_history(&world, tiered_end).await?;
     } else {
         cluster.fixture.forget_from(tiered_end);
         cluster.restart().await?;
@@ -131,8 +137,22 @@ async fn restart_without_bucket(cluster: &mut TieredCluster) -> Result<()> {
     require(acknowledged == RECORDS_AFTER_ROLLBACK, STORE_OFF_PRODUCE_PATH, &details)?;
 
     // Nothing tells the registry which ids the lost history has used.
-    cluster.schemas = SchemaIds::default();
+    cluster.schemas.forget();
     Ok(())
+}
+
+/// Waits until a restore could get the records that the cluster had tiered before its rollback.
+async fn expect_other_history(world: &World, tiered_end: Offset) -> Result<()> {
+    let names_them = |(key, object): (&String, &Bytes)| {
+        key.contains(DIVERGED)
+            && unseal::<Manifest>(object).is_ok_and(|manifest| manifest.end_offset >= tiered_end)
+    };
+    let is_kept = async || -> Result<()> {
+        let is_named = world.bucket()?.objects().iter().any(names_them);
+        ensure!(is_named, "no manifest keeps the other history, which reaches offset {tiered_end}");
+        Ok(())
+    };
+    eventually(RESTORE_MATCHES, STEP_TIME_MAX, is_kept).await
 }
 
 /// A cluster is lost, and an empty one with its id runs on its bucket, with a topic of the same name. A restore must

@@ -59,6 +59,11 @@ impl SchemaIds {
         Err(violation(SCHEMAS_KEPT, "the registry takes no new schema".to_owned()))
     }
 
+    /// Stops expecting the schemas so far, and lets the registry use their ids again.
+    pub(super) fn forget(&mut self) {
+        self.subjects.clear();
+    }
+
     /// Waits until every broker has all schemas.
     pub(super) async fn expect_all(&self, world: &World) -> Result<()> {
         self.expect(world, &Vec::from_iter(self.subjects.keys().copied())).await
