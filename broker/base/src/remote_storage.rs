@@ -9,6 +9,7 @@ mod identity;
 mod limits;
 mod reader;
 mod stores;
+mod takeover;
 mod timestamp_search;
 
 use std::{sync::Arc, time::Duration};
@@ -62,6 +63,7 @@ pub struct RemoteStorage {
     cursors: cursors::Cursors,
     /// The checks of the store's identity so far.
     checks: Mutex<identity::Checks>,
+    seen_heartbeat: Mutex<Option<takeover::SeenHeartbeat>>,
     readers: Slots,
     metadata_readers: Slots,
     fetch_pace: Pace,
@@ -84,6 +86,7 @@ impl RemoteStorage {
             pages: Cache::new(metadata_bytes, loads_max, &metrics),
             cursors: cursors::Cursors::new(),
             checks: Mutex::default(),
+            seen_heartbeat: Mutex::default(),
             readers: Slots::default(),
             metadata_readers: Slots::default(),
             fetch_pace: Pace::default(),

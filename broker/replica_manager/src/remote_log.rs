@@ -8,6 +8,7 @@ mod leader;
 mod loading;
 mod registration;
 mod sweeper;
+mod takeover;
 mod truncation;
 mod upload;
 

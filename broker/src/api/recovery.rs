@@ -1,7 +1,7 @@
 //! The APIs of disaster recovery (Ottla extensions): QuorumGeneration, MetadataBackup, ReportLogs
 //! and ManageRecovery.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use base::{
     network::ListenerKind,
@@ -19,10 +19,16 @@ use controller::{
     },
 };
 use protocol::ErrorCode;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::shared::active_controller::{controller_for_cluster_action, decide_or_forward};
 use crate::api::{Broker, RequestContext};
+
+/// How long a takeover waits for the former life's heartbeat to expire. A longer wait is the operator's.
+const SILENCE_WAIT_MAX: Duration = Duration::from_secs(6);
+
+/// The limit on that wait, together with its requests to the store.
+const TAKEOVER_CHECK_TIME_MAX: Duration = Duration::from_secs(8);
 
 pub(super) async fn generation(
     broker: Arc<Broker>,
@@ -122,6 +128,18 @@ pub(super) async fn manage(
     context: RequestContext,
     request: ManageRecoveryRequest,
 ) -> ManageRecoveryResponse {
+    if context.connection.kind == ListenerKind::Broker
+        && (request.take_over || request.finish)
+        && context.allows(&broker, Operation::Alter, Resource::Cluster)
+        && let Some(message) = Box::pin(doubt_that_former_life_is_gone(&broker)).await
+    {
+        return ManageRecoveryResponse {
+            error_code: ErrorCode::InvalidRequest,
+            error_message: Some(message),
+            ..Default::default()
+        };
+    }
+
     let decide = async |controller: &Controller, request: ManageRecoveryRequest| {
         let operation = match request.actions().is_empty() {
             true => Operation::Describe,
@@ -137,6 +155,39 @@ pub(super) async fn manage(
     };
     let result = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     result.unwrap_or_else(|error_code| ManageRecoveryResponse { error_code, ..Default::default() })
+}
+
+/// This life writes no heartbeat before its takeover, so any recent one is from the cluster that it was copied from.
+async fn doubt_that_former_life_is_gone(broker: &Broker) -> Option<String> {
+    let remote = broker.replicas.remote.as_ref().filter(|_| !broker.image().may_write_store())?;
+    let store = broker.cluster.store_identity()?;
+    let check = async {
+        let wait = remote.time_until_silent(store).await?;
+        if wait.is_zero() || wait > SILENCE_WAIT_MAX {
+            return Ok(wait);
+        }
+        sleep(wait).await;
+        remote.time_until_silent(store).await
+    };
+
+    let error = match timeout(TAKEOVER_CHECK_TIME_MAX, check).await {
+        Ok(Ok(wait)) if wait.is_zero() => return None,
+        Ok(Ok(wait)) => {
+            return Some(format!(
+                "The original cluster may still run: the object store has a recent heartbeat of it. If all its \
+                 brokers are stopped or have joined this quorum, try again in {} s. A rehearsal needs \
+                 `ottla recover --drill`.",
+                wait.as_secs() + 1
+            ));
+        }
+        Ok(Err(error)) => error.message,
+        Err(elapsed) => elapsed.to_string(),
+    };
+    Some(format!(
+        "Broker {} cannot tell whether the original cluster still uses the object store: {error}. Try again when the \
+         store responds. If it is lost, start the brokers with the URL of a new one.",
+        broker.id()
+    ))
 }
 
 fn is_cluster_action_allowed(broker: &Broker, context: &RequestContext) -> bool {

@@ -4,6 +4,7 @@
 //! cluster are in the `tools` crate.
 
 mod liveness;
+mod lives;
 
 use std::{collections::BTreeSet, future, mem, ops::Range};
 
@@ -13,7 +14,7 @@ use base::{
 };
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
-use protocol::{Offset, TopicId};
+use protocol::{Offset, TopicId, Uuid};
 use tiering::{
     DeletionMarker, Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError,
     StoreErrorKind, UploadKind,
@@ -47,6 +48,9 @@ bucket, and may be run again. --timeout limits each wait without progress.";
 pub(super) struct Restore {
     #[command(flatten)]
     configuration: Configuration,
+    /// The life of the old cluster, if it was formatted more than once under its id [default: the only one].
+    #[arg(long, value_name = "ID", allow_hyphen_values = true, value_parser = lives::parse)]
+    life: Option<Uuid>,
     #[command(flatten)]
     flags: RestoreFlags,
 }
@@ -77,12 +81,13 @@ impl Restore {
         let url = remote.url.to_string();
         let target = Box::pin(self.flags.connect(&url)).await?;
         let target = target.as_ref();
-        let (old_id, old) = Box::pin(self.find_source(&bucket, &url, target)).await?;
+        let (old_id, mut old) = Box::pin(self.find_source(&bucket, &url, target)).await?;
         let source = liveness::Source { bucket: &bucket, cluster_id: &old_id, target };
         let before = match self.flags.owns_objects() {
             true => Some(source.writes(&old).await?),
             false => None,
         };
+        Box::pin(lives::keep_one(&bucket, &old_id, &mut old, self.life, target)).await?;
         let (inventory, unread_uploads) =
             Box::pin(read(&bucket, &old_id, &old, &self.flags, target)).await?;
         let schemas = Box::pin(read_schemas(&bucket, &old, target)).await?;

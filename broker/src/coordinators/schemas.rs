@@ -19,7 +19,7 @@ use base::{
 };
 use metadata::{ClusterImage, MetadataVersion, SCHEMAS_TOPIC};
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId,
+    BrokerId, ErrorCode, PartitionIndex,
     api::call_registry::{CallRegistryRequest, CallRegistryResponse},
     bug,
 };
@@ -27,7 +27,7 @@ use registry::limits::BODY_BYTES_MAX;
 use registry::{Code, Decision, Error, Request, Right};
 use replica_manager::{Partitions, partition::Partition};
 use tokio::{
-    sync::{Mutex, Semaphore, watch},
+    sync::{Mutex, Semaphore},
     time::{Instant, sleep, timeout},
 };
 
@@ -68,8 +68,8 @@ pub(crate) struct SchemaRegistry {
     decisions: Arc<Semaphore>,
     /// Held by the leader from a decision until its commit.
     changing: Mutex<()>,
-    /// The last leadership whose changes need not wait for the object store. `None` without tiered storage.
-    store_checked: Option<watch::Sender<Option<(TopicId, LeaderEpoch)>>>,
+    /// `None` without tiered storage.
+    store_wait: Option<loading::StoreWait>,
 }
 
 impl SchemaRegistry {
@@ -100,7 +100,7 @@ impl SchemaRegistry {
             follower: Follower::default(),
             decisions: Arc::new(Semaphore::new(DECISIONS_MAX)),
             changing: Mutex::default(),
-            store_checked: config.remote_storage.is_some().then(|| watch::Sender::new(None)),
+            store_wait: config.remote_storage.is_some().then(loading::StoreWait::default),
         }
     }
 

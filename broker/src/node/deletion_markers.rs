@@ -44,8 +44,10 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
         let image = broker.cluster.metadata.owned_image();
         let first = image.brokers().iter().find(|candidate| candidate.is_active());
         let is_current = marked.as_ref().is_some_and(|logs| Arc::ptr_eq(logs, image.remote_logs()));
+        let is_writer =
+            first.is_some_and(|first| first.id == broker.id()) && image.may_write_store();
 
-        if !is_current && first.is_some_and(|first| first.id == broker.id()) {
+        if !is_current && is_writer {
             if let Err(error) = pass(&broker, &remote, &image, &mut done).await {
                 if warnings.are_due() {
                     warn!(%error, "marking a deleted topic in the object store failed; retrying");

@@ -27,7 +27,7 @@ const PAUSE_PER_DURATION: u32 = 4;
 enum Failure {
     #[error(transparent)]
     Upload(#[from] uploads::Failure),
-    #[error("failed to load the store's snapshot into {SCHEMAS_TOPIC}: {0}")]
+    #[error("failed to load the store's snapshot into the registry: {0}")]
     Load(ErrorCode),
 }
 
@@ -86,7 +86,7 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
             }
             Err(error) => {
                 warn!(%error, "upload of the schemas failed; retrying");
-                // Lost schemas are missed at once, but an outage of the store may last.
+                // An outage of the store may last, so only a change hastens the retry.
                 if matches!(error, Failure::Upload(uploads::Failure::Store(_))) {
                     let offset = broker.schemas.replayed().map(|state| state.position.offset);
                     let changed =

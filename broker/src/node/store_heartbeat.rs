@@ -1,5 +1,6 @@
 //! While the cluster has tiered records, each broker periodically checks that it has the right object store. A few also
-//! write the heartbeat, which keeps `ottla restore --own-objects` away from a running cluster's objects.
+//! write the heartbeat, which names the cluster's life. It keeps `ottla restore --own-objects` and the takeover of a
+//! recovered copy away from a running cluster's objects.
 
 use std::sync::Arc;
 
@@ -15,7 +16,13 @@ const WRITERS_MAX: usize = 3;
 
 /// Never returns.
 pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
-    let heartbeat = || Heartbeat::new(remote.clock.now(), remote.config.task_interval);
+    let heartbeat = || {
+        let mut heartbeat = Heartbeat::new(remote.clock.now(), remote.config.task_interval);
+        if let Some(life) = broker.image().life() {
+            (heartbeat.life, heartbeat.ancestors) = (life.id, life.ancestors.clone());
+        }
+        heartbeat
+    };
     loop {
         let index = broker.cluster.metadata.index();
         let Some(identity) = broker.cluster.store_identity() else {
@@ -29,7 +36,7 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
             .filter(|it| it.is_active() && it.id < broker.id())
             .count();
         let mut result = remote.check_store(Some(identity)).await;
-        if result.is_ok() && preceding < WRITERS_MAX {
+        if result.is_ok() && preceding < WRITERS_MAX && broker.image().may_write_store() {
             result = remote.bucket.put(&identity.heartbeat_key(), vec![seal(&heartbeat())]).await;
         }
         // The metrics and `ottla cluster status` show the failure.

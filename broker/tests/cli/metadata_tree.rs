@@ -71,7 +71,7 @@ fn live_and_stopped_trees_agree_and_hide_secrets() {
     drop(node);
     let before = contents(directory.path());
     let stopped = tree("--dir", dir);
-    for part in ["features", "brokers", "topics", "topic_ids", "producer_ids"] {
+    for part in ["features", "brokers", "topics", "topic_ids", "producer_ids", "life"] {
         assert_eq!(stopped[part], live[part], "{part}");
     }
     assert_eq!(stopped["configs"]["brokers"]["1"], hidden);

@@ -49,6 +49,10 @@ protocol::stored! {
     Heartbeat {
         written_at: Timestamp { 0.. },
         interval_ms: u64 { 0.. },
+        /// The life that uses the store. Zero below `metadata.version` 7.
+        life: Uuid { 0.., tag 0 },
+        /// The lives that it descends from. Zero stands for the time below `metadata.version` 7.
+        ancestors: Vec<Uuid> { 0.., tag 1 },
     }
 }
 
@@ -57,7 +61,8 @@ impl Heartbeat {
     #[must_use]
     pub fn new(written_at: Timestamp, task_interval: Duration) -> Self {
         let interval = task_interval.saturating_mul(2).max(HEARTBEAT_INTERVAL_MIN);
-        Self { written_at, interval_ms: u64::try_from(interval.as_millis()).unwrap_or(u64::MAX) }
+        let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
+        Self { written_at, interval_ms, ..Self::default() }
     }
 
     /// The time until the next one.

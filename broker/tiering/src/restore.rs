@@ -4,6 +4,7 @@
 
 mod absent;
 mod audit;
+mod lives;
 mod survey;
 
 use std::{
@@ -17,7 +18,11 @@ use protocol::{
     api::create_topics::{RestoreSource, SourcePartition},
 };
 
-pub use self::{audit::Audit, survey::Survey};
+pub use self::{
+    audit::Audit,
+    lives::{Life, Lives},
+    survey::Survey,
+};
 use crate::{
     DeletionMarker, Directory, ListedTopic, Manifest, OffsetsUpload, TopicDescription, TopicsUpload,
 };

@@ -57,4 +57,5 @@ pub use kafka::KafkaCommand;
 pub use mirror::ComparisonView;
 pub use printable::printable;
 pub use restore::{RestoreFlags, RestoreTarget, TargetLogs};
+pub use time::rfc3339;
 pub use units::expand_units;

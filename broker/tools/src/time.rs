@@ -108,7 +108,8 @@ fn parse_date(date: &str) -> Option<Date> {
 }
 
 /// Formats a timestamp as RFC 3339 in UTC, or as a plain number if its year has over four digits.
-pub(crate) fn rfc3339(millis: i64) -> String {
+#[must_use]
+pub fn rfc3339(millis: i64) -> String {
     match EPOCH.checked_add(SignedDuration::from_millis(millis)) {
         Ok(time) => format!("{time:.3}Z"),
         Err(_) => millis.to_string(),

@@ -3,7 +3,7 @@
 //!
 //! A format starts a life, and a disaster recovery starts one that descends from the backup's. The
 //! backup's life may still run, as beside a rehearsal. So the new one writes nothing to the object
-//! store until the operator finishes the recovery, which is its takeover.
+//! store until the operator takes that over, at the latest by finishing the recovery.
 
 use protocol::{Timestamp, Uuid, bug};
 
@@ -60,7 +60,8 @@ impl ClusterImage {
     /// until its takeover.
     #[must_use]
     pub fn may_write_store(&self) -> bool {
-        !self.recovery().is_open || bug!(RecoveryWritesWithoutTakeover)
+        let recovery = self.recovery();
+        !recovery.is_open || recovery.has_store || bug!(RecoveryWritesWithoutTakeover)
     }
 
     /// Whether this life is `writer`, or descends from it. Use it only for objects under the id of
@@ -137,14 +138,20 @@ mod tests {
 
     #[test]
     fn recovered_life_writes_only_after_its_takeover() {
-        let mut image = recover(&recover(&with_life(true), 2), 3);
+        let image = recover(&recover(&with_life(true), 2), 3);
 
         let life = image.life().unwrap();
         assert_eq!((life.id, life.origin), (id(3), LifeOrigin::Recovered));
         assert_eq!(life.ancestors, [id(1), id(2)]);
         assert!(!image.may_write_store());
 
-        image.replay(&RecoveryRecord { is_open: false, ..image.recovery().clone() }.into());
-        assert!(image.may_write_store());
+        let finished = RecoveryRecord { is_open: false, ..image.recovery().clone() };
+        let taken_over = RecoveryRecord { has_store: true, ..image.recovery().clone() };
+        for record in [finished, taken_over] {
+            let mut image = image.clone();
+            image.replay(&record.into());
+            assert!(image.may_write_store());
+            assert!(!recover(&image, 4).may_write_store());
+        }
     }
 }

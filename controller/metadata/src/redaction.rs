@@ -18,6 +18,7 @@ impl ClusterImage {
         for (name, level) in self.features().iter() {
             records.push(FeatureLevelRecord { name: name.to_owned(), level }.into());
         }
+        records.extend(self.life().cloned().map(MetadataRecord::from));
         records.extend(self.brokers().iter().map(|broker| broker.to_record().into()));
         let own_key =
             |name: &str| GROUP_KEYS.iter().chain(CLIENT_METRICS_KEYS).find(|def| def.name == name);

@@ -100,6 +100,8 @@ mod manage {
             /// The name or id of a topic whose kept logs are to be deleted.
             discard: Option<String> { 0.. },
             finish: bool { 0.. },
+            /// Whether to take the object store over without finishing.
+            take_over: bool { 0.., tag 0 },
         }
 
         /// The state after the action.
@@ -125,6 +127,7 @@ mod manage {
                 (!lost.is_empty()).then_some(RecoveryAction::GiveUpOn(lost)),
                 self.adopt.clone().map(|topic| RecoveryAction::Adopt { topic, replace }),
                 self.discard.clone().map(RecoveryAction::Discard),
+                self.take_over.then_some(RecoveryAction::TakeOver),
                 self.finish.then_some(RecoveryAction::Finish),
             ];
             actions.into_iter().flatten().collect()

@@ -90,6 +90,7 @@ async fn lead(context: Arc<Context>) {
     let mut backoff = None;
     let Loaded { manifest, lost_markers } = loop {
         match Box::pin(context.load()).await {
+            Ok(loaded) if context.awaits_takeover() => context.serve_until_takeover(loaded).await,
             Ok(loaded) => break loaded,
             Err(failure) => {
                 let next = FailedStep::after(backoff.take(), failure, &context);

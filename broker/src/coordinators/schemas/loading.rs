@@ -1,13 +1,16 @@
 //! Brings schemas back from the object store's snapshot, after `_schemas` has lost them. The uploader finds the
 //! snapshot, and a leader for whose log no replica vouches briefly holds changes back until it has looked.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use base::runtime::blocking;
 use metadata::SCHEMAS_TOPIC;
-use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sync::Mutex};
 use registry::Registry;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 use super::SchemaRegistry;
 
@@ -23,22 +26,33 @@ pub(crate) enum Loading {
     Refused(String),
 }
 
+#[derive(Debug, Default)]
+pub(super) struct StoreWait {
+    /// The last leadership whose changes need not wait.
+    ended_in: Mutex<Option<(TopicId, LeaderEpoch)>>,
+    ended: Notify,
+}
+
 impl SchemaRegistry {
     /// Lets the changes of a leader epoch proceed: the uploader has looked at the store, or has given up waiting.
     pub(crate) fn end_store_wait(&self, term: (TopicId, LeaderEpoch)) {
-        if let Some(checked) = &self.store_checked {
-            checked.send_replace(Some(term));
+        if let Some(wait) = &self.store_wait {
+            *wait.ended_in.lock() = Some(term);
+            wait.ended.notify_waiters();
         }
     }
 
     /// Delays a change that might give out an id of a snapshot which is about to be loaded.
     pub(super) async fn wait_for_store(&self) {
-        let (Some(checked), Some(term)) = (&self.store_checked, self.unvouched_term()) else {
-            return;
-        };
-        let mut checked = checked.subscribe();
-        let waiting = async { checked.wait_for(|checked| *checked == Some(term)).await.is_ok() };
-        let _elapsed = timeout(STORE_WAIT_MAX, waiting).await;
+        let Some(wait) = &self.store_wait else { return };
+        let Some(term) = self.unvouched_term() else { return };
+
+        let mut ended = pin!(wait.ended.notified());
+        ended.as_mut().enable();
+        let has_ended = *wait.ended_in.lock() == Some(term);
+        if !has_ended {
+            let _elapsed = timeout(STORE_WAIT_MAX, ended).await;
+        }
     }
 
     /// This broker's leadership, unless its log has records and other in-sync replicas.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{PartitionIndex, TopicId};
 
-use super::cluster_of;
+use super::{cluster_of, topic_id_of};
 use crate::{
     DeletionMarker, Directory, Kind, Listing, ObjectId, ObjectKey, StoreIdentity, UploadDirectory,
     UploadKind,
@@ -101,6 +101,15 @@ impl Survey {
         }
         self.manifests.insert((directory.prefix.to_owned(), directory.partition), id);
         None
+    }
+
+    /// Forgets the objects of these topics, which belong to another [`Life`](super::Life).
+    pub fn remove_topics(&mut self, topic_ids: &BTreeSet<TopicId>) {
+        let stays = |prefix: &str| topic_id_of(prefix).is_none_or(|id| !topic_ids.contains(&id));
+        self.manifests.retain(|(prefix, _), _| stays(prefix));
+        self.with_data.retain(|(prefix, _)| stays(prefix));
+        self.deletions.retain(|prefix, _| stays(prefix));
+        self.uploads.retain(|directory, _| !topic_ids.contains(&directory.topic_id));
     }
 
     /// The ids of the clusters, ascending.

@@ -25,6 +25,7 @@ const EXAMPLES: &str = "\
 Examples:
   ottla cluster recovery
   ottla cluster recovery give-up 2 3
+  ottla cluster recovery take-over
   ottla cluster recovery adopt orders
   ottla cluster recovery discard scratch
   ottla cluster recovery finish";
@@ -65,6 +66,12 @@ enum Step {
         #[command(flatten)]
         common: Common,
     },
+    /// Resume tiering before `finish`. The original cluster must be gone for good.
+    #[command(after_help = "Examples:\n  ottla cluster recovery take-over")]
+    TakeOver {
+        #[command(flatten)]
+        common: Common,
+    },
     /// Add a topic that the recovered metadata lacks, from its kept logs.
     #[command(after_help = "Examples:\n  ottla cluster recovery adopt orders")]
     Adopt {
@@ -92,7 +99,7 @@ enum Step {
         #[command(flatten)]
         common: Common,
     },
-    /// Resume retention, compaction and automatic balancing. Check the topics' settings first.
+    /// Resume tiering, retention, compaction and automatic balancing. Check the topics' settings first.
     #[command(after_help = "Examples:\n  ottla cluster recovery finish")]
     Finish {
         #[command(flatten)]
@@ -107,6 +114,8 @@ struct RecoveryView {
     recovered_at: Option<String>,
     /// Whether retention, compaction and automatic balancing are suspended.
     open: bool,
+    /// Whether the cluster writes nothing to its object store, if it has one.
+    awaits_takeover: bool,
     awaited_brokers: Vec<i32>,
     lost_brokers: Vec<i32>,
     waiting_partition_count: i32,
@@ -159,6 +168,10 @@ impl Recovery {
             Some(Step::Discard { topic, dry_run, common }) => {
                 request.discard = Some(topic);
                 (common, dry_run)
+            }
+            Some(Step::TakeOver { common }) => {
+                request.take_over = true;
+                (common, false)
             }
             Some(Step::Finish { common }) => {
                 request.finish = true;
@@ -352,6 +365,7 @@ impl RecoveryView {
             generation_id: is_recovered.then(|| recovery.generation.id.to_string()),
             recovered_at: is_recovered.then(|| rfc3339(recovery.recovered_at.0)),
             open: recovery.is_open,
+            awaits_takeover: recovery.is_open && !recovery.has_store,
             awaited_brokers: ids(&response.awaited_brokers),
             lost_brokers: ids(&recovery.lost_brokers),
             waiting_partition_count: response.waiting_partition_count,
@@ -371,6 +385,9 @@ impl RecoveryView {
             true => "retention, compaction and automatic balancing are suspended until `finish`\n",
             false => "the recovery is finished\n",
         };
+        if self.awaits_takeover {
+            text += "writes to remote storage are suspended until `take-over` or `finish`\n";
+        }
         text += &format!(
             "brokers that have not reported their logs: {}\nbrokers declared lost: {}\n\
              partitions that wait for a leader: {}\n",

@@ -38,7 +38,9 @@ pub enum RecoveryAction {
     },
     /// Delete the kept logs of the topic with this name or id.
     Discard(String),
-    /// Resume retention, compaction and automatic balancing.
+    /// Let the cluster write to the object store of its former life.
+    TakeOver,
+    /// Take the object store over, and resume retention, compaction and automatic balancing.
     Finish,
 }
 
@@ -134,6 +136,9 @@ impl ClusterImage {
                 self.adopt(topic, *replace, reports, context)
             }
             RecoveryAction::Discard(topic) => self.discard(topic, reports),
+            RecoveryAction::TakeOver => {
+                Ok(vec![RecoveryRecord { has_store: true, ..self.recovery().clone() }.into()])
+            }
             RecoveryAction::Finish if self.recovery().is_collecting => {
                 Err(self.incomplete(reports))
             }

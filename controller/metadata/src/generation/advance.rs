@@ -149,6 +149,7 @@ impl ClusterImage {
             lost_brokers: sorted(new.lost_brokers.iter().copied()),
             reserved_names: self.recovery().reserved_names.clone(),
             discarded_topics: Vec::new(),
+            has_store: false,
         }
     }
 }

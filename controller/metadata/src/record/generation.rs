@@ -59,5 +59,7 @@ protocol::stored! {
         reserved_names: Vec<TopicName> { 0.. },
         /// The topics whose kept logs the brokers delete.
         discarded_topics: Vec<TopicId> { 0.. },
+        /// Whether the operator has let the cluster write to the object store while the recovery is open.
+        has_store: bool { 0.., tag 0 },
     }
 }

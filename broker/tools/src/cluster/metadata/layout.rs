@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use metadata::{
     LeaderRecoveryState, MetadataRecord, ResourceType,
     record::{
-        AclRecord, ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord,
+        AclRecord, ConfigRecord, FenceReason, LifeRecord, PartitionRecord, RegisterBrokerRecord,
         RemoteLogRecord, RemoteLogState,
     },
 };
 use protocol::{BrokerId, ScramMechanism, TopicId, TopicName, Uuid, quota::QuotaEntity};
 
 use super::tree::Node;
-use crate::output::ids_cell;
+use crate::{output::ids_cell, time::rfc3339};
 
 type Configs = BTreeMap<String, Option<String>>;
 
@@ -30,7 +30,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let mut acls: BTreeMap<String, Vec<Node>> = BTreeMap::new();
     let mut quotas: BTreeMap<String, Vec<(String, Node)>> = BTreeMap::new();
     let mut users: BTreeMap<String, Vec<(&str, Node)>> = BTreeMap::new();
-    let mut remote_logs = Vec::new();
+    let (mut remote_logs, mut own_life) = (Vec::new(), None);
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
@@ -50,6 +50,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
                 quotas.entry(entity.to_string()).or_default().push((it.key, Node::value(it.value)));
             }
             MetadataRecord::RemoteLog(it) => remote_logs.push(remote_log(it)),
+            MetadataRecord::Life(it) => own_life = Some(("life", life(&it))),
             MetadataRecord::ProducerIds(it) => next_producer_id = Some(it.next_producer_id.0),
             MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value }) => {
                 let all = match ResourceType::from_code(resource_type) {
@@ -99,7 +100,19 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ("quotas", Node::list(quotas.into_iter().map(|(entity, own)| (entity, Node::list(own))))),
         ("producer_ids", Node::fields([("next_block_start", Node::value(next_producer_id))])),
     ];
-    Node::fields(fields.into_iter().chain(remote_logs))
+    Node::fields(fields.into_iter().chain(own_life).chain(remote_logs))
+}
+
+fn life(record: &LifeRecord) -> Node {
+    let ancestors: Vec<_> =
+        record.ancestors.iter().copied().filter(|id| *id != Uuid::ZERO).collect();
+    Node::fields([
+        ("id", Node::value(record.id.to_string())),
+        ("origin", Node::value(record.origin.to_string())),
+        ("began_at", Node::value(rfc3339(record.began_at.0))),
+        ("ancestors", uuids(&ancestors)),
+    ])
+    .with_summary(format!("id={} {}", record.id, record.origin))
 }
 
 /// A remote log, named `TOPIC_ID.GENERATION`.
