@@ -149,6 +149,9 @@ pub struct Replica {
     /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
     damage: Damage,
+    /// Whether the replica has followed a leader, or has led, since its log was opened. Until then
+    /// the log may come from a disk that was rolled back.
+    is_vouched_for: bool,
     /// Set if the topic is tiered.
     tier: Option<Box<Tier>>,
     /// Set if the topic is or was a mirror.
@@ -182,6 +185,7 @@ impl Replica {
             verifications: None,
             active: Arc::default(),
             damage: Damage::default(),
+            is_vouched_for: false,
             tier: None,
             mirror: None,
         };

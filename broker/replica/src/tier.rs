@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use metadata::record::RemoteLogRecord;
 use protocol::{LeaderEpoch, Offset, bug};
-use tiering::Manifest;
+use tiering::{Manifest, OtherHistory};
 
 use crate::LogOffsets;
 
@@ -81,7 +81,8 @@ pub enum TierUpdate {
     Confirmed(Arc<Manifest>),
     /// The same manifest, with a log start offset that only the controller has recorded.
     Expired(Arc<Manifest>),
-    /// The elected replica has lost nothing since it last led, so it need not wait for the bucket.
+    /// The elected replica has lost nothing since it last led, or was elected cleanly and is not
+    /// known to be behind the bucket. So it need not wait for a confirmed manifest.
     LogIsIntact,
     /// Whether the bucket has the outcome of transactions whose markers the local log lacks.
     LostMarkers(bool),
@@ -104,6 +105,8 @@ pub struct TierStatus {
     /// The segments that are due for a copy.
     pub lag_bytes: u64,
     pub lag_segments: u64,
+    /// Whether the bucket keeps other records at some of the partition's offsets.
+    pub has_other_history: bool,
     pub problem: Option<String>,
 }
 
@@ -131,6 +134,10 @@ impl Tier {
         let is_new = !self.has_store;
         self.has_store = true;
         is_new
+    }
+
+    pub(crate) fn has_store(&self) -> bool {
+        self.has_store
     }
 
     /// The leader epoch in which this replica leads, or is elected.
@@ -268,6 +275,8 @@ impl Tier {
             .as_ref()
             .filter(|failure| now < failure.at + READ_FAILURE_AGE_MAX)
             .map(|failure| failure.error.as_str());
+        let problem = self.problem().or(recent_read_error).map(str::to_owned);
+        let other_history = self.manifest().and_then(|manifest| manifest.reported_history());
 
         Some(TierStatus {
             log_start_offset: self.log_start_offset,
@@ -276,7 +285,8 @@ impl Tier {
             remote_segments: leadership.segments,
             lag_bytes: 0,
             lag_segments: 0,
-            problem: self.problem().or(recent_read_error).map(str::to_owned),
+            has_other_history: other_history.is_some(),
+            problem: problem.or_else(|| other_history.map(describe_other_history)),
         })
     }
 
@@ -303,6 +313,15 @@ impl Tier {
             _ => log.log_start_offset,
         }
     }
+}
+
+fn describe_other_history(history: &OtherHistory) -> String {
+    let OtherHistory { cluster_id, manifest_key, start_offset, end_offset, .. } = history;
+    format!(
+        "the disks were rolled back, and the bucket keeps other records at offsets {start_offset} \
+         to {end_offset}; read them in a new cluster with `ottla restore --from {cluster_id}`, and \
+         then delete the object {manifest_key} to end this report"
+    )
 }
 
 #[cfg(test)]

@@ -388,6 +388,8 @@ impl ReplicaManager {
                     continue;
                 }
 
+                // The first election waits for the bucket only if the replica has a store by then.
+                self.attach_remote_log(partition);
                 let config = configs.get(partition);
                 let may_expand_isr =
                     partition.assign(newer, image.compares_logs(), config.as_deref(), &active);

@@ -7,6 +7,7 @@ mod description;
 mod leader;
 mod loading;
 mod registration;
+mod rollback;
 mod sweeper;
 mod truncation;
 mod upload;
@@ -142,6 +143,7 @@ impl RemoteLogManager {
                     has_failed_write: AtomicBool::new(false),
                     is_store_full: AtomicBool::new(false),
                     is_behind_bucket: AtomicBool::new(false),
+                    has_other_records: AtomicBool::new(false),
                 };
                 tokio::spawn(leader::run(context))
             });
@@ -178,6 +180,9 @@ struct Context {
     is_store_full: AtomicBool,
     /// Whether the bucket has shown that the local log lacks tiered records.
     is_behind_bucket: AtomicBool,
+    /// Whether the log may have other records than the bucket, although `metadata.version` allows no fork. The
+    /// leader epochs alone would hide that once the log has grown.
+    has_other_records: AtomicBool,
 }
 
 impl Context {

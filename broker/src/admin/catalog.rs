@@ -277,6 +277,9 @@ metrics! {
         /// Tiered partitions led by this broker that have a problem; without an object store, all its
         /// tiered replicas. `ottla cluster status` gives the cause.
         REMOTE_PROBLEM_PARTITIONS: Gauge = "ottla_remote_problem_partitions";
+        /// Tiered partitions led by this broker whose bucket keeps another history, from before a
+        /// rollback of the disks. `ottla cluster status` says how to read it.
+        REMOTE_DIVERGED_PARTITIONS: Gauge = "ottla_remote_diverged_partitions";
         /// Reads that found an object of a current manifest missing or damaged, after their retries.
         REMOTE_UNREADABLE_OBJECTS: Counter = "ottla_remote_unreadable_objects";
         /// Bytes of batches and indexes in the cache of remote reads, which `ottla.remote.cache.bytes`

@@ -6,9 +6,11 @@ mod download;
 mod identity;
 mod key;
 mod lineage;
+mod log_search;
 mod manifest;
 pub mod restore;
 mod retention;
+mod rollback;
 mod sealed;
 mod segment_index;
 mod store;
@@ -27,10 +29,14 @@ pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};
 pub use lineage::{
     FollowerLog, FollowerStart, Lineage, LocalLog, SnapshotLocation, TieredStart, follower_start,
 };
+pub use log_search::LogSearch;
 pub use manifest::{
     ConfigEntry, Entry, EpochStart, Location, Manifest, Origin, Page, TopicDescription,
 };
 pub use retention::{CopyLag, Retention, copy_backlog, is_roll_due, local_start, next_to_copy};
+pub use rollback::{
+    BatchDigest, Histories, OtherHistory, Overlap, Probe, Reconciliation, Standing,
+};
 pub use sealed::{Damaged, seal, unseal};
 pub use segment_index::{AbortedRange, CHUNKS_PER_PART, Chunk, SegmentIndex};
 pub use store::{

@@ -66,7 +66,8 @@ impl Manifest {
                 false => Lineage::LeavesGap,
             };
         }
-        // Logs with the same epoch at one offset have the same records up to it (KIP-101).
+        // Logs with the same epoch at one offset have the same records up to it (KIP-101), unless one was
+        // rolled back: see `Manifest::probe`.
         let epochs =
             self.epoch_for_offset(self.end_offset.plus(-1)).zip(log.epoch_before_tiered_offset);
         match log.offsets.end < self.end_offset || epochs.is_some_and(|(own, other)| own != other) {
@@ -75,7 +76,7 @@ impl Manifest {
         }
     }
 
-    /// The start that an uncleanly elected replica needs before it leads; `None` if its log can stay.
+    /// The start that an elected replica needs before it leads; `None` if its log can stay.
     #[must_use]
     pub fn start_for_leader(&self, log: &LocalLog) -> Option<TieredStart> {
         let lacks_producers = log.offsets == (self.end_offset..self.end_offset)

@@ -5,11 +5,11 @@
 
 use protocol::{
     LeaderEpoch, Offset, PartitionIndex, ProducerId, ProducerStateEntry, Timestamp, TopicId,
-    TopicName, bug,
+    TopicName, Uuid, bug,
 };
 use storage::EpochEnd;
 
-use crate::{AbortedRange, Directory, ObjectId};
+use crate::{AbortedRange, BatchDigest, Directory, ObjectId, OtherHistory};
 
 protocol::stored! {
     /// The state of a partition's remote log.
@@ -42,6 +42,12 @@ protocol::stored! {
         segments: Vec<Entry> { 0.. },
         /// The transactions that a restore has aborted, because their ends were not tiered. No index lists them.
         cut_transactions: Vec<AbortedRange> { 0.., tag 0 },
+        /// The life of the cluster that wrote it; zero below `metadata.version` 7.
+        life: Uuid { 0.., tag 1 },
+        /// The last batch that was copied; null below `metadata.version` 7.
+        last_batch: Option<BatchDigest> { 0.., tag 2 },
+        /// The histories that rollbacks have left in the bucket, oldest first.
+        other_histories: Vec<OtherHistory> { 0.., tag 3 },
     }
 
     /// Segments that have left the manifest. The first ones may have expired since.

@@ -1,4 +1,4 @@
-//! Lowers the end of a manifest, for a restore from a bucket that lacks its last segments.
+//! Lowers the end of a manifest, for a restore from a bucket that lacks its last segments, and for a fork.
 
 use protocol::Offset;
 
@@ -30,6 +30,7 @@ impl Manifest {
 
         let end = self.segments.last().map_or(self.start_offset, |last| last.end_offset);
         self.end_offset = end;
+        self.last_batch.take_if(|batch| batch.last_offset >= end);
         self.batches_end = self.batches_end.min(end);
         self.epochs.retain(|epoch| epoch.start_offset < end);
         self.cut_transactions.retain(|transaction| transaction.last_offset <= end);

@@ -340,6 +340,10 @@ bugs! {
     RestoreMixesLives,
     /// A coordinator does not repeat its upload in a new object store.
     NewStoreLacksUploads,
+    /// A leader on rolled-back disks takes writes at once, and compares only leader epochs with the bucket.
+    RolledBackLogYieldsToBucket,
+    /// A disaster recovery does not look for the remote logs that its metadata lacks.
+    RecoverySkipsRemoteLogs,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

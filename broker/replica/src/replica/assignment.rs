@@ -204,6 +204,7 @@ impl Replica {
             }
             // Follower progress from an earlier leader epoch is not valid in this one (KIP-320).
             role => {
+                self.is_vouched_for = true;
                 *role =
                     Role::Leader(Box::new(Leader::new(self.local, assignment, start_offset, now)));
                 Transition::LeaderEpochStarted { leader_epoch: self.leader_epoch, start_offset }

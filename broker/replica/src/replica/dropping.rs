@@ -39,7 +39,7 @@ pub enum DropReason {
     /// A follower is new, or behind its leader's local log. It restarts at the end of the remote
     /// log.
     MovedToTier { fetch: FetchPosition, tiered_end: EpochEnd },
-    /// An uncleanly elected replica lacks tiered records. It restarts at the end of the remote log.
+    /// An elected replica lacks tiered records. It restarts at the end of the remote log.
     ElectedBehindTier { term: Term, tiered_end: EpochEnd },
 
     /// The topic is deleted, and may be undeleted.
@@ -294,9 +294,13 @@ impl Replica {
         // Records from before a lossy election may have been acknowledged. Only a follower whose log
         // matches the leader's learns of missed tombstones.
         let has_matched = matches!(reason, DropReason::MissedTombstones { .. });
+        let precedes_lossy_election =
+            log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
+        // So may those of a log that was rolled back, which the bucket may no longer have.
+        let is_behind_tier = matches!(reason, DropReason::ElectedBehindTier { .. });
         let may_be_acknowledged = !has_matched
             && from < self.log.log_end_offset
-            && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
+            && (precedes_lossy_election || is_behind_tier);
 
         let first_lost = if has_matched {
             // Nothing is lost: the leader has all records that still count.

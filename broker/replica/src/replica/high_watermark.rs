@@ -28,6 +28,9 @@ impl Replica {
             return None;
         }
 
+        // The leader has compared this log with its own.
+        self.is_vouched_for |= matches!(self.role, Role::Follower { leader: Some(_) });
+
         if let Some(copy) = &mut self.initial_copy {
             copy.update(self.log.log_end_offset, high_watermark);
         }

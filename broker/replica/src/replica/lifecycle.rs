@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use protocol::{ErrorCode, LeaderEpoch, bug, sometimes};
+use tiering::Standing;
 
 use super::{Assigned, Assignment, Replica, Role};
 use crate::{ServedBy, Tier};
@@ -113,14 +114,15 @@ pub enum Hold {
     UndecidedTail,
     /// A working copy will replace the log. A leader's epoch must start at the end of that one.
     WorkingCopy,
-    /// After an unclean election, the log is not yet known to continue the remote log.
+    /// After an unclean election, or one in which no peer vouches for the log, that is not yet known
+    /// to continue the remote log.
     Manifest,
 }
 
 /// The result of [`Replica::update_role`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RoleChange {
-    /// The replica is elected, and has no role until its manifest is confirmed.
+    /// The replica is elected, and has no role until it has compared its log with the bucket.
     Resigned,
     /// The pending assignment was applied. The fields are the previous assignment and the result.
     Assigned(Option<Assignment>, Assigned),
@@ -340,11 +342,16 @@ impl Replica {
         holds.into_iter().flatten()
     }
 
-    /// The leader epoch of the pending assignment, if it is this tiered replica's unclean election.
+    /// The leader epoch of the pending assignment, if it elects this tiered replica, which must
+    /// first compare its log with the bucket.
     pub fn elected_in(&self) -> Option<LeaderEpoch> {
-        let pending = self.pending()?;
-        let is_unclean_election = pending.leader == self.local && pending.is_recovering;
-        if !is_unclean_election {
+        let pending = self.pending().filter(|pending| pending.leader == self.local)?;
+        // A partition in its first leader epoch is new, so it has no earlier state.
+        let may_be_rolled_back = !self.is_vouched_for
+            && pending.leader_epoch > LeaderEpoch(0)
+            && self.tier().is_some_and(Tier::has_store)
+            && !bug!(RolledBackLogYieldsToBucket);
+        if !pending.is_recovering && !may_be_rolled_back {
             return None;
         }
 
@@ -352,6 +359,23 @@ impl Replica {
             self.tier.is_some() && !self.damage.is_unreported() && !self.damage.is_undecided();
         let epoch = pending.leader_epoch;
         (may_load_manifest && !self.leads_in(epoch)).then_some(epoch)
+    }
+
+    /// The state in which a replica with a term compares its log with the bucket.
+    pub fn standing(&self) -> Standing {
+        match self.pending().filter(|_| self.elected_in().is_some()) {
+            None => Standing::Leading,
+            Some(pending) if pending.is_recovering => {
+                Standing::Unclean { has_peers: pending.replicas.len() > 1 }
+            }
+            Some(_) => Standing::Unvouched,
+        }
+    }
+
+    /// Makes a leader that is behind the bucket wait for another comparison in its next leader
+    /// epoch. The caller runs [`Replica::update_role`] next.
+    pub fn doubt_log(&mut self) {
+        self.is_vouched_for = false;
     }
 
     /// Applies the pending assignment, unless it is held. `now` is monotonic time, with the same
@@ -383,7 +407,7 @@ impl Replica {
     }
 
     /// Keeps the tier's term in step with the role. An elected replica has a term before it leads,
-    /// because it must confirm its manifest first.
+    /// because it must load its manifest first.
     fn update_tier_term(&mut self) {
         let epoch = if self.leader().is_ok() { Some(self.leader_epoch) } else { self.elected_in() };
         if let Some(tier) = &mut self.tier {

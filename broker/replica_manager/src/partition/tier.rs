@@ -85,7 +85,9 @@ impl Partition {
         let tier = state.replica.tier_mut()?;
         let leader_epoch = tier.attach_store().then(|| tier.leader_epoch())?;
         let task = TierTask { storage: Arc::clone(storage), signals: Arc::default(), leader_epoch };
-        Some(Arc::clone(&state.tier_task.insert(Box::new(task)).signals))
+        let signals = Arc::clone(&state.tier_task.insert(Box::new(task)).signals);
+        state.update_role();
+        Some(signals)
     }
 
     /// The term in which this replica leads or is elected, if any. Breaks once the remote log with these signals,

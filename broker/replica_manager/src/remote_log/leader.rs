@@ -40,6 +40,7 @@ enum Step {
     LoadPage,
     Copy,
     Expire,
+    FollowOtherHistories,
     Sweep,
 }
 
@@ -82,7 +83,7 @@ impl FailedStep {
 /// Runs until it is aborted.
 pub(super) async fn run(context: Context) {
     let context = Arc::new(context);
-    futures_util::future::join(context.lead_if_intact(), Box::pin(lead(Arc::clone(&context))))
+    futures_util::future::join(context.lead_after_deadline(), Box::pin(lead(Arc::clone(&context))))
         .await;
 }
 
@@ -96,6 +97,9 @@ async fn lead(context: Arc<Context>) {
                 context
                     .partition
                     .update_tier(&context.term, TierUpdate::Problem(next.problem.clone()));
+                if next.problem.is_some() {
+                    context.end_first_look().await;
+                }
                 sleep(next.remaining()).await;
                 backoff = Some(next);
             }
@@ -103,6 +107,8 @@ async fn lead(context: Arc<Context>) {
     };
     context.partition.update_tier(&context.term, TierUpdate::LostMarkers(!lost_markers.is_empty()));
     context.partition.update_tier(&context.term, TierUpdate::Loaded(Arc::clone(&manifest)));
+    context.end_first_look().await;
+
     let mut leader = Leader {
         manifest: Manifest::clone(&manifest),
         commit_at: Some(Instant::now()),
@@ -110,6 +116,7 @@ async fn lead(context: Arc<Context>) {
         published: manifest,
         is_confirmed: false,
         expiry_at: Instant::now(),
+        histories_check_at: Instant::now(),
         first_page: None,
         lost_markers,
         upload: None,
@@ -140,6 +147,8 @@ struct Leader {
     is_confirmed: bool,
     /// Retention rests until then, or records that expire on arrival would cause a manifest each.
     expiry_at: Instant,
+    /// The time of the next look at the manifests of other histories.
+    histories_check_at: Instant,
     /// The page in which retention is at work. Holding it keeps an idle partition free of requests.
     first_page: Option<Arc<Page>>,
     lost_markers: Vec<(ProducerStateEntry, bool)>,
@@ -170,6 +179,9 @@ impl Leader {
             self.is_store_full() && self.attempt(Step::Expire, Self::expire_without_manifest).await;
         if self.is_confirmed && !self.lost_markers.is_empty() {
             self.attempt(Step::AppendMarkers, Self::append_lost_markers).await;
+        }
+        if self.is_confirmed && !self.manifest.other_histories.is_empty() {
+            self.attempt(Step::FollowOtherHistories, Self::follow_other_histories).await;
         }
         if self.context.has_failed_write.swap(false, Ordering::Relaxed) {
             self.sweeper.expect_orphans();
@@ -276,6 +288,26 @@ impl Leader {
             self.lost_markers.pop();
         }
         partition.update_tier(term, TierUpdate::LostMarkers(false));
+        Ok(false)
+    }
+
+    /// Notes the other histories that the operator has discarded, and releases their objects when they expire.
+    async fn follow_other_histories(&mut self) -> Result<bool, Failure> {
+        if Instant::now() < self.histories_check_at {
+            return Ok(false);
+        }
+        self.histories_check_at = Instant::now() + self.context.storage().config.task_interval;
+
+        for history in &mut self.manifest.other_histories {
+            if !history.is_discarded && self.context.is_discarded(&history.manifest_key).await? {
+                history.is_discarded = true;
+                self.commit_at = Some(Instant::now());
+            }
+        }
+        if self.manifest.release_other_histories() {
+            self.commit_at = Some(Instant::now());
+            self.sweeper.expect_orphans();
+        }
         Ok(false)
     }
 
@@ -435,6 +467,7 @@ impl Leader {
             manifest.add_page(&page);
         }
         (manifest.id, manifest.written_at) = (context.next_id()?, storage.clock.now());
+        manifest.life = context.manager.cluster.metadata.image().life_id();
         Ok(context
             .in_store(
                 context.put(&manifest.directory().manifest(manifest.id), vec![seal(manifest)]),

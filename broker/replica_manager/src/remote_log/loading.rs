@@ -5,12 +5,12 @@ use std::{
     time::Duration,
 };
 
-use base::remote_storage::RemoteLogReader;
+use base::{remote_storage::RemoteLogReader, runtime::log::warn};
 use protocol::{
     Offset, ProducerStateEntry, TopicPartition, api::create_topics::SourcePartition, bug, sometimes,
 };
 use replica::TierUpdate;
-use tiering::{Directory, Kind, Lineage, Manifest, ObjectKey};
+use tiering::{Directory, Kind, Lineage, LocalLog, Manifest, ObjectKey, Reconciliation, Standing};
 use tokio::time::sleep;
 
 use super::{Context, Failure, MANIFEST_REQUESTS_MAX};
@@ -27,20 +27,30 @@ pub(super) struct Loaded {
     pub(super) lost_markers: Vec<(ProducerStateEntry, bool)>,
 }
 
-/// How long the only replica tries to compare its log with the bucket, before it relies on its own evidence.
+/// How long an elected replica tries to compare its log with the bucket, if it may lead without that.
 const BUCKET_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Context {
-    /// Keeps the store off the produce path after a crash of the only replica.
-    pub(super) async fn lead_if_intact(&self) {
+    /// Keeps the store off the produce path after a start, and after a crash of the only replica.
+    pub(super) async fn lead_after_deadline(&self) {
         self.partition.write_boot_checkpoint().await;
         sleep(BUCKET_WAIT_MAX).await;
+        self.end_first_look().await;
         if !self.partition.is_leader()
             && self.partition.is_intact_since_it_led().await
             && !self.is_behind_bucket.load(Ordering::Relaxed)
         {
             sometimes!("an intact replica leads without the bucket");
             self.take_role(TierUpdate::LogIsIntact);
+        }
+    }
+
+    /// Lets a cleanly elected replica lead after its one look at the bucket, unless that has shown it to be behind.
+    pub(super) async fn end_first_look(&self) {
+        if self.partition.is_unvouched(&self.term) && !self.is_behind_bucket.load(Ordering::Relaxed)
+        {
+            self.take_role(TierUpdate::LogIsIntact);
+            self.partition.write_boot_checkpoint().await;
         }
     }
 
@@ -65,35 +75,17 @@ impl Context {
             let _slot = self.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
             self.in_store(self.find_manifest()).await?
         };
-        if let Some(start) = self.recorded_start().filter(|it| *it > manifest.start_offset) {
-            manifest.advance_start(
-                start,
-                partition.epoch_before(start).filter(|_| partition.is_leader()),
-            );
-        }
-        let (mut log, is_held) = partition.local_log(term, manifest.end_offset)?;
-        if let Some(start) = manifest.start_for_leader(&log).filter(|_| is_held) {
-            self.is_behind_bucket.store(true, Ordering::Relaxed);
-            let now = self.manager.cluster.clock.stamp_time();
-            partition
-                .restart_as_leader(term, self.storage(), start, now)
-                .await
-                .map_err(Failure::Problem)?;
-            (log, _) = partition.local_log(term, manifest.end_offset)?;
-        }
+        self.apply_recorded_start(&mut manifest);
+        self.reconcile(&mut manifest).await?;
+
+        let (log, _) = partition.local_log(term, manifest.end_offset)?;
         match manifest.lineage(&log) {
             Lineage::Continues => {}
             Lineage::Diverges if bug!(UncleanLeaderIgnoresManifest) => {}
             Lineage::StartsAfterExpiry => manifest.advance_start(log.offsets.start, None),
-            Lineage::Diverges | Lineage::LeavesGap => {
-                let (start, end, tiered) =
-                    (log.offsets.start, log.offsets.end, manifest.end_offset);
-                return Err(Failure::Problem(format!(
-                    "the local log, with offsets {start} to {end}, does not continue the remote log, which \
-                     ends at {tiered}; {REMEDY}"
-                )));
-            }
+            Lineage::Diverges | Lineage::LeavesGap => return Err(not_continued(&manifest, &log)),
         }
+
         let reader =
             RemoteLogReader { storage: Arc::clone(self.storage()), manifest: Arc::new(manifest) };
         let (mut lost_markers, end) = (Vec::new(), reader.manifest.end_offset);
@@ -107,29 +99,99 @@ impl Context {
         Ok(Loaded { manifest: reader.manifest, lost_markers })
     }
 
+    fn apply_recorded_start(&self, manifest: &mut Manifest) {
+        let partition = &self.partition;
+        if let Some(start) = self.recorded_start().filter(|start| *start > manifest.start_offset) {
+            let epoch_before = partition.epoch_before(start).filter(|_| partition.is_leader());
+            manifest.advance_start(start, epoch_before);
+        }
+    }
+
+    /// Restarts the log, or forks the remote log, so that the one continues the other.
+    async fn reconcile(&self, manifest: &mut Manifest) -> Result<(), Failure> {
+        let Self { partition, term, .. } = self;
+        let (log, standing) = partition.local_log(term, manifest.end_offset)?;
+        let step = if standing == Standing::Leading && bug!(UncleanLeaderIgnoresManifest) {
+            Reconciliation::Continue
+        } else {
+            manifest.reconcile(&log, standing, self.overlap(manifest, &log, standing).await?)
+        };
+        if matches!(step, Reconciliation::Restart(_)) {
+            self.is_behind_bucket.store(true, Ordering::Relaxed);
+        }
+
+        let is_served = matches!(step, Reconciliation::StepDown | Reconciliation::Fork);
+        if is_served && (!self.handles_rollbacks() || bug!(RolledBackLogYieldsToBucket)) {
+            self.has_other_records.store(true, Ordering::Relaxed);
+            return Err(not_continued(manifest, &log));
+        }
+        if step == Reconciliation::StepDown {
+            sometimes!("a leader finds that it is behind the bucket");
+            partition.doubt_log(term);
+            return self.pass_epoch_of(manifest).await;
+        }
+
+        // With its own id, the manifest is from before a rollback, or from an earlier task of this term.
+        let (last_writer, writer) = (manifest.id.writer(), self.writer()?);
+        let needs_own_epoch = self.handles_rollbacks() || step != Reconciliation::Continue;
+        if last_writer > writer || (last_writer == writer && needs_own_epoch) {
+            return self.pass_epoch_of(manifest).await;
+        }
+
+        match step {
+            Reconciliation::Continue | Reconciliation::StepDown => {}
+            Reconciliation::Restart(start) => {
+                if standing == Standing::Unvouched {
+                    warn!(
+                        partition = %partition.name(), log_end_offset = %log.offsets.end, tiered_offset = %start.offset,
+                        "the log is behind the bucket, as after a rollback of its disk; continuing at the tiered offset"
+                    );
+                }
+                let now = self.manager.cluster.clock.stamp_time();
+                let restarted = partition.restart_as_leader(term, self.storage(), start, now).await;
+                restarted.map_err(Failure::Problem)?;
+            }
+            Reconciliation::Fork => {
+                *manifest = self.fork(manifest, &log).await?;
+                self.apply_recorded_start(manifest);
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the term by a leader epoch above the manifest's, so it always fails. The controller refuses a deposed
+    /// leader: only rolled-back metadata has a leader below the bucket's epoch.
+    async fn pass_epoch_of(&self, manifest: &Manifest) -> Result<(), Failure> {
+        let is_own_life = self.manager.cluster.metadata.image().descends_from(manifest.life);
+        let is_later = manifest.id.leader_epoch >= self.term.leader_epoch;
+        if self.handles_rollbacks() && (is_own_life || !is_later) {
+            self.raise_leader_epoch(manifest.id.leader_epoch).await?;
+            self.writer()?;
+        }
+        Err(self.superseded(manifest))
+    }
+
     /// The highest manifest, that of a restore's source, or a new one.
     async fn find_manifest(&self) -> Result<Manifest, Failure> {
         let (log, bucket) = (&self.term.log, &self.storage().bucket);
         let prefix = log.prefix(&self.manager.cluster.cluster_id);
         let directory = Directory { prefix: &prefix, partition: self.partition.name().partition };
-        let writer = self.writer()?;
+        self.writer()?;
         if let Some(manifest) = bucket.latest_manifest(directory).await? {
-            return match manifest.id.writer() <= writer {
-                true => Ok(manifest),
-                false => Err(self.superseded(&manifest)),
-            };
+            return Ok(manifest);
         }
         if self.recorded_start().is_some() {
             return Err(no_manifest(directory));
         }
-        let (local, is_held) = self.partition.local_log(&self.term, Offset(0))?;
+        let (local, standing) = self.partition.local_log(&self.term, Offset(0))?;
+        let is_unclean = matches!(standing, Standing::Unclean { .. });
         let recorded = log
             .source_partitions
             .iter()
             .flatten()
             .find(|it| it.source_index == directory.partition);
         // Without that record: a partition that was added after the restore starts as an ordinary leader.
-        let is_restored = recorded.is_some() || (log.source_partitions.is_none() && is_held);
+        let is_restored = recorded.is_some() || (log.source_partitions.is_none() && is_unclean);
         let source = log
             .source
             .as_ref()
@@ -215,10 +277,18 @@ impl Context {
     fn superseded(&self, manifest: &Manifest) -> Failure {
         let (key, own) = (manifest.directory().manifest(manifest.id), self.term.leader_epoch);
         Failure::Problem(format!(
-            "{key} was written after leader epoch {own}: this broker is no longer the leader, or another \
-             cluster writes to that prefix"
+            "{key} was written after leader epoch {own}: this broker is no longer the leader, another \
+             cluster writes to that prefix, or the disks were rolled back"
         ))
     }
+}
+
+pub(super) fn not_continued(manifest: &Manifest, log: &LocalLog) -> Failure {
+    let (start, end, tiered) = (log.offsets.start, log.offsets.end, manifest.end_offset);
+    Failure::Problem(format!(
+        "the local log, with offsets {start} to {end}, does not continue the remote log, which ends at \
+         {tiered}; {REMEDY}"
+    ))
 }
 
 fn no_manifest(directory: Directory<'_>) -> Failure {

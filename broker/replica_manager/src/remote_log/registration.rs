@@ -9,7 +9,7 @@ use std::{
 
 use client::env::Entropy;
 use protocol::{
-    Offset, TopicPartition, Uuid,
+    LeaderEpoch, Offset, TopicPartition, Uuid,
     api::report_manifests::{ManifestReport, ReportManifestsRequest},
     limit,
     sync::Mutex,
@@ -55,20 +55,35 @@ impl Context {
 
     /// Returns once the metadata shows that the partition has a manifest, and starts at `log_start_offset` or later.
     pub(super) async fn register(&self, log_start_offset: Offset) -> Result<(), Failure> {
-        let key @ (topic_id, partition_index) = self.partition.key();
         if self.needs_registration(log_start_offset) {
-            let (generation, leader_epoch) = (self.term.log.generation, self.term.leader_epoch);
-            let report = ManifestReport {
-                topic_id,
-                generation,
-                partition_index,
-                leader_epoch,
-                log_start_offset,
-            };
-            self.manager.registrar.pending.lock().insert(key, report);
-            Box::pin(self.manager.send_reports(key)).await?;
+            self.send(ManifestReport { log_start_offset, ..self.report() }).await?;
         }
         (!self.needs_registration(log_start_offset)).then_some(()).ok_or(Failure::TRANSIENT)
+    }
+
+    /// Requests a new leader epoch, above `epoch`. Returns once the metadata shows the result.
+    pub(super) async fn raise_leader_epoch(&self, epoch: LeaderEpoch) -> Result<(), Failure> {
+        let leader_epoch_min = LeaderEpoch(epoch.max(self.term.leader_epoch).0.saturating_add(1));
+        self.send(ManifestReport { leader_epoch_min, ..self.report() }).await?;
+        self.manager.catch_up_with_controller().await
+    }
+
+    fn report(&self) -> ManifestReport {
+        let (topic_id, partition_index) = self.partition.key();
+        ManifestReport {
+            topic_id,
+            generation: self.term.log.generation,
+            partition_index,
+            leader_epoch: self.term.leader_epoch,
+            log_start_offset: Offset(0),
+            ..ManifestReport::default()
+        }
+    }
+
+    async fn send(&self, report: ManifestReport) -> Result<(), Failure> {
+        let key = self.partition.key();
+        self.manager.registrar.pending.lock().insert(key, report);
+        Box::pin(self.manager.send_reports(key)).await
     }
 }
 

@@ -133,8 +133,10 @@ impl Sweeper {
             return Ok(false);
         }
         let first_kept = next.segment_from(start).await?.map_or(start, |it| it.start_offset);
-        let is_expired = |ObjectKey { start_offset, id, .. }: ObjectKey<'_>| {
-            start_offset < first_kept && (id.writer() <= stored.writer() || id.writer() == own)
+        let is_expired = |key: ObjectKey<'_>| {
+            key.start_offset < first_kept
+                && (key.id.writer() <= stored.writer() || key.id.writer() == own)
+                && !next.manifest.is_in_other_history(&key)
         };
         let _slot = context.manager.sweepers.acquire(storage.settings().expiration_threads).await;
         for prefix in

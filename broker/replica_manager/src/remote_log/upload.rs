@@ -7,7 +7,9 @@ use base::{metrics::count, remote_storage::Turn};
 use bytes::Bytes;
 use protocol::{Offset, Timestamp, bug, sometimes};
 use storage::SegmentSummary;
-use tiering::{CHUNKS_PER_PART, Directory, Entry, Manifest, ObjectId, SegmentIndex, seal};
+use tiering::{
+    BatchDigest, CHUNKS_PER_PART, Directory, Entry, Manifest, ObjectId, SegmentIndex, seal,
+};
 use tokio::sync::SemaphorePermit;
 
 use super::{Context, Failure};
@@ -24,6 +26,8 @@ pub(super) struct Upload {
     size: u64,
     /// The next part's turn under the copy quota.
     turn: Option<Turn>,
+    /// Set with the last part.
+    last_batch: Option<BatchDigest>,
 }
 
 impl Upload {
@@ -43,7 +47,15 @@ impl Upload {
             Timestamp(i64::MAX) => context.manager.cluster.clock.stamp_time(),
             known => known,
         };
-        Ok(Self { offsets, retention_timestamp, index, snapshot, size: segment.size, turn: None })
+        Ok(Self {
+            offsets,
+            retention_timestamp,
+            index,
+            snapshot,
+            size: segment.size,
+            turn: None,
+            last_batch: None,
+        })
     }
 
     pub(super) fn id(&self) -> ObjectId {
@@ -62,6 +74,9 @@ impl Upload {
     ) -> Result<Option<Entry>, Failure> {
         let _slot = self.admit(context).await?;
         let (index, chunks, is_last) = self.read_part(context).await?;
+        let last_chunk = chunks.last().filter(|_| is_last && context.handles_rollbacks());
+        self.last_batch = last_chunk.and_then(|chunk| BatchDigest::of_each(chunk).last());
+
         let (start, id) = (self.offsets.start, index.id);
         let part = directory.part(start, id, self.index.chunks.len() / CHUNKS_PER_PART);
         let put_part =
@@ -116,6 +131,7 @@ impl Upload {
     pub(super) fn finish(self, entry: Entry, manifest: &mut Manifest) {
         let batches_end = self.index.chunks.last().map_or(Offset(0), |chunk| chunk.end_offset);
         manifest.append(entry, batches_end, &self.index.epochs);
+        manifest.last_batch = self.last_batch;
         manifest.producer_id_max = manifest.producer_id_max.max(self.index.producer_id_max);
     }
 

@@ -75,4 +75,6 @@ fn write_logs(topics: &Topics, page: &mut Exposition) {
     }
     let problems = all().filter(|status| status.problem.is_some()).count();
     page.family(&catalog::REMOTE_PROBLEM_PARTITIONS).value(count(problems));
+    let diverged = all().filter(|status| status.has_other_history).count();
+    page.family(&catalog::REMOTE_DIVERGED_PARTITIONS).value(count(diverged));
 }

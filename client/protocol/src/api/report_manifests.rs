@@ -28,5 +28,8 @@ crate::api! {
         leader_epoch: LeaderEpoch { 0.. },
         /// A log start offset for which the full store takes no manifest, or 0.
         log_start_offset: Offset { 0.. },
+        /// Requests a new leader epoch of at least this one, because the disks were rolled back and the bucket has
+        /// later records or epochs; -1 = none. From `metadata.version` 7.
+        leader_epoch_min: LeaderEpoch { 0.., tag 0 },
     }
 }

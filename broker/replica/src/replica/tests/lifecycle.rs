@@ -1,6 +1,7 @@
 //! The phases, and the reasons that hold an assignment back.
 
 use metadata::record::MirrorTopicRecord;
+use tiering::Standing;
 
 use super::{Operation::*, *};
 use crate::{ServedBy, TierUpdate, tier::tests::manifest};
@@ -69,6 +70,42 @@ fn latest_unclean_election_waits_for_the_truncation_and_its_own_manifest() {
         [Produce, AppendLocal].map(|it| replica.admit(it)),
         [Err(Refusal::MissingMarkers), Ok(())]
     );
+}
+
+fn tiered(mut replica: Replica) -> Replica {
+    replica.set_features(&TopicConfig { remote_log: Some(Arc::default()), ..Default::default() });
+    replica.tier_mut().unwrap().attach_store();
+    replica
+}
+
+#[test]
+fn log_without_a_peer_to_vouch_for_it_waits_once_for_the_bucket() {
+    let mut replica = tiered(follower(&[1]));
+    assert_eq!(offer(&mut replica, assignment(2, LOCAL, &[1])), [Hold::Manifest]);
+    assert_eq!(replica.standing(), Standing::Unvouched);
+    assert_eq!(replica.admit(Produce), Err(Refusal::NotLeader));
+
+    let tier = replica.tier_mut().unwrap();
+    let term = tier.term().unwrap();
+    tier.update(&term, TierUpdate::LogIsIntact);
+    replica.update_role(NOW);
+    assert_eq!(offer(&mut replica, assignment(3, LOCAL, &[1])), []);
+    assert!(replica.leads_in(LeaderEpoch(3)));
+
+    replica.doubt_log();
+    assert_eq!(offer(&mut replica, assignment(4, LOCAL, &[1])), [Hold::Manifest]);
+    assert_eq!(replica.admit(Produce), Err(Refusal::NotLeader));
+}
+
+#[test]
+fn failover_and_new_partition_do_not_wait_for_the_bucket() {
+    let mut successor = tiered(follower(&[1, 2]));
+    let _ = successor.update_high_watermark_from_leader(Offset(6));
+    assert_eq!(offer(&mut successor, assignment(2, LOCAL, &[1])), []);
+
+    let mut new = tiered(replica(ReplicaConfig::default()));
+    assert_eq!(offer(&mut new, assignment(0, LOCAL, &[1])), []);
+    assert_eq!([successor, new].map(|leader| leader.admit(Produce)), [Ok(()); 2]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Starting a replica at the tiered offset: a follower that is new or behind its leader's local log, and an
-//! uncleanly elected leader that lacks tiered records.
+//! elected leader that lacks tiered records.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use replica::{
     AppendOrigin, DropReason, FetchPosition, Operation, Refusal, Replica, Term, Tier,
     TransactionMarker,
 };
-use storage::{EpochEnd, ProducerState as _};
-use tiering::{FollowerLog, FollowerStart, LocalLog, TieredStart};
+use storage::{EpochEnd, FirstBatch, ProducerState as _};
+use tiering::{BatchDigest, FollowerLog, FollowerStart, LocalLog, Standing, TieredStart};
 
 use crate::partition::{FetchOutcome, Partition, PartitionState};
 
@@ -93,25 +93,67 @@ impl Partition {
         }
     }
 
-    /// The log, for its comparison with a remote log that ends at `tiered_offset`, and whether the replica waits
-    /// to take its role.
+    /// The log, for its comparison with a remote log that ends at `tiered_offset`.
     pub(crate) fn local_log(
         &self,
         term: &Term,
         tiered_offset: Offset,
-    ) -> Result<(LocalLog, bool), ErrorCode> {
+    ) -> Result<(LocalLog, Standing), ErrorCode> {
         let state = self.state();
         state.replica.tier_in(term)?;
         state.replica.admit(Operation::Inspect)?;
-        let (log, is_held) = (&state.log, state.replica.elected_in().is_some());
+        let (log, standing) = (&state.log, state.replica.standing());
         let (offsets, last_tiered) =
             (log.log_start_offset()..log.log_end_offset(), tiered_offset.plus(-1));
         let epoch_before_tiered_offset =
             log.epoch_for_offset(last_tiered).filter(|_| offsets.contains(&last_tiered));
         Ok((
             LocalLog { offsets, last_epoch: log.last_epoch(), epoch_before_tiered_offset },
-            is_held,
+            standing,
         ))
+    }
+
+    /// Whether the replica was elected cleanly in `term`, and waits for its look at the bucket.
+    pub(crate) fn is_unvouched(&self, term: &Term) -> bool {
+        let state = self.state();
+        state.replica.tier_in(term).is_ok() && state.replica.standing() == Standing::Unvouched
+    }
+
+    /// See [`Replica::doubt_log`].
+    pub(crate) fn doubt_log(&self, term: &Term) {
+        let mut state = self.state();
+        if state.replica.tier_in(term).is_ok() {
+            state.replica.doubt_log();
+            state.update_role();
+        }
+    }
+
+    /// The digest of the local batch at `offset`; `None` if it is damaged.
+    pub(crate) async fn batch_digest(
+        &self,
+        term: &Term,
+        offset: Offset,
+    ) -> Result<Option<BatchDigest>, ErrorCode> {
+        let located = {
+            let state = self.state();
+            state.replica.tier_in(term)?;
+            state.replica.admit(Operation::Inspect)?;
+            state.log.locate(offset, 1, state.log.log_end_offset(), FirstBatch::Whole)
+        };
+
+        let read = move || located.and_then(|slice| Ok((slice.read()?, slice.is_outdated())));
+        match self.on_pool(read).await? {
+            Ok((_, true)) => Err(ErrorCode::ReplicaNotAvailable),
+            Ok((batch, false)) => {
+                let mut digests = BatchDigest::of_each(&batch);
+                Ok(digests.next())
+            }
+            Err(error) => {
+                // The manifest must load all the same, since consumers and the repair need it.
+                let _reported = self.handle_read_error(&error, offset);
+                Ok(None)
+            }
+        }
     }
 
     /// As a leader without followers: writes the [`storage::BootCheckpoint`]. It must precede each manifest.

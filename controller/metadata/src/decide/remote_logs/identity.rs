@@ -11,6 +11,7 @@ use protocol::{
 use super::deleted;
 use crate::{
     ClusterImage, Decision, MetadataRecord, MetadataVersion,
+    generation::advance::advanced_epoch,
     record::{PartitionChangeRecord, RecordedManifest, RemoteLogRecord},
 };
 
@@ -67,6 +68,19 @@ impl ClusterImage {
                     PartitionChangeRecord { topic_id, partition, manifest, ..Default::default() }
                         .into(),
                 );
+            }
+
+            // Rolled-back metadata would repeat the epochs that name the bucket's objects.
+            let epoch = report.leader_epoch_min;
+            if epoch > report.leader_epoch && advanced_epoch(epoch.0, 0).is_some() {
+                let change = PartitionChangeRecord {
+                    topic_id,
+                    partition,
+                    leader: Some(broker_id),
+                    leader_epoch_min: Some(epoch),
+                    ..PartitionChangeRecord::default()
+                };
+                decision.records.push(change.into());
             }
         }
         for log in identified.into_values() {

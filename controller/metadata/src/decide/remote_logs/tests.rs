@@ -441,6 +441,7 @@ fn report_manifest(cluster: &mut TestCluster, broker: i32, store: u8, start: i64
         partition_index,
         leader_epoch,
         log_start_offset,
+        ..ManifestReport::default()
     }];
     let request = ReportManifestsRequest {
         broker_id: BrokerId(broker),
@@ -450,6 +451,36 @@ fn report_manifest(cluster: &mut TestCluster, broker: i32, store: u8, start: i64
     };
     cluster.decide(|image, _| image.report_manifests(&request));
     cluster.image.recorded_log_start((topic_id, partition_index)).map(|it| it.0)
+}
+
+#[test]
+fn only_the_current_leader_gets_an_epoch_above_the_buckets() {
+    let mut cluster = cluster();
+    create(&mut cluster, "t", "remote.storage.enable=true");
+    let topic_id = cluster.image.topics().get("t").unwrap().id;
+
+    let requests = [(2, 0, 7), (1, 0, i32::MAX), (1, 0, 7), (1, 0, 9), (1, 7, 8)];
+    let epochs = requests.map(|(broker, epoch, epoch_min)| {
+        let report = ManifestReport {
+            topic_id,
+            partition_index: protocol::PartitionIndex(0),
+            leader_epoch: protocol::LeaderEpoch(epoch),
+            log_start_offset: protocol::Offset(0),
+            leader_epoch_min: protocol::LeaderEpoch(epoch_min),
+            ..ManifestReport::default()
+        };
+        let request = ReportManifestsRequest {
+            broker_id: BrokerId(broker),
+            broker_epoch: cluster.epoch(broker),
+            store_id: Uuid([1; 16]),
+            partitions: vec![report],
+        };
+        cluster.decide(|image, _| image.report_manifests(&request));
+        cluster.partition("t", 0).leader_epoch.0
+    });
+
+    assert_eq!(epochs, [0, 0, 7, 7, 8]);
+    assert_eq!(cluster.partition("t", 0).leader, Some(BrokerId(1)));
 }
 
 #[test]
