@@ -346,6 +346,10 @@ bugs! {
     TakeoverReusesSchemaIds,
     /// A promotion does not compare the schema ids if the mirror excludes `_schemas`.
     ExclusionHidesSchemaIds,
+    /// A leader on rolled-back disks takes writes at once, and compares only leader epochs with the bucket.
+    RolledBackLogYieldsToBucket,
+    /// A disaster recovery does not look for the remote logs that its metadata lacks.
+    RecoverySkipsRemoteLogs,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.
