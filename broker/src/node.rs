@@ -19,6 +19,7 @@ mod remote_log_purger;
 mod restored_transactions;
 mod schemas_uploader;
 mod store_heartbeat;
+mod topics_uploader;
 mod uploads;
 mod usage_reporter;
 

@@ -89,6 +89,9 @@ pub(super) fn start(
         let uploader =
             move || super::schemas_uploader::run(Arc::clone(&uploading), Arc::clone(&store));
         tasks.push(supervisor.spawn("schemas upload", uploader));
+        let (listing, store) = (Arc::clone(broker), Arc::clone(&remote));
+        let lister = move || super::topics_uploader::run(Arc::clone(&listing), Arc::clone(&store));
+        tasks.push(supervisor.spawn("topic list upload", lister));
         let (marking, store) = (Arc::clone(broker), Arc::clone(&remote));
         let marker = move || super::deletion_markers::run(Arc::clone(&marking), Arc::clone(&store));
         tasks.push(supervisor.spawn("deletion markers", marker));

@@ -9,7 +9,8 @@ use base::remote_storage::RemoteStorage;
 use bytes::Bytes;
 use protocol::{LeaderEpoch, Uuid, bug};
 use tiering::{
-    Ancestry, Descent, ObjectId, StoreError, StoreErrorKind, Upload, UploadDirectory, unseal,
+    Ancestry, Descent, ObjectId, StoreError, StoreErrorKind, Upload, UploadDirectory, UploadKind,
+    unseal,
 };
 use tokio::time::Instant;
 use tracing::warn;
@@ -241,7 +242,12 @@ impl Destination<'_> {
     }
 
     fn ancestry(&self, descent: &Descent) -> Result<Ancestry, Failure> {
-        let UploadDirectory { topic_id, shard, .. } = self.directory;
+        let UploadDirectory { kind, topic_id, shard, .. } = self.directory;
+        if kind == UploadKind::Topics {
+            // The list comes from the metadata, and not from a topic's log.
+            return Ok(Ancestry::Unknown);
+        }
+
         let image = self.broker.image();
         let leads = image
             .topics()

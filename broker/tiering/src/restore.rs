@@ -19,7 +19,8 @@ use protocol::{
 
 pub use self::{audit::Audit, survey::Survey};
 use crate::{
-    DeletionMarker, Directory, ListedTopic, Manifest, OffsetsUpload, TopicDescription, TopicsUpload,
+    DeletionMarker, Directory, ListedTopic, Manifest, ObjectId, OffsetsUpload, TopicDescription,
+    TopicsUpload,
 };
 
 /// The distance between the highest tiered producer id and the new cluster's first. Producers whose records were
@@ -173,7 +174,7 @@ pub struct Inventory {
     /// By prefix.
     logs: BTreeMap<String, Log>,
     uploads: Vec<OffsetsUpload>,
-    topic_list: Option<TopicsUpload>,
+    topic_lists: Vec<(ObjectId, TopicsUpload)>,
     producer_id_max: ProducerId,
     /// The names whose deleted topic is to be restored.
     revived: BTreeSet<TopicName>,

@@ -1,17 +1,28 @@
 //! The list of a cluster's topics, from which a restore learns what the bucket lacks. It holds no records, and no
 //! topic is created from it.
 
-use protocol::Timestamp;
+use protocol::{Timestamp, Uuid};
 
-use crate::TopicDescription;
+use crate::{Descent, TopicDescription, Upload};
 
 protocol::stored! {
     /// The users' topics, tiered or not.
-    type 12, versions 0..=0;
+    type 9, versions 0..=0;
     TopicsUpload {
         uploaded_at: Timestamp { 0.. },
+        /// It has no position in a topic's log. The next three fields are the position in the metadata log.
+        descent: Descent { 0.. },
+        metadata_index: i64 { 0.. },
+        history_epoch: Uuid { 0.. },
+        history_length: i64 { 0.. },
         /// Ascending by name.
         topics: Vec<ListedTopic> { 0.. },
+    }
+}
+
+impl Upload for TopicsUpload {
+    fn descent(&self) -> &Descent {
+        &self.descent
     }
 }
 

@@ -12,6 +12,8 @@ pub enum UploadKind {
     Offsets,
     /// A [`SchemasUpload`].
     Schemas,
+    /// A [`TopicsUpload`](crate::TopicsUpload). Its directory has the id of the life in place of a topic's.
+    Topics,
 }
 
 impl UploadKind {
@@ -20,6 +22,7 @@ impl UploadKind {
         match self {
             Self::Offsets => "groups",
             Self::Schemas => "schemas",
+            Self::Topics => "topics",
         }
     }
 }
@@ -130,7 +133,7 @@ impl UploadDirectory {
         let shard = PartitionIndex(names.next()?.parse().ok()?);
         let topic_id = names.next()?.parse().ok()?;
         let name = names.next()?;
-        let kind = [UploadKind::Offsets, UploadKind::Schemas]
+        let kind = [UploadKind::Offsets, UploadKind::Schemas, UploadKind::Topics]
             .into_iter()
             .find(|it| it.directory() == name)?;
         let directory = Self { cluster_id: names.next()?.to_owned(), kind, topic_id, shard };

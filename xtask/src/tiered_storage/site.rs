@@ -113,12 +113,14 @@ impl Site {
         self.cli().run(&format!("topic create {TOPIC} {configs} {flags}")).map(drop)
     }
 
-    /// Purges the topic, and waits until the bucket has only the offsets of groups and its id.
+    /// Purges the topic, and waits until the bucket has only the offsets of groups, lists of topics and its id.
     pub(super) fn delete_topic(&self) -> Result<()> {
         self.cli().run(&format!("topic delete {TOPIC} --purge"))?;
         wait::retry("the topic's objects are deleted", TIMEOUT, || {
             let mut keys = self.store.object_keys()?;
-            keys.retain(|key| !is_offsets_upload(key) && !key.contains("/store/"));
+            keys.retain(|key| {
+                !is_offsets_upload(key) && !key.contains("/store/") && !key.contains("/topics/")
+            });
             ensure!(keys.is_empty(), "{} objects remain, such as {}", keys.len(), keys[0]);
             Ok(())
         })

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{GroupId, TopicName};
+use protocol::{GroupId, Timestamp, TopicName};
 
 use super::{Inventory, Plan};
-use crate::TopicsUpload;
+use crate::{ListedTopic, ObjectId, TopicsUpload};
 
 /// Kafka Streams names its internal topics `APPLICATION_ID-NAME` with one of these suffixes. The application id is
 /// also its group id.
@@ -17,21 +17,31 @@ const STATE_SUFFIXES: [&str; 4] = [
 ];
 
 impl Inventory {
-    /// Adds a list of the old cluster's topics. The latest one counts.
-    pub fn add_topics(&mut self, upload: TopicsUpload) {
-        if self.topic_list.as_ref().is_none_or(|known| known.uploaded_at <= upload.uploaded_at) {
-            self.topic_list = Some(upload);
+    /// Adds a list of the old cluster's topics, with the id in its key.
+    pub fn add_topics(&mut self, id: ObjectId, upload: TopicsUpload) {
+        self.topic_lists.push((id, upload));
+    }
+
+    /// The time of the latest list, and its topics. The lists that it keeps add the topics lost in a rollback.
+    fn listed_topics(&self) -> Option<(Timestamp, Vec<&ListedTopic>)> {
+        let (_, latest) = self.topic_lists.iter().max_by_key(|(_, list)| list.uploaded_at)?;
+        let kept = self.topic_lists.iter().filter(|(id, _)| latest.descent.kept.contains(id));
+
+        let mut by_name = BTreeMap::new();
+        for listed in kept.flat_map(|(_, list)| &list.topics).chain(&latest.topics) {
+            by_name.insert(&listed.description.name, listed);
         }
+        Some((latest.uploaded_at, by_name.into_values().collect()))
     }
 
     /// Compares the list of topics with the logs, once `plan` has its topics and groups.
     pub(super) fn plan_absent(&self, plan: &mut Plan, is_wanted: impl Fn(&TopicName) -> bool) {
-        let Some(list) = &self.topic_list else { return };
-        plan.topics_listed_at = Some(list.uploaded_at);
+        let Some((listed_at, topics)) = self.listed_topics() else { return };
+        plan.topics_listed_at = Some(listed_at);
 
         let described = self.logs.values().filter_map(|log| log.topic.as_ref());
         let in_bucket: BTreeSet<_> = described.map(|(topic, _)| topic.id).collect();
-        let absent = list.topics.iter().filter(|listed| {
+        let absent = topics.iter().copied().filter(|listed| {
             !in_bucket.contains(&listed.description.id) && is_wanted(&listed.description.name)
         });
         plan.absent = absent.cloned().collect();
@@ -45,7 +55,7 @@ impl Inventory {
         let groups: BTreeMap<_, _> =
             groups.map(|group| (group.group_id.as_str(), &group.group_id)).collect();
 
-        for topic in list.topics.iter().map(|listed| &listed.description) {
+        for topic in topics.iter().map(|listed| &listed.description) {
             if let Some(group) = owner_of(topic.name.as_str(), &groups)
                 && !returning.contains(&topic.id)
                 && plan.groups.contains_key(group)

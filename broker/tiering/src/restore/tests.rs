@@ -323,7 +323,7 @@ fn topic_list(uploaded_at: i64, names: &[&str]) -> TopicsUpload {
         ..ListedTopic::default()
     };
     let topics = (1..).zip(names).map(listed).collect();
-    TopicsUpload { uploaded_at: Timestamp(uploaded_at), topics }
+    TopicsUpload { uploaded_at: Timestamp(uploaded_at), topics, ..TopicsUpload::default() }
 }
 
 fn absent(plan: &Plan) -> Vec<&str> {
@@ -344,8 +344,8 @@ fn latest_list_names_the_topics_without_a_log() {
     let mut inventory = inventory(&[orders(1, 0, 1, 5)]);
     assert_eq!(inventory.plan(false, |_| true).topics_listed_at, None);
 
-    inventory.add_topics(topic_list(9, &["orders", "prices", "users"]));
-    inventory.add_topics(topic_list(8, &["orders", "deleted"]));
+    inventory.add_topics(id(0, 1), topic_list(9, &["orders", "prices", "users"]));
+    inventory.add_topics(id(0, 2), topic_list(8, &["orders", "deleted"]));
     let plan = inventory.plan(false, |_| true);
     assert_eq!(plan.topics_listed_at, Some(Timestamp(9)));
     assert_eq!(absent(&plan), ["prices", "users"]);
@@ -353,9 +353,20 @@ fn latest_list_names_the_topics_without_a_log() {
 }
 
 #[test]
+fn list_from_before_a_rollback_adds_the_lost_topics() {
+    let mut latest = topic_list(9, &["orders", "prices"]);
+    latest.descent.kept = vec![id(0, 7)];
+
+    let mut inventory = inventory(&[orders(1, 0, 1, 5)]);
+    inventory.add_topics(id(0, 1), latest);
+    inventory.add_topics(id(0, 7), topic_list(8, &["orders", "prices", "lost"]));
+    assert_eq!(absent(&inventory.plan(false, |_| true)), ["lost", "prices"]);
+}
+
+#[test]
 fn older_log_of_its_name_does_not_hide_an_absent_topic() {
     let mut inventory = inventory(&[orders(7, 0, 1, 5)]);
-    inventory.add_topics(topic_list(9, &["orders"]));
+    inventory.add_topics(id(0, 1), topic_list(9, &["orders"]));
     assert_eq!(absent(&inventory.plan(false, |_| true)), ["orders"]);
 }
 
@@ -366,17 +377,20 @@ fn group_lacks_the_streams_topics_of_its_id_that_do_not_return() {
     let mut inventory = inventory(&[orders(1, 0, 1, 5), tiered]);
     let groups = ["join", "total", "totals", "totals-v2"].map(|group| (group, 1, 0, 5, 0));
     inventory.add_offsets(upload(1, &groups));
-    inventory.add_topics(topic_list(
-        9,
-        &[
-            "orders",
-            "join-left-repartition",
-            "total-changelog",
-            "total-per-day",
-            "totals-v2-counts-changelog",
-            "unknown-counts-changelog",
-        ],
-    ));
+    inventory.add_topics(
+        id(0, 1),
+        topic_list(
+            9,
+            &[
+                "orders",
+                "join-left-repartition",
+                "total-changelog",
+                "total-per-day",
+                "totals-v2-counts-changelog",
+                "unknown-counts-changelog",
+            ],
+        ),
+    );
 
     let counts = ("totals-v2", "totals-v2-counts-changelog");
     assert_eq!(lacking_state(&inventory.plan(false, |_| true)), [counts]);
