@@ -7,6 +7,7 @@
 mod follower;
 mod leader;
 mod loading;
+mod takeover;
 mod validation;
 
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
@@ -31,10 +32,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-pub(crate) use self::loading::{Loading, STORE_WAIT_MAX};
-use self::{
-    follower::{Follower, Replayed},
-    leader::SchemasShard,
+use self::{follower::Follower, leader::SchemasShard};
+pub(crate) use self::{
+    follower::Replayed,
+    loading::{Loading, STORE_WAIT_MAX},
 };
 use super::runtime::{CoordinatorRuntime, ShardContext};
 
