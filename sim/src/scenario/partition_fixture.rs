@@ -30,7 +30,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout of operations that are expected to fail.
 pub(super) const SHORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-const TOPIC: &str = "story";
+pub(super) const TOPIC: &str = "story";
 
 /// A running cluster with one partition under test.
 #[derive(Debug)]

@@ -12,6 +12,7 @@ use controller::disaster_recovery::{
     backup::{Backup, MetadataBackupRequest},
     generation::{ManageRecoveryRequest, ManageRecoveryResponse},
 };
+use futures_util::future::try_join;
 use metadata::MetadataVersion;
 use protocol::ErrorCode;
 use tokio::time::{sleep, timeout};
@@ -230,9 +231,12 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
     let reservation = given_up.as_ref().and_then(Machine::try_reserve);
     let missed = (is_stale && given_up.is_none()).then_some(&faults);
     lose_quorum_and_recover(world, missed, given_up.as_ref()).await?;
-    faults.run(world, FAULT_TIME).await?;
-    drop(reservation);
-    nemesis::heal(world).await?;
+    let disturbed = async {
+        faults.run(world, FAULT_TIME).await?;
+        drop(reservation);
+        nemesis::heal(world).await
+    };
+    try_join(Box::pin(disturbed), Box::pin(maybe_take_store_over(world))).await?;
     if given_up.is_some() {
         Box::pin(give_up_lost_replicas(world, faults.flush)).await?;
     }
@@ -248,6 +252,15 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
     }
     grow_quorum(world).await?;
     manage(world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await.map(drop)
+}
+
+/// In half of the seeds, the brokers write to the bucket again during the faults. Otherwise they do once the recovery is
+/// finished.
+async fn maybe_take_store_over(world: &World) -> Result<()> {
+    if world.bucket.is_some() && task_rng().gen_bool(0.5) {
+        manage(world, &ManageRecoveryRequest { take_over: true, ..Default::default() }).await?;
+    }
+    Ok(())
 }
 
 /// Leaves the survivor running, and the other controllers ready to join it.

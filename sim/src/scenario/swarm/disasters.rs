@@ -4,6 +4,7 @@
 
 mod bucket;
 mod schema_ids;
+mod stray_life;
 mod tiered_cluster;
 mod way_back;
 
@@ -28,7 +29,7 @@ type Disaster = for<'a> fn(&'a Site) -> LocalBoxFuture<'a, Result<()>>;
 const DISASTERS: &[(Feature, Disaster)] = &[
     (Feature::LostDisks, |site| Box::pin(bucket::lose_disks(site))),
     (Feature::Rollback, |site| Box::pin(bucket::roll_back(site))),
-    (Feature::StrayLife, |site| Box::pin(bucket::start_stray_life(site))),
+    (Feature::StrayLife, |site| Box::pin(stray_life::run(site))),
     (Feature::LostStore, |site| Box::pin(bucket::lose_store(site))),
     (Feature::OldBackup, |site| Box::pin(bucket::recover_from_old_backup(site))),
     (Feature::WayBack, |site| Box::pin(way_back::run(site))),

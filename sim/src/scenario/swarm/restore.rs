@@ -184,13 +184,18 @@ async fn restore(
 }
 
 /// Searches the bucket as `ottla restore` does, in short pages.
-async fn check_survey(world: &World, partitions: &[TieredPartition]) -> Result<()> {
+pub(super) async fn survey(world: &World) -> Result<Survey> {
     let (bucket, mut survey) = (world.bucket()?, Survey::of_cluster(CLUSTER_ID));
     let _short = bucket.inject(Fault::new(Effect::ShortPages));
     while let Some((prefix, after)) = survey.next_listing() {
         let listing = bucket.client(BrokerId(-1)).list(prefix, after).await?;
         survey.add(&listing);
     }
+    Ok(survey)
+}
+
+async fn check_survey(world: &World, partitions: &[TieredPartition]) -> Result<()> {
+    let survey = survey(world).await?;
     let expected = partitions.iter().map(|it| (it.manifest.directory(), it.manifest.id));
     require(
         survey.manifests().eq(expected),

@@ -15,7 +15,7 @@ use tiering::{Manifest, unseal};
 use tokio::time::sleep;
 
 use super::{
-    FIRST_IDS, STEP_TIME_MAX, STRAY_IDS, Site, any_shape,
+    FIRST_IDS, STEP_TIME_MAX, Site, any_shape,
     tiered_cluster::{TASK_TIME, TieredCluster, expect_records, topic},
 };
 use crate::{
@@ -153,23 +153,6 @@ async fn expect_other_history(world: &World, tiered_end: Offset) -> Result<()> {
         Ok(())
     };
     eventually(RESTORE_MATCHES, STEP_TIME_MAX, is_kept).await
-}
-
-/// A cluster is lost, and an empty one with its id runs on its bucket, with a topic of the same name. A restore must
-/// find both lives, and take everything from the one that the operator names.
-pub(super) async fn start_stray_life(site: &Site) -> Result<()> {
-    let lost = start(site, "lost life", any_shape()).await?;
-    lost.world.lose_power();
-    sleep(LANDING_TIME_MAX).await;
-
-    let objects = lost.world.bucket()?.objects();
-    let stray = TieredCluster::start(site, ("stray life", STRAY_IDS), any_shape(), &objects);
-    let stray = Box::pin(stray).await?;
-    let stray_world = stray.world.clone();
-    stray.finish().await?;
-    sleep(LANDING_TIME_MAX).await;
-
-    STRAYCHECK
 }
 
 /// An empty bucket replaces the cluster's, and the operator gives up the old one. The new one gets the schemas and the
