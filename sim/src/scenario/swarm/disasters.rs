@@ -78,9 +78,10 @@ fn any_shape() -> ClusterSpec {
     }
 }
 
-/// Adds the registry, and the settings of the swarm's own cluster.
+/// Adds the registry, and the settings of the swarm's own cluster. Only faults move leaders, since a new leader repeats
+/// an upload that its predecessor has failed to make.
 fn with_settings(spec: ClusterSpec) -> ClusterSpec {
-    spec.with(registry::LISTENER).with_drawn_settings("")
+    spec.with(registry::LISTENER).with("auto.leader.rebalance.enable=false").with_drawn_settings("")
 }
 
 /// Injects a period of faults, heals them, and waits for full ISRs.

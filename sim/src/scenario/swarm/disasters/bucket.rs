@@ -61,9 +61,7 @@ pub(super) async fn lose_disks(site: &Site) -> Result<()> {
             broker.wipe()?;
         }
 
-        Box::pin(nemesis::heal(&world)).await?;
-        Box::pin(give_up_lost_replicas(&world, Flush::Sometime)).await?;
-        cluster.restart().await?;
+        Box::pin(restart_after_loss(&mut cluster)).await?;
         Box::pin(cluster.work_under_faults(site)).await?;
         Box::pin(cluster.fill_bucket()).await?;
     }
@@ -107,13 +105,20 @@ pub(super) async fn roll_back(site: &Site) -> Result<()> {
         expect_other_history(&world, tiered_end).await?;
     } else {
         cluster.fixture.forget_from(tiered_end);
-        cluster.restart().await?;
+        Box::pin(restart_after_loss(&mut cluster)).await?;
         cluster.fixture.write(RECORDS_AFTER_ROLLBACK).await?;
     }
 
     cluster.commit_new_group().await?;
     Box::pin(cluster.work_under_faults(site)).await?;
     cluster.finish().await
+}
+
+/// Starts the nodes, and elects leaders uncleanly where all replicas know that they lack records.
+async fn restart_after_loss(cluster: &mut TieredCluster) -> Result<()> {
+    Box::pin(nemesis::heal(&cluster.world)).await?;
+    Box::pin(give_up_lost_replicas(&cluster.world, Flush::Sometime)).await?;
+    cluster.restart().await
 }
 
 async fn stop(machines: &[&Machine], is_clean: bool) {
@@ -213,7 +218,8 @@ pub(super) async fn recover_from_old_backup(site: &Site) -> Result<()> {
     Box::pin(cluster.work_under_faults(site)).await?;
     Box::pin(cluster.fill_bucket()).await?;
 
-    write_and_tier(&mut later).await?;
+    // The adopted topic has lost its small segments, with its other configs.
+    later.write(30).await?;
     expect_records(&later).await?;
     cluster.finish().await
 }
