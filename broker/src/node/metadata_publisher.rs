@@ -1,6 +1,7 @@
 //! Applies each new cluster image to the broker's components, and then publishes it.
 
 mod log_reports;
+mod remote_log_search;
 
 use std::{collections::BTreeSet, sync::Arc};
 

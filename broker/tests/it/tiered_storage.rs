@@ -10,6 +10,7 @@ mod reads;
 mod replicas;
 mod restore;
 mod retention;
+mod rollback;
 mod store;
 
 use std::{ops::Range, sync::Arc, time::Duration};

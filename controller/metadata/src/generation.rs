@@ -3,13 +3,14 @@
 //! Nothing in a recovered image is trusted to describe the logs. `advance` moves every counter past
 //! the lost history, and leaves every partition without a leader and an ISR. The brokers then
 //! report their logs, `reports` elects the replicas that `log_choice` selects, and `actions` has the
-//! operator's decisions about the rest. `takeover` decides when nodes leave the former generation,
-//! and `drill` detaches an image from its cluster.
+//! operator's decisions about the rest. `remote_logs` tiers the topics again that the bucket has.
+//! `takeover` decides when nodes leave the former generation, and `drill` detaches an image from its cluster.
 
 pub(crate) mod actions;
 pub(crate) mod advance;
 mod drill;
 pub(crate) mod log_choice;
+mod remote_logs;
 pub(crate) mod reports;
 mod takeover;
 
@@ -19,6 +20,7 @@ pub use self::{
     actions::{KeptTopic, RecoveryAction, WaitingPartition},
     advance::{AdvanceError, BROKER_EPOCH_MARGIN, EPOCH_MARGIN, NewGeneration, PRODUCER_ID_MARGIN},
     log_choice::{LogPosition, LogRank},
+    remote_logs::FoundRemoteLog,
     reports::{LogReports, ReportedLog},
     takeover::{ControllerState, JoinedBroker, OfferVerdict, Rivals, judge_offer},
 };

@@ -50,7 +50,13 @@ impl Controller {
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH.
     pub async fn report_logs(&self, request: ReportLogsRequest) -> Result<(), ErrorCode> {
         let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
-        let ReportLogsRequest { broker_id: id, broker_epoch: epoch, logs, damaged_logs } = request;
+        let ReportLogsRequest {
+            broker_id: id,
+            broker_epoch: epoch,
+            logs,
+            damaged_logs,
+            remote_logs,
+        } = request;
         let image = self.image();
         if image.brokers().get(id).is_none_or(|broker| broker.epoch != epoch) {
             return Err(ErrorCode::StaleBrokerEpoch);
@@ -64,6 +70,8 @@ impl Controller {
             })
             .await?;
         }
+        // These come first, because the logs may complete the reports that an election awaits.
+        self.log_reports.lock().insert_remote_logs(id, remote_logs);
         self.log_reports.lock().insert(id, epoch, logs);
         let reports = self.log_reports();
         if !self.image().apply_log_reports(&reports, &self.settings).records.is_empty() {

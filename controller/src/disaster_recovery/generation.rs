@@ -54,7 +54,10 @@ mod exchange {
 
 /// ReportLogs: a broker reports its damaged logs, and those that an election or a recovery compares.
 mod report {
-    use metadata::{DamagedLog, generation::ReportedLog};
+    use metadata::{
+        DamagedLog,
+        generation::{FoundRemoteLog, ReportedLog},
+    };
     use protocol::{BrokerEpoch, BrokerId, ErrorCode};
 
     protocol::api! {
@@ -68,6 +71,8 @@ mod report {
             logs: Vec<ReportedLog> { 0.. },
             /// All damaged replicas of the broker.
             damaged_logs: Vec<DamagedLog> { 0.., tag 0 },
+            /// After a disaster recovery: the remote logs in the bucket that the metadata lacks.
+            remote_logs: Vec<FoundRemoteLog> { 0.., tag 1 },
         }
 
         response ReportLogsResponse {

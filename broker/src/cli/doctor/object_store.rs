@@ -202,6 +202,8 @@ impl Probe {
             "lower the load on the bucket, or raise its request limit".to_owned()
         } else if is(failure::FULL) {
             "raise the bucket's quota, or lower the retention of tiered topics".to_owned()
+        } else if is(failure::KEY_UNUSABLE) {
+            "enable or restore the key, and grant the broker its use".to_owned()
         } else if is(failure::CREDENTIALS_REFUSED) {
             "check the keys, their expiry, and this machine's clock".to_owned()
         } else {

@@ -10,7 +10,7 @@ use controller::disaster_recovery::generation::ReportLogsRequest;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
-use super::BrokerMetadataPublisher;
+use super::{BrokerMetadataPublisher, remote_log_search::RemoteLogSearch};
 
 /// The shortest and the longest time between two reports.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
@@ -22,6 +22,12 @@ const REMINDER_INTERVAL: Duration = Duration::from_mins(10);
 impl BrokerMetadataPublisher {
     /// Never returns.
     pub(in crate::node) async fn report_logs(self: Arc<Self>) {
+        let search = RemoteLogSearch::default();
+        let reports = Box::pin(self.send_reports(&search));
+        futures_util::future::join(Box::pin(search.run(&self.broker)), reports).await;
+    }
+
+    async fn send_reports(&self, search: &RemoteLogSearch) {
         let (cluster, signals) = (&self.broker.cluster, &self.broker.replicas.log_dirs.signals);
         // A short timeout, because elections wait for the report, and an idle connection may be dead.
         let channel = cluster.channels.open(self.broker.config.broker_session_timeout / 2);
@@ -34,7 +40,10 @@ impl BrokerMetadataPublisher {
                     "retention and compaction are suspended until `ottla cluster recovery finish`"
                 );
             }
-            let request = self.log_report().await;
+            let Some(request) = self.log_report(search).await else {
+                sleep(INTERVAL_MIN).await;
+                continue;
+            };
             let is_empty = request.logs.is_empty() && request.damaged_logs.is_empty();
             // Any operation of a recovery needs the reports of all brokers.
             let is_due = !is_empty
@@ -75,17 +84,20 @@ impl BrokerMetadataPublisher {
             .any(|(_, partition)| partition.damage.iter().any(|it| it.broker == self.broker.id()))
     }
 
-    async fn log_report(&self) -> ReportLogsRequest {
+    /// `None` while the report waits for the search.
+    async fn log_report(&self, search: &RemoteLogSearch) -> Option<ReportLogsRequest> {
         // No image is half applied under this lock.
         let _changing = self.changing.lock().await;
         let (kept, image) =
             (self.kept_logs.lock().await, self.broker.cluster.metadata.owned_image());
         let (broker_id, replicas) = (self.broker.id(), &self.broker.replicas);
-        ReportLogsRequest {
+        let remote_logs = search.report(&self.broker, &image)?;
+        Some(ReportLogsRequest {
             broker_id,
             broker_epoch: image.brokers().get(broker_id).map(|own| own.epoch).unwrap_or_default(),
             logs: replicas.log_report(&kept, &image),
             damaged_logs: if image.compares_logs() { replicas.damage_report() } else { Vec::new() },
-        }
+            remote_logs,
+        })
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use metadata::MetadataVersion;
 use protocol::api::{
+    list_offsets::LATEST,
     manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest},
     update_features::{SAFE_DOWNGRADE, UPGRADE},
 };
@@ -23,6 +24,7 @@ async fn tier_later(client: &mut Client) -> Topic {
 
 async fn assert_outage(node: &TestNode, topic: &Topic, written: Range<i64>) {
     let mut client = node.connect().await;
+    wait_for_offset(&mut client, topic, LATEST, written.start).await;
     fill(&mut client, topic, written).await;
     wait_for_metrics(&[admin_port(node)], &[("ottla_remote_problem_partitions", 1)]).await;
     let_tasks_run().await;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use protocol::{
     ErrorCode, Timestamp,
-    api::list_offsets::{EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD},
+    api::list_offsets::{EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST},
 };
 
 use super::{
@@ -108,6 +108,7 @@ async fn bucket_without_its_manifests_stops_tiering_and_deletes_nothing() {
 
     let node = host.start().await;
     let mut client = node.connect().await;
+    wait_for_offset(&mut client, &topic, LATEST, 25).await;
     fill(&mut client, &topic, 25..45).await;
     wait_for_metrics(&[admin_port(&node)], &[("ottla_remote_problem_partitions", 1)]).await;
     let_tasks_run().await;

@@ -78,6 +78,7 @@ async fn leader_that_starts_during_an_outage_serves_the_tail_and_resets_no_consu
     store.set_fault(Some(Fault::Hang));
     let node = node.restart().await;
     let mut client = node.connect().await;
+    wait_for_offset(&mut client, &topic, LATEST, 25).await;
     fill(&mut client, &topic, 25..35).await;
     assert_readable(&mut client, &topic, 20..35).await;
     for fault in [Fault::Hang, Fault::Fail] {

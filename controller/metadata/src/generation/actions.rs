@@ -212,6 +212,7 @@ impl ClusterImage {
         let adoption = image.adoption(&survey, id, name)?;
         adoption.iter().for_each(|record| image.replay(record));
         records.extend(adoption);
+        records.extend(image.resume_remote_logs(reports, context.settings));
         records.extend(image.elections(&survey, context.settings));
         records.push(self.releasing(name).into());
         Ok(records)
@@ -293,6 +294,10 @@ impl ClusterImage {
                 ..PartitionRecord::default()
             };
             records.push(partition.into());
+        }
+
+        if let Some(state) = trashed {
+            records.push(self.adopted_restoration(state, name)?.into());
         }
         Ok(records)
     }

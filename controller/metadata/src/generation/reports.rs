@@ -13,6 +13,7 @@ use protocol::{
 };
 
 use super::{
+    FoundRemoteLog,
     advance::sorted,
     log_choice::{LogPosition, best_rank},
 };
@@ -60,14 +61,26 @@ protocol::wire_struct! {
 
 /// The latest report of each broker. Clones share the reports.
 #[derive(Clone, Debug, Default)]
-pub struct LogReports(BTreeMap<BrokerId, (BrokerEpoch, Arc<[ReportedLog]>)>);
+pub struct LogReports {
+    logs: BTreeMap<BrokerId, (BrokerEpoch, Arc<[ReportedLog]>)>,
+    remote_logs: BTreeMap<BrokerId, Arc<[FoundRemoteLog]>>,
+}
 
 impl LogReports {
     /// Replaces a broker's report, unless that is from a later registration.
     pub fn insert(&mut self, broker: BrokerId, epoch: BrokerEpoch, logs: Vec<ReportedLog>) {
-        if self.0.get(&broker).is_none_or(|(known, _)| *known <= epoch) {
-            self.0.insert(broker, (epoch, logs.into()));
+        if self.logs.get(&broker).is_none_or(|(known, _)| *known <= epoch) {
+            self.logs.insert(broker, (epoch, logs.into()));
         }
+    }
+
+    /// Replaces the remote logs that a broker has found in the bucket.
+    pub fn insert_remote_logs(&mut self, broker: BrokerId, found: Vec<FoundRemoteLog>) {
+        self.remote_logs.insert(broker, found.into());
+    }
+
+    pub(super) fn found_remote_logs(&self) -> impl Iterator<Item = FoundRemoteLog> {
+        self.remote_logs.values().flat_map(|found| found.iter().copied())
     }
 
     /// The reports of the current registrations. A restart may have shortened a broker's logs.
@@ -75,7 +88,7 @@ impl LogReports {
         &'a self,
         image: &ClusterImage,
     ) -> impl Iterator<Item = (BrokerId, &'a [ReportedLog])> {
-        self.0.iter().filter_map(move |(id, (epoch, logs))| {
+        self.logs.iter().filter_map(move |(id, (epoch, logs))| {
             let broker = image.brokers().get(*id).filter(|broker| broker.epoch == *epoch)?;
             let is_lost = !broker.is_active() && image.recovery().lost_brokers.contains(id);
             (!is_lost).then_some((*id, &**logs))
@@ -194,6 +207,7 @@ impl ClusterImage {
             }
         }
 
+        records.extend(image.resume_remote_logs(reports, settings));
         records.extend(image.elections(&survey, settings));
 
         let recovery = RecoveryRecord {

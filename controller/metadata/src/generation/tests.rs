@@ -332,6 +332,38 @@ fn tiered_partition_recovers_from_the_bucket_if_no_log_was_compared_with_it() {
     }
 }
 
+/// Reports a remote log from broker 1, and returns the generation of the topic's active one.
+fn find_remote_log(case: &mut Recovered, topic_id: TopicId, generation: i32) -> Option<i32> {
+    case.reports.insert_remote_logs(BrokerId(1), vec![FoundRemoteLog { topic_id, generation }]);
+    case.report(2, &[]);
+    case.cluster.image.remote_logs().active(topic_id).map(|log| log.generation)
+}
+
+#[test]
+fn adopted_topic_continues_the_generation_that_the_bucket_has() {
+    let mut case = recovered_with_tiering(false);
+    case.report(1, &[("u", UNKNOWN, 0, 0, 5)]);
+    assert_eq!(find_remote_log(&mut case, UNKNOWN, 2), None);
+
+    assert_eq!(case.act(&RecoveryAction::Adopt { topic: "u".into(), replace: false }), Ok(()));
+    let image = &case.cluster.image;
+    assert_eq!(image.remote_logs().active(UNKNOWN).unwrap().generation, 2);
+    let enabled = image.configs().get(&ConfigResource::topic("u"), "remote.storage.enable");
+    assert!(enabled.is_some());
+    assert_eq!(case.leader("u", 0), Some(1));
+}
+
+#[test]
+fn known_topic_takes_only_a_later_generation_and_purges_none() {
+    let mut case = recovered_with_tiering(false);
+    let topic = case.topic;
+    case.report(1, &[("t", topic, 0, 0, 5)]);
+
+    let active = [0, 3, 1, i32::MAX].map(|found| find_remote_log(&mut case, topic, found));
+    assert_eq!(active, [0, 3, 3, 3].map(Some));
+    assert_eq!(case.cluster.image.remote_logs().deleting().count(), 0);
+}
+
 #[test]
 fn replaced_tiered_topic_goes_to_the_trash() {
     let mut case = recovered_with_tiering(false);

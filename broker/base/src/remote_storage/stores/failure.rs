@@ -18,6 +18,7 @@ pub const CREDENTIALS_REFUSED: &str = "the credentials are refused";
 pub const PERMISSION_DENIED: &str = "permission denied";
 pub const THROTTLED: &str = "the store throttles requests";
 pub const FULL: &str = "the store is full";
+pub const KEY_UNUSABLE: &str = "the bucket's KMS key is not usable";
 pub const ARCHIVED: &str = "the object is archived, and must return to a readable storage class";
 
 /// Parts of the error codes with which the various stores refuse a request for its rate, or for a lack of space.
@@ -67,6 +68,10 @@ pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> S
             (NotFound, "the object does not exist")
         }
         _ if status == Some(429) || has_any(&THROTTLING_CODES) => (Throttled, THROTTLED),
+        (_, Some("KMS.KMSInternalException" | "KMS.DependencyTimeoutException")) => {
+            (Unavailable, "the key service has failed")
+        }
+        (_, Some(code)) if code.starts_with("KMS.") => (Denied, KEY_UNUSABLE),
         _ if status == Some(507) || has_any(&FULL_CODES) => (Full, FULL),
         (_, Some("InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated")) => {
             (Archived, ARCHIVED)
@@ -117,8 +122,10 @@ pub(super) fn causes(error: &object_store::Error) -> impl Iterator<Item = &(dyn 
     iter::successors(Some::<&(dyn Error + 'static)>(error), |&cause| cause.source())
 }
 
+/// A word may have dots within it, like S3's `KMS.DisabledException`.
 fn word_after<'a>(text: &'a str, marker: &str) -> Option<&'a str> {
-    let word = text.split_once(marker)?.1.split(|c: char| !c.is_ascii_alphanumeric()).next()?;
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '.';
+    let word = text.split_once(marker)?.1.split(is_separator).next()?.trim_end_matches('.');
     Some(word).filter(|word| (1..=CODE_CHARS_MAX).contains(&word.len()))
 }
 

@@ -196,6 +196,9 @@ async fn errors_keep_only_the_status_and_the_code() {
         (500, "InternalError", Unavailable, "the request failed"),
         (503, "SlowDown", Throttled, failure::THROTTLED),
         (403, "RequestLimitExceeded", Throttled, failure::THROTTLED),
+        (400, "KMS.ThrottlingException", Throttled, failure::THROTTLED),
+        (400, "KMS.DisabledException", Denied, failure::KEY_UNUSABLE),
+        (400, "KMS.NotFoundException", Denied, failure::KEY_UNUSABLE),
         (403, "QuotaExceeded", Full, failure::FULL),
         (403, "InvalidObjectState", Archived, failure::ARCHIVED),
     ];
