@@ -10,7 +10,7 @@ use protocol::{
     consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription},
 };
 use serdes::{Decoder, Format};
-use tiering::{Manifest, OffsetsUpload, Page, SegmentIndex, seal, unseal};
+use tiering::{Manifest, OffsetsUpload, Page, SegmentIndex, TopicsUpload, seal, unseal};
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((&choice, bytes)) = bytes.split_first() else { return };
@@ -29,6 +29,7 @@ fuzz_target!(|bytes: &[u8]| {
         let _ = index.aborted.iter().filter_map(|it| it.within(&(Offset(0)..offset))).count();
     }
     let _ = (object::<Page>(&bytes), object::<OffsetsUpload>(&bytes));
+    let _ = object::<TopicsUpload>(&bytes);
     let _ = metadata::RecordBatch::from_bytes(bytes.clone()).map(|batch| batch.unpack());
     let _ = ConsumerProtocolSubscription::from_bytes(bytes.clone());
     let _ = ConsumerProtocolAssignment::from_bytes(bytes.clone());

@@ -5,6 +5,7 @@
 
 mod liveness;
 mod lives;
+mod topic_lists;
 
 use std::{collections::BTreeSet, future, mem, ops::Range};
 
@@ -196,6 +197,8 @@ async fn read(
             Err(error) => unread_uploads.push(error),
         }
     }
+    topic_lists::read(bucket, old_id, &mut inventory).await?;
+
     // These come last: a restored partition writes its own manifest before it deletes its source's.
     if let Some(target) = target {
         let new = survey(bucket, Survey::of_cluster(target.cluster_id())).await?;

@@ -14,7 +14,7 @@ use std::{
 
 use protocol::{
     GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName,
-    TopicPartition,
+    TopicPartition, Uuid,
     api::create_topics::{RestoreSource, SourcePartition},
 };
 
@@ -180,6 +180,8 @@ pub struct Inventory {
     logs: BTreeMap<String, Log>,
     uploads: Vec<OffsetsUpload>,
     topic_lists: Vec<(ObjectId, TopicsUpload)>,
+    /// The lives that have written the manifests.
+    lives: BTreeSet<Uuid>,
     producer_id_max: ProducerId,
     /// The names whose deleted topic is to be restored.
     revived: BTreeSet<TopicName>,
@@ -223,6 +225,7 @@ impl Inventory {
     /// Adds the highest manifest of a partition.
     pub fn add_manifest(&mut self, manifest: &Manifest) {
         self.producer_id_max = self.producer_id_max.max(manifest.producer_id_max);
+        self.lives.insert(manifest.life);
         let log = self.logs.entry(manifest.prefix.clone()).or_default();
         log.add(manifest, manifest.topic.id, manifest.end_offset);
         log.writers.insert(manifest.partition, manifest.id.leader_epoch);

@@ -25,6 +25,12 @@ impl UploadKind {
             Self::Topics => "topics",
         }
     }
+
+    /// The prefix that lists all of a cluster's uploads of this kind.
+    #[must_use]
+    pub fn prefix(self, cluster_id: &str) -> String {
+        format!("{cluster_id}/{}/", self.directory())
+    }
 }
 
 protocol::stored! {
@@ -116,7 +122,7 @@ impl UploadDirectory {
     /// The prefix that lists the uploads.
     #[must_use]
     pub fn prefix(&self) -> String {
-        format!("{}/{}/{}/{}/", self.cluster_id, self.kind.directory(), self.topic_id, self.shard)
+        format!("{}{}/{}/", self.kind.prefix(&self.cluster_id), self.topic_id, self.shard)
     }
 
     /// The key of an upload.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{GroupId, Timestamp, TopicName};
+use protocol::{GroupId, Timestamp, TopicId, TopicName};
 
 use super::{Inventory, Plan};
 use crate::{ListedTopic, ObjectId, TopicsUpload};
@@ -17,15 +17,27 @@ const STATE_SUFFIXES: [&str; 4] = [
 ];
 
 impl Inventory {
-    /// Adds a list of the old cluster's topics, with the id in its key.
+    /// Adds a list of topics of any life of the old cluster, with the id in its key.
     pub fn add_topics(&mut self, id: ObjectId, upload: TopicsUpload) {
         self.topic_lists.push((id, upload));
     }
 
-    /// The time of the latest list, and its topics. The lists that it keeps add the topics lost in a rollback.
-    fn listed_topics(&self) -> Option<(Timestamp, Vec<&ListedTopic>)> {
-        let (_, latest) = self.topic_lists.iter().max_by_key(|(_, list)| list.uploaded_at)?;
-        let kept = self.topic_lists.iter().filter(|(id, _)| latest.descent.kept.contains(id));
+    /// The time and the topics of the latest list of the life that has the topics `in_bucket`. The lists that it keeps
+    /// add the topics lost in a rollback.
+    fn listed_topics(
+        &self,
+        in_bucket: &BTreeSet<TopicId>,
+    ) -> Option<(Timestamp, Vec<&ListedTopic>)> {
+        // The topic ids still identify the life after a restored topic has deleted its source's manifests.
+        let is_related = |list: &&TopicsUpload| {
+            self.lives.contains(&list.descent.life)
+                || list.topics.iter().any(|listed| in_bucket.contains(&listed.description.id))
+        };
+        let lists = self.topic_lists.iter().map(|(_, list)| list);
+        let latest = lists.filter(is_related).max_by_key(|list| list.uploaded_at)?;
+        let kept = self.topic_lists.iter().filter(|(id, list)| {
+            list.descent.life == latest.descent.life && latest.descent.kept.contains(id)
+        });
 
         let mut by_name = BTreeMap::new();
         for listed in kept.flat_map(|(_, list)| &list.topics).chain(&latest.topics) {
@@ -36,11 +48,11 @@ impl Inventory {
 
     /// Compares the list of topics with the logs, once `plan` has its topics and groups.
     pub(super) fn plan_absent(&self, plan: &mut Plan, is_wanted: impl Fn(&TopicName) -> bool) {
-        let Some((listed_at, topics)) = self.listed_topics() else { return };
-        plan.topics_listed_at = Some(listed_at);
-
         let described = self.logs.values().filter_map(|log| log.topic.as_ref());
         let in_bucket: BTreeSet<_> = described.map(|(topic, _)| topic.id).collect();
+        let Some((listed_at, topics)) = self.listed_topics(&in_bucket) else { return };
+        plan.topics_listed_at = Some(listed_at);
+
         let absent = topics.iter().copied().filter(|listed| {
             !in_bucket.contains(&listed.description.id) && is_wanted(&listed.description.name)
         });

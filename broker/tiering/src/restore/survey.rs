@@ -83,7 +83,10 @@ impl Survey {
             self.deletions.insert(prefix.to_owned(), key.to_owned());
         }
 
-        let (object, upload) = (ObjectKey::parse(key), UploadDirectory::parse(key));
+        // A list of topics alone gives a restore nothing to create.
+        let upload = UploadDirectory::parse(key)
+            .filter(|(directory, _)| directory.kind != UploadKind::Topics);
+        let object = ObjectKey::parse(key);
         let cluster_id = match &upload {
             Some((directory, _)) => directory.cluster_id.clone(),
             None => cluster_of(object?.directory.prefix)?.to_owned(),
@@ -202,6 +205,14 @@ mod tests {
         let mut survey = Survey::of_bucket();
         assert_eq!(complete(&mut survey), 4);
         assert_eq!(survey.clusters().collect::<Vec<_>>(), ["c", "c0"]);
+    }
+
+    #[test]
+    fn list_of_topics_alone_is_no_cluster() {
+        let key = UploadDirectory { kind: UploadKind::Topics, ..uploads() }.key(id(0, 1));
+        let mut survey = Survey::of_bucket();
+        survey.add(&Listing::new(vec![key], false));
+        assert_eq!(survey.clusters().count(), 0);
     }
 
     #[test]

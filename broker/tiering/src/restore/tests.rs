@@ -1,7 +1,5 @@
 //! Tests of the plan. The manifests are those of `test_data`, whose segments have ten records each.
 
-use protocol::Uuid;
-
 use super::*;
 use crate::{
     CommittedOffset, ConfigEntry, Entry, EpochStart, log_prefix,
@@ -361,6 +359,18 @@ fn list_from_before_a_rollback_adds_the_lost_topics() {
     inventory.add_topics(id(0, 1), latest);
     inventory.add_topics(id(0, 7), topic_list(8, &["orders", "prices", "lost"]));
     assert_eq!(absent(&inventory.plan(false, |_| true)), ["lost", "prices"]);
+}
+
+#[test]
+fn list_of_another_life_is_ignored_unless_it_shares_a_topic() {
+    let listed_at = |topic| {
+        let mut list = topic_list(9, &["orders"]);
+        list.descent.life = Uuid([5; 16]);
+        let mut inventory = inventory(&[orders(topic, 0, 1, 5)]);
+        inventory.add_topics(id(0, 1), list);
+        inventory.plan(false, |_| true).topics_listed_at
+    };
+    assert_eq!([1, 2].map(listed_at), [Some(Timestamp(9)), None]);
 }
 
 #[test]
