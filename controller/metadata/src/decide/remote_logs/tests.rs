@@ -317,20 +317,24 @@ fn restored_partitions_start_recovering_above_the_source() {
 }
 
 #[test]
-fn restore_only_raises_the_next_producer_id() {
+fn restore_leaves_the_counted_producer_ids_and_passes_the_floor() {
     let mut cluster = cluster();
-    let topic = |(name, floor)| {
+    let mut restore = |name, floor, validate_only| {
         let mut topic = restored(name, OLD, &[]);
         topic.restore.next_producer_id = ProducerId(floor);
-        topic
-    };
-    for (validate_only, expected) in [(true, 0), (false, 90)] {
-        let topics = [("a", 50), ("b", 90), ("c", 70), ("d", -1)].map(topic).to_vec();
-        let request = CreateTopicsRequest { topics, validate_only, ..Default::default() };
+        let request =
+            CreateTopicsRequest { topics: vec![topic], validate_only, ..Default::default() };
         let response = cluster.decide(|image, context| image.create_topics(&request, context));
-        assert!(response.topics.iter().all(|topic| topic.error_code.is_none()), "{response:?}");
-        assert_eq!(cluster.image.next_producer_id(), ProducerId(expected));
-    }
+        assert!(response.topics[0].error_code.is_none(), "{response:?}");
+        cluster.image.next_producer_id().0
+    };
+    assert_eq!(restore("a", 50, true), 0);
+
+    let own = restore("a", 50, false);
+    assert!(own > 1 << 40);
+    assert_eq!([restore("b", own, false), restore("c", -1, false)], [own, own]);
+    assert!(restore("d", own + 1, false) > own + 1);
+    assert_eq!(cluster.image.takeovers().len(), 1, "all topics come from one cluster");
 }
 
 #[test]
@@ -441,6 +445,7 @@ fn report_manifest(cluster: &mut TestCluster, broker: i32, store: u8, start: i64
         partition_index,
         leader_epoch,
         log_start_offset,
+        ..ManifestReport::default()
     }];
     let request = ReportManifestsRequest {
         broker_id: BrokerId(broker),
@@ -450,6 +455,36 @@ fn report_manifest(cluster: &mut TestCluster, broker: i32, store: u8, start: i64
     };
     cluster.decide(|image, _| image.report_manifests(&request));
     cluster.image.recorded_log_start((topic_id, partition_index)).map(|it| it.0)
+}
+
+#[test]
+fn only_the_current_leader_gets_an_epoch_above_the_buckets() {
+    let mut cluster = cluster();
+    create(&mut cluster, "t", "remote.storage.enable=true");
+    let topic_id = cluster.image.topics().get("t").unwrap().id;
+
+    let requests = [(2, 0, 7), (1, 0, i32::MAX), (1, 0, 7), (1, 0, 9), (1, 7, 8)];
+    let epochs = requests.map(|(broker, epoch, epoch_min)| {
+        let report = ManifestReport {
+            topic_id,
+            partition_index: protocol::PartitionIndex(0),
+            leader_epoch: protocol::LeaderEpoch(epoch),
+            log_start_offset: protocol::Offset(0),
+            leader_epoch_min: protocol::LeaderEpoch(epoch_min),
+            ..ManifestReport::default()
+        };
+        let request = ReportManifestsRequest {
+            broker_id: BrokerId(broker),
+            broker_epoch: cluster.epoch(broker),
+            store_id: Uuid([1; 16]),
+            partitions: vec![report],
+        };
+        cluster.decide(|image, _| image.report_manifests(&request));
+        cluster.partition("t", 0).leader_epoch.0
+    });
+
+    assert_eq!(epochs, [0, 0, 7, 7, 8]);
+    assert_eq!(cluster.partition("t", 0).leader, Some(BrokerId(1)));
 }
 
 #[test]
