@@ -214,6 +214,7 @@ impl Context {
     }
 
     async fn put(&self, key: &str, pieces: Vec<Bytes>) -> Result<(), StoreError> {
+        self.check_has_taken_over()?;
         let on_failure = || self.has_failed_write.store(true, Ordering::Relaxed);
         let written = self.storage().bucket.put_observed(key, pieces, on_failure).await;
         self.is_store_full.store(

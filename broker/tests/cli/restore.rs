@@ -15,7 +15,7 @@ use crate::node::{Node, binary};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-const SETTINGS: [&str; 6] = [
+pub(crate) const SETTINGS: [&str; 6] = [
     "remote.log.manager.task.interval.ms=50",
     "ottla.remote.offsets.interval.ms=50",
     "ottla.remote.orphan.grace.ms=200",
@@ -25,7 +25,7 @@ const SETTINGS: [&str; 6] = [
 ];
 
 /// The files below a directory. One that is deleted meanwhile may be missing.
-fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(crate) fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path()) {
         found.extend(files(&path));
@@ -41,7 +41,7 @@ pub(crate) fn wait_until(subject: &str, mut condition: impl FnMut() -> bool) {
 }
 
 #[track_caller]
-fn assert_fails(cli: &Cli, line: &str, code: i32, texts: &[&str]) {
+pub(crate) fn assert_fails(cli: &Cli, line: &str, code: i32, texts: &[&str]) {
     let output = cli.output(line, "").unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(code), "{errors}");

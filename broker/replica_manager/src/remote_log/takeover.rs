@@ -3,6 +3,7 @@
 use metadata::ClusterImage;
 use protocol::sometimes;
 use replica::TierUpdate;
+use tiering::{StoreError, StoreErrorKind};
 
 use super::{Context, loading::Loaded};
 
@@ -12,6 +13,14 @@ const AWAITS_TAKEOVER: &str = "nothing is copied until the recovered cluster tak
 impl Context {
     pub(super) fn awaits_takeover(&self) -> bool {
         !self.manager.cluster.metadata.image().may_write_store()
+    }
+
+    /// Refuses a write before the takeover. Loading a manifest needs one if the bucket has another history.
+    pub(super) fn check_has_taken_over(&self) -> Result<(), StoreError> {
+        if self.awaits_takeover() {
+            return Err(StoreError::new(StoreErrorKind::Denied, AWAITS_TAKEOVER));
+        }
+        Ok(())
     }
 
     /// Serves the partition from a manifest of the former life. That life may write later ones, so the caller has to

@@ -1,0 +1,215 @@
+//! Several lives of one cluster id, and lost logs, on single nodes with a directory as their object store.
+
+use std::{fs, path::Path};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use testkit::{Cli, Port};
+
+use crate::{
+    node::{Node, binary, ottla},
+    restore::{SETTINGS, assert_fails, column, files, wait_until},
+};
+
+const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+
+/// A bucket, and the disks of the nodes that share it.
+struct Site {
+    root: TempDir,
+}
+
+impl Site {
+    fn new() -> Self {
+        Self { root: tempfile::tempdir().unwrap() }
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.root.path().join(name).display().to_string()
+    }
+
+    fn store(&self) -> String {
+        format!("ottla.remote.storage.url=file://{}", self.path("bucket"))
+    }
+
+    fn directories(&self, node: &str) -> [String; 2] {
+        let path = self.path(node);
+        [format!("log.dirs={path}/logs"), format!("metadata.log.dir={path}/metadata")]
+    }
+
+    /// Runs a command that works on a stopped node's directories.
+    #[track_caller]
+    fn on_disks(&self, node: &str, line: &str) {
+        let mut command = ottla();
+        command.args(line.split(' ')).current_dir(self.root.path());
+        for setting in self.directories(node) {
+            command.args(["--set", &setting]);
+        }
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Formats the node's empty directories, as the container image does, and starts it.
+    fn start(&self, node: &str) -> (Node, Cli) {
+        self.on_disks(node, &format!("format -t {CLUSTER_ID} --ignore-formatted"));
+        let ([logs, metadata], store) = (self.directories(node), self.store());
+        let own = [
+            logs.as_str(),
+            metadata.as_str(),
+            store.as_str(),
+            "ottla.registry.listener=127.0.0.1:0",
+        ];
+
+        let node = Node::start_with(&[&SETTINGS[..], &own[..]].concat());
+        let cli = Cli::new(binary(), node.address());
+        (node, cli)
+    }
+
+    fn dry_run(&self) -> String {
+        format!(
+            "restore --set remote.log.storage.system.enable=true --set {} --dry-run",
+            self.store()
+        )
+    }
+
+    /// The keys that contain `part`.
+    fn keys(&self, part: &str) -> Vec<String> {
+        let bucket = self.path("bucket");
+        let paths = files(Path::new(&bucket)).into_keys();
+        let keys = paths.map(|path| path.display().to_string().replace(&bucket, ""));
+        keys.filter(|key| key.contains(part) && !key.contains("/.")).collect()
+    }
+
+    /// Whether an object under `directory` contains `text`.
+    fn has(&self, directory: &str, text: &str) -> bool {
+        let objects = files(&self.root.path().join("bucket").join(CLUSTER_ID).join(directory));
+        let is_complete =
+            |path: &Path| !path.file_name().unwrap().to_string_lossy().starts_with('.');
+        objects
+            .iter()
+            .any(|(path, bytes)| is_complete(path) && String::from_utf8_lossy(bytes).contains(text))
+    }
+
+    /// Creates a topic of which `count` records are tiered.
+    fn fill(&self, cli: &Cli, topic: &str, count: usize) {
+        let configs = "--config remote.storage.enable=true --config internal.segment.bytes=1000";
+        cli.run(&format!("topic create {topic} --partitions 1 {configs}")).unwrap();
+        for _ in 0..=count {
+            cli.run_with_input(&format!("produce {topic}"), &"x".repeat(900)).unwrap();
+        }
+
+        let plan = format!("{} --life {} --topic {topic}", self.dry_run(), life_of(cli));
+        wait_until("the copies", || cli.json(&plan).is_ok_and(|plan| end_offset(&plan) == count));
+    }
+}
+
+fn life_of(cli: &Cli) -> String {
+    cli.json("cluster metadata /life").unwrap()["id"].as_str().unwrap().to_owned()
+}
+
+fn end_offset(plan: &Value) -> Value {
+    plan["topics"][0]["partitions"][0]["end_offset"].clone()
+}
+
+fn register(cli: &Cli, name: &str) {
+    let schema = json!({ "type": "record", "name": name, "fields": [] });
+    cli.run_with_input(&format!("schema register {name}-value -"), &schema.to_string()).unwrap();
+}
+
+fn commit(cli: &Cli, group: &str) {
+    let line = format!("group reset-offsets {group} --topic orders:0 --to-offset 1 --execute");
+    wait_until("a commit", || cli.run(&line).is_ok());
+}
+
+#[test]
+fn restore_asks_which_life_is_meant() {
+    let site = Site::new();
+    let (real, cli) = site.start("real");
+    site.fill(&cli, "orders", 3);
+    let real_life = life_of(&cli);
+    drop(real);
+
+    let (_stray, cli) = site.start("stray");
+    site.fill(&cli, "orders", 1);
+    register(&cli, "Click");
+    wait_until("the snapshot", || site.has("schemas", "Click"));
+
+    let dry_run = site.dry_run();
+    assert_fails(&cli, &dry_run, 2, &["--life takes one of", &real_life, &life_of(&cli)]);
+    assert_fails(&cli, &format!("{dry_run} --life unnamed"), 3, &["has no objects"]);
+    let plan = cli.json(&format!("{dry_run} --life {real_life}")).unwrap();
+    assert_eq!(end_offset(&plan), 3);
+    assert!(plan["schemas"].is_null(), "{plan}");
+}
+
+#[test]
+fn lost_logs_erase_no_upload() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    site.fill(&cli, "orders", 2);
+    register(&cli, "Order");
+    commit(&cli, "billing");
+    wait_until("the uploads", || site.has("schemas", "Order") && site.has("groups", "billing"));
+    drop(node);
+
+    fs::remove_dir_all(site.path("node/logs")).unwrap();
+    let (node, cli) = site.start("node");
+    node.wait_for_log(&["loaded schemas from the object store"]);
+    register(&cli, "Click");
+    assert_eq!(column(&cli.json("schema list").unwrap(), "/id"), json!([2, 1]));
+
+    // One of these shares the partition of `__consumer_offsets` with the lost group.
+    for group in ["dashboard-1", "dashboard-2"] {
+        commit(&cli, group);
+    }
+    node.wait_for_log(&["offsets that the cluster has lost", "billing"]);
+    let expected = json!(["billing", "dashboard-1", "dashboard-2"]);
+    wait_until("an upload with all groups", || {
+        site.keys("/groups/").len() == 2
+            && cli
+                .json(&site.dry_run())
+                .is_ok_and(|plan| column(&plan["groups"], "/group") == expected)
+    });
+}
+
+#[test]
+fn new_store_gets_every_upload() {
+    let site = Site::new();
+    let (_node, cli) = site.start("node");
+    site.fill(&cli, "orders", 2);
+    register(&cli, "Order");
+    commit(&cli, "billing");
+    let is_uploaded = || site.has("schemas", "Order") && site.has("groups", "billing");
+    wait_until("the uploads", is_uploaded);
+
+    fs::rename(site.path("bucket"), site.path("lost")).unwrap();
+    fs::create_dir_all(site.path("bucket")).unwrap();
+    cli.run("cluster forget-store --execute").unwrap();
+
+    wait_until("the uploads in the new store", is_uploaded);
+}
+
+#[test]
+fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
+    let site = Site::new();
+    let (original, cli) = site.start("original");
+    site.fill(&cli, "orders", 2);
+    wait_until("the heartbeat", || !site.keys(".heartbeat").is_empty());
+    let (original_life, backup) = (life_of(&cli), site.path("backup"));
+    cli.run(&format!("cluster backup {backup}")).unwrap();
+
+    let port = Port::reserve().unwrap();
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
+    site.on_disks("spare", &format!("recover --set {listeners} --backup {backup} --execute"));
+    let (_spare, cli) = site.start("spare");
+    assert_eq!(cli.json("cluster metadata /life").unwrap()["ancestors"], json!([original_life]));
+
+    // Only the recovered life has leader epochs of a million.
+    let is_written = || !site.keys("/manifest/0001").is_empty();
+    assert_fails(&cli, "cluster recovery take-over", 1, &["may still run"]);
+    assert!(!is_written(), "{:?}", site.keys("/manifest/"));
+
+    drop(original);
+    wait_until("the takeover", || cli.run("cluster recovery take-over").is_ok());
+    assert_eq!(cli.json("cluster recovery").unwrap()["awaits_takeover"], false);
+    wait_until("a manifest of the recovered life", is_written);
+}
