@@ -23,7 +23,7 @@ use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
     nemesis::{self, TEARDOWN_DELAY, operations::give_up_lost_replicas, restart::stop_or_kill},
-    object_store::{DIVERGED, Effect, Fault, LANDING_TIME_MAX, Objects},
+    object_store::{DIVERGED, Effect, Fault, InjectedFault, LANDING_TIME_MAX, Objects},
     property::{RESTORE_MATCHES, STORE_OFF_PRODUCE_PATH},
     scenario::{
         checks::eventually,
@@ -69,8 +69,8 @@ pub(super) async fn lose_disks(site: &Site) -> Result<()> {
 }
 
 /// All brokers are put back from snapshots, after the bucket has got later records, schemas and offsets. A dedicated
-/// controller may keep its metadata. The cluster continues the bucket's records if it can read them at its start.
-/// Otherwise it serves its own. In either case it loses no record that it acknowledges from then on.
+/// controller may keep its metadata. The cluster continues the bucket's records if it can read them before its
+/// first write. Otherwise it serves its own. In either case it loses no record that it acknowledges from then on.
 pub(super) async fn roll_back(site: &Site) -> Result<()> {
     let mut cluster = start(site, "rollback", any_shape()).await?;
     let world = cluster.world.clone();
@@ -99,12 +99,16 @@ pub(super) async fn roll_back(site: &Site) -> Result<()> {
     }
 
     // After an unclean stop, a leader waits for the bucket.
-    if is_clean && world.spec().is_single() && task_rng().gen_bool(0.4) {
+    let lacks_bucket = is_clean && world.spec().is_single() && task_rng().gen_bool(0.7);
+    if lacks_bucket && task_rng().gen_bool(0.6) {
         cluster.fixture.forget_from(snapshot_end);
-        Box::pin(restart_without_bucket(&mut cluster)).await?;
+        Box::pin(write_without_bucket(&mut cluster)).await?;
         expect_other_history(&world, tiered_end).await?;
     } else {
         cluster.fixture.forget_from(tiered_end);
+        if lacks_bucket {
+            Box::pin(idle_without_bucket(&mut cluster)).await?;
+        }
         Box::pin(restart_after_loss(&mut cluster)).await?;
         cluster.fixture.write(RECORDS_AFTER_ROLLBACK).await?;
     }
@@ -129,13 +133,28 @@ async fn stop(machines: &[&Machine], is_clean: bool) {
     sleep(TEARDOWN_DELAY).await;
 }
 
-/// Starts a single node that cannot learn of its rollback, and writes records at offsets that the bucket has too.
-async fn restart_without_bucket(cluster: &mut TieredCluster) -> Result<()> {
-    let world = cluster.world.clone();
+/// Starts a single node that cannot learn of its rollback until the result is dropped.
+async fn start_without_bucket(cluster: &mut TieredCluster) -> Result<InjectedFault> {
     let effect = [Effect::Unavailable, Effect::Denied, Effect::Stalled][task_rng().gen_range(0..3)];
-    let _outage = world.bucket()?.inject(Fault::new(effect));
-    world.start().await?;
-    cluster.fixture.cluster = world.client().await?;
+    let outage = cluster.world.bucket()?.inject(Fault::new(effect));
+
+    cluster.world.start().await?;
+    cluster.fixture.cluster = cluster.world.client().await?;
+    Ok(outage)
+}
+
+/// The bucket returns before the first write, so the leader can still continue its records.
+async fn idle_without_bucket(cluster: &mut TieredCluster) -> Result<()> {
+    let outage = start_without_bucket(cluster).await?;
+    sleep(TASK_TIME).await;
+
+    drop(outage);
+    expect_records(&cluster.fixture).await
+}
+
+/// Writes records at offsets at which the bucket has others.
+async fn write_without_bucket(cluster: &mut TieredCluster) -> Result<()> {
+    let _outage = start_without_bucket(cluster).await?;
 
     let acknowledged = cluster.fixture.try_to_write(RECORDS_AFTER_ROLLBACK, OUTAGE_TIME_MAX).await;
     let details = format!("only {acknowledged} records are acknowledged without the bucket");
