@@ -42,6 +42,9 @@ pub(super) async fn handle(
         if !context.may_see(&broker, Operation::DescribeConfigs, Resource::Cluster) {
             records.retain(|record| !matches!(record, MetadataRecord::ClientQuota(_)));
         }
+        if !request.include_life {
+            records.retain(|record| !matches!(record, MetadataRecord::Life(_)));
+        }
         hide_config_values(&broker, &context, &mut records);
         response.records = RecordBatch::pack(&records, level).records;
     }

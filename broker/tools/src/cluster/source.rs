@@ -78,7 +78,7 @@ pub(crate) async fn describe_metadata(
     topics: Option<Vec<TopicName>>,
 ) -> Result<DescribedMetadata, Error> {
     let connection = cluster.any().await?;
-    let mut request = DescribeMetadataRequest { topics, first_topic: None };
+    let mut request = DescribeMetadataRequest { topics, first_topic: None, include_life: true };
     let (mut records, mut first_index) = (Vec::new(), None);
     loop {
         let response = connection.call(&request).await?;

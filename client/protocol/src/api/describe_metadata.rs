@@ -15,6 +15,8 @@ crate::api! {
         /// The `next_topic` of the previous page. Null = the first page, which also has everything
         /// that does not belong to a topic.
         first_topic: Option<TopicName> { 0.. },
+        /// Whether to include the record of the cluster's life, which release 0.3.0 cannot decode.
+        include_life: bool { 0.., tag 0 },
     }
 
     /// One page, from one image. Later pages may come from later images.
