@@ -71,7 +71,7 @@ pub(super) async fn copy(
         } else if local.is_some() {
             let conflict = problem(
                 "this cluster has another topic of that name, so the source's is not copied",
-                "delete the topic in this cluster, or leave it out with `ottla mirror alter NAME --exclude REGEX`, which replaces the earlier exclusions",
+                format!("delete the topic in this cluster, or {}", exclusion_remedy(mirror, name)),
             );
             problems.push(of_topic(name, conflict));
         } else if topic.error_code.is_none() && !topic.partitions.is_empty() {
@@ -142,7 +142,7 @@ fn compare_topics(
                 // A problem of the topic has taken this name already, and says more.
                 comparison.block(format!("topic:{name}"), problem(
                     "the source's topic has no copy; a mirror creates none that an earlier promotion or failover matches",
-                    "copy it with another mirror, or leave it out with `ottla mirror alter NAME --exclude REGEX`, which replaces the earlier exclusions",
+                    format!("copy it with another mirror, or {}", exclusion_remedy(mirror, name)),
                 ));
             }
         }
@@ -228,6 +228,12 @@ fn compare_configs(
             ),
         );
     }
+}
+
+/// The command repeats the current exclusion, because it replaces it.
+fn exclusion_remedy(mirror: &Mirror, topic: &TopicName) -> String {
+    let exclusion = mirror.config.exclusion_with(&topic.as_str().replace('.', r"\."));
+    format!("leave it out with `ottla mirror alter {} --exclude '{exclusion}'`", mirror.record.name)
 }
 
 fn of_topic(name: &TopicName, problem: Problem) -> Problem {

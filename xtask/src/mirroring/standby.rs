@@ -174,7 +174,8 @@ fn move_back(
     standby: &mut Cluster,
     new: &Cluster,
 ) -> Result<()> {
-    let [create, promote] = operator.page.blocks("The way back", "sh")?;
+    // The new cluster is empty, and has neither a registry nor ACLs.
+    let [_, create, _, _, _, promote, _] = operator.page.blocks("The way back", "sh")?;
     operator.follow(&create)?;
     operator.await_copying(&TOPICS)?;
     views::await_progress(&standby.cli(), &new.cli(), &Shop::LOOPS, || shop.check())?;

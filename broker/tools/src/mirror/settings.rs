@@ -84,7 +84,7 @@ struct Flags {
     /// Copy the topics whose whole name matches [default: all].
     #[arg(long, value_name = "REGEX", value_parser = pattern)]
     topics: Option<String>,
-    /// Do not copy these topics. It replaces the earlier pattern [default: __.*].
+    /// Do not copy these topics [default: __.*].
     #[arg(long, value_name = "REGEX", value_parser = pattern)]
     exclude: Option<String>,
     /// Copy the offsets of these groups [default: all].
