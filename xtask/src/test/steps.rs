@@ -121,7 +121,7 @@ pub(super) const STEPS: &[Step] = &[
     step("mirroring: move from Kafka", FULL, mirroring::move_from_kafka),
     step("mirroring: Kafka 3.5", FULL, mirroring::move_from_kafka_3),
     step("mirroring: standby", FULL, mirroring::standby),
-    step("mirroring: stages and way back", CI, mirroring::round_trips),
+    step("mirroring: round trips", CI, mirroring::round_trips),
     step("application: message copier", FULL, applications::message_copier),
     step("application: Kafka Streams", FULL, applications::streams),
     step("application: Streams group", FULL, applications::streams_group),
