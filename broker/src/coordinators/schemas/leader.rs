@@ -23,7 +23,8 @@ use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Caller, SchemaRegistry, follower::POLL_WAIT_MAX, not_leader, success, unknown_outcome,
+    Caller, SchemaRegistry, follower::POLL_WAIT_MAX, not_leader, success, takeover::skip_ids,
+    unknown_outcome,
 };
 use crate::coordinators::runtime::{
     Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -39,6 +40,8 @@ impl SchemaRegistry {
         caller: &Caller,
         request: &Request,
     ) -> Result<CallRegistryResponse, Error> {
+        self.wait_for_store().await;
+
         // One change at a time, from its decision to its commit, so that each sees the one before.
         let _changing =
             Some(self.changing.lock().await).filter(|_| !bug!(RegistryIgnoresUncommitted));
@@ -52,39 +55,20 @@ impl SchemaRegistry {
         let is_current = self.catch_up(Instant::now()).await;
         let Some(state) = self.replayed().filter(|_| is_current) else { return Ok(not_leader()) };
 
-        let mut decision = self.decide(Arc::clone(&state), caller, request).await?;
-        let records = std::mem::take(&mut decision.records);
+        // One image says whether the topic is writable, and which takeover has made it so.
+        let image = self.cluster.metadata.owned_image();
+        let (mut records, after_skip) = skip_ids(&state, &image);
+        let mut decision = self.decide(after_skip, caller, request).await?;
+        records.append(&mut decision.records);
         if records.is_empty() {
             return Ok(success(decision));
         }
-        if let Some(defect) = self.cluster.metadata.image().schemas_topic_defect() {
+        if let Some(defect) = image.schemas_topic_defect() {
             return Err(Code::NotPermitted.error(defect));
         }
 
-        // The records are appended only if the log still ends at the state that they were decided on.
-        let position = &state.position;
         let mut is_appended = false;
-        let appending = shard.submit(|_, id, _| {
-            // A change that has timed out may still be uncommitted, and so is not in the state.
-            let leadership = log_after(shard.partition(), position, &FetchWaiter::new(1))
-                .ok()
-                .and_then(|log| log.leadership);
-            is_appended = leadership
-                .is_some_and(|leadership| leadership.end_offset == position.offset)
-                || bug!(RegistryIgnoresUncommitted);
-            Ok(if is_appended {
-                Effects { responses: Vec::new(), write: Some((id, records)) }
-            } else {
-                respond(id, Err(ErrorCode::NotCoordinator))
-            })
-        });
-
-        // The sync is explicit, because a topic that another registry created has no flush.messages.
-        let committed = async {
-            appending.await??;
-            shard.sync().await
-        };
-        match committed.await {
+        match append(&shard, &state.position, records, &mut is_appended).await {
             Ok(()) => Ok(success(decision)),
             Err(ErrorCode::MessageTooLarge) => Err(Code::TooLarge
                 .error(format!("the record exceeds max.message.bytes of {SCHEMAS_TOPIC}"))),
@@ -136,6 +120,34 @@ impl SchemaRegistry {
             batches,
         })
     }
+}
+
+/// Commits records, if the log still ends at the `position` that they were decided on. After an error, `is_appended`
+/// says whether they may still commit.
+pub(super) async fn append(
+    shard: &Shard<SchemasShard>,
+    position: &ReadSchemasRequest,
+    records: Vec<RawRecord>,
+    is_appended: &mut bool,
+) -> Result<(), ErrorCode> {
+    let appending = shard.submit(|_, id, _| {
+        // A change that has timed out may still be uncommitted, and so is not in the state.
+        let leadership = log_after(shard.partition(), position, &FetchWaiter::new(1))
+            .ok()
+            .and_then(|log| log.leadership);
+        *is_appended = leadership
+            .is_some_and(|leadership| leadership.end_offset == position.offset)
+            || bug!(RegistryIgnoresUncommitted);
+        Ok(if *is_appended {
+            Effects { responses: Vec::new(), write: Some((id, records)) }
+        } else {
+            respond(id, Err(ErrorCode::NotCoordinator))
+        })
+    });
+    appending.await??;
+
+    // The sync is explicit, because a topic that another registry created has no flush.messages.
+    shard.sync().await
 }
 
 /// The leader's log, if a reader at `position` can continue in it.
