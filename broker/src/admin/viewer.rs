@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn every_label_is_filtered_or_known_to_be_public() {
         let filtered = "topic consumergroup";
-        let public = "clientid commit copy error follower kind listener mechanism mirror node_id \
-                      operation outcome partition path phase quota reason request role share side \
-                      state subject throttle type version";
+        let public = "class clientid commit copy error follower kind listener mechanism mirror \
+                      node_id operation outcome partition path phase quota reason request role share \
+                      side state subject throttle type version";
         for metric in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
             for label in metric.labels {
                 let mut known = filtered.split(' ').chain(public.split(' '));

@@ -61,6 +61,8 @@ impl Node {
         let mut process = testkit::Node::single(binary(), &data, [""; 0]).unwrap();
         // The default is this directory, by a relative path.
         process.properties.remove("log.dirs");
+        // Tests must not depend on the machine's free disk space.
+        process.properties.set("ottla.trash.volume.percent.max", 100);
         process.properties.extend(settings);
         process.working_dir = Some(directory.path().to_owned());
         process.start().unwrap();

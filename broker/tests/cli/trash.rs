@@ -30,8 +30,6 @@ impl Shop {
             "offsets.topic.num.partitions=1",
             "transaction.state.log.num.partitions=1",
             "group.initial.rebalance.delay.ms=0",
-            // The machine's own disk may be nearly full.
-            "ottla.trash.volume.percent.max=100",
         ];
         let node = Node::start_with(&[&defaults, settings].concat());
         let shop = Self { session: Session::with(&node), node };

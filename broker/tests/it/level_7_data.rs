@@ -25,8 +25,6 @@ const DATA_SET: DataSet = DataSet {
 };
 
 const SETTINGS: &[&str] = &[
-    // The machine's own disk may be nearly full.
-    "ottla.trash.volume.percent.max=100",
     // A broker with a new port can register only when its stored session has expired.
     "broker.session.timeout.ms=2000",
     "broker.heartbeat.interval.ms=200",

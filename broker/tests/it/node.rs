@@ -165,6 +165,7 @@ impl Host {
             format!("metadata.log.dir={}", self.metadata_dir().display()),
             // Tests must not depend on the machine's free disk space.
             "ottla.log.dir.free.bytes.min=0".to_owned(),
+            "ottla.trash.volume.percent.max=100".to_owned(),
         ];
         sets.extend(self.settings.iter().cloned());
         let sources = match self.has_config_file {

@@ -99,10 +99,12 @@ async fn batch_that_the_device_has_damaged_is_not_sent() {
         OsDisk.open(&path, Mode::Read).unwrap().evict().unwrap();
         fixture.client.assert_served().await;
     }
-    for _ in 0..2 {
-        let data = fixture.client.fetch(&fixture.topic, 0).await;
-        assert_ne!(data.error_code, ErrorCode::None);
-    }
+
+    // The first read finds the damage. Once that is recorded, the intact batches are served.
+    assert_ne!(fixture.client.fetch(&fixture.topic, 0).await.error_code, ErrorCode::None);
+    let again = fixture.client.fetch(&fixture.topic, 0).await;
+    assert!(again.records.unwrap_or_default().len() <= 2 * BATCH_BYTES);
+    assert_ne!(fixture.client.fetch(&fixture.topic, 2).await.error_code, ErrorCode::None);
 }
 
 #[tokio::test]

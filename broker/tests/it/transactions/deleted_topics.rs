@@ -6,13 +6,10 @@ use crate::{
     topics::{delete, undelete},
 };
 
-/// The machine's own disk may be nearly full.
-const KEEPS_TRASH: &str = "ottla.trash.volume.percent.max=100";
-
 #[tokio::test]
 async fn running_transaction_gets_its_outcome_after_two_changes_of_name() {
     for protocol in PROTOCOLS {
-        let (node, mut topic) = node_with_topic(&[KEEPS_TRASH]).await;
+        let (node, mut topic) = node_with_topic(&[]).await;
         let mut committing = Producer::init(&node, "committing", protocol).await;
         let mut aborting = Producer::init(&node, "aborting", protocol).await;
         committing.send(&node, &topic, "committed").await;

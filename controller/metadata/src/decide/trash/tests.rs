@@ -607,7 +607,10 @@ fn only_an_unsafe_downgrade_gives_up_deleted_topics() {
 #[test]
 fn safe_downgrade_waits_for_the_end_of_a_recovery() {
     let mut cluster = TestCluster::with_brokers(3);
-    cluster.commit(vec![RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into()]);
+    let generation = QuorumGeneration { number: 1, id: Uuid([9; 16]) };
+    cluster.commit(vec![
+        RecoveryRecord { generation, is_open: true, ..RecoveryRecord::default() }.into(),
+    ]);
 
     let refusal = cluster.downgrade(UpgradeType::SafeDowngrade).unwrap_err();
     assert!(refusal.message.contains("kept logs"), "{refusal:?}");
