@@ -62,3 +62,6 @@ pub(super) fn probed(
         convergence::wait_for_tiering(world).await
     }
 }
+
+#[cfg(test)]
+mod last_copy_tests;

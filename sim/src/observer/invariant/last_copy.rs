@@ -314,6 +314,3 @@ fn intact_batches(mut bytes: &[u8]) -> impl Iterator<Item = BatchHeader> {
         None
     })
 }
-
-#[cfg(test)]
-mod tests;
