@@ -400,11 +400,11 @@ impl LogManager {
         let OpenRequest { name, topic_id, has_peers, .. } = request;
         match self.identify(handle, name, Some(*topic_id), std::iter::empty())? {
             Identity::Topic(id) if id == *topic_id => Ok(Some(id)),
-            Identity::Blank => Ok(None),
+            Identity::Blank if !self.has_entry_to_restore(name, *topic_id) => Ok(None),
             Identity::Unknown if !has_peers => {
                 Err(identity::unidentified_error(&handle.log_path(name), *topic_id))
             }
-            Identity::Topic(_) | Identity::Unknown => {
+            Identity::Topic(_) | Identity::Blank | Identity::Unknown => {
                 let reason = "the directory has another topic's log, which is not removed yet";
                 let source = io::Error::new(io::ErrorKind::AlreadyExists, reason);
                 Err(storage::Error::Io { path: handle.log_path(name), source })

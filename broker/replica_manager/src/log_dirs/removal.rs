@@ -197,6 +197,14 @@ impl LogManager {
         let identity = self.identify_in(image, dir_index, name)?;
         let fate = self.fate(image, name, identity);
         if fate == Fate::Stays {
+            let topic = image.topics().get(name.topic.as_str());
+            if identity == Identity::Blank
+                && topic.is_some_and(|topic| self.has_entry_to_restore(name, topic.id))
+            {
+                // An interrupted creation has left it, and it has no records.
+                return self.apply_fate(dir_index, name, Fate::Erased);
+            }
+
             self.locations.lock().cancel_leaving(name);
             return Ok(None);
         }

@@ -174,6 +174,11 @@ impl LogManager {
         candidates.into_iter().max_by_key(|(_, entry)| entry.time)
     }
 
+    /// Whether the replica must start from the trash, so that no blank directory may become its log.
+    pub(super) fn has_entry_to_restore(&self, name: &TopicPartition, topic_id: TopicId) -> bool {
+        self.entry_to_restore((topic_id, name.partition)).is_some()
+    }
+
     /// Makes an entry the log of a partition. Blocks.
     pub(super) fn restore_entry(
         &self,

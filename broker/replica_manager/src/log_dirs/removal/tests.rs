@@ -129,6 +129,32 @@ async fn undeleted_replica_starts_from_its_entry_or_else_empty() {
 }
 
 #[tokio::test]
+async fn blank_directory_does_not_take_the_place_of_an_entry() {
+    for restarts in [true, false] {
+        let machine = Machine::with_logs(&[("t", OLD)]);
+        let deleted = Cluster::new().create("t", OLD, &[1]).delete(OLD);
+        machine.start(&deleted).await;
+
+        // The creation of the next topic's log was interrupted.
+        machine.disk.create_dir_all(Path::new("/data/t-0")).unwrap();
+        let mut manager = machine.start(&deleted.clone().create("t", NEW, &[1])).await;
+
+        let undeleted = deleted.restore("t", OLD, Uuid::ZERO);
+        if restarts {
+            manager = machine.start(&undeleted).await;
+        } else {
+            manager.set_image(&undeleted.image());
+            assert_eq!(open(&manager, "t", OLD).await.unwrap_err(), Retry::Later);
+            manager.remove_unassigned_logs(&undeleted.image(), vec![log("t")]).await;
+        }
+
+        assert_eq!(machine.trash(), [(OLD, TrashReason::TopicDeleted)]);
+        open(&manager, "t", OLD).await.unwrap();
+        assert_eq!(machine.trash(), []);
+    }
+}
+
+#[tokio::test]
 async fn opening_leaves_another_topics_log_in_place() {
     let machine = Machine::with_logs(&[("t", OLD)]);
     let manager = machine.start(&Cluster::new().create("t", OLD, &[1])).await;
