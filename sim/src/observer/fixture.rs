@@ -11,6 +11,7 @@ use metadata::{
     record::{
         BrokerRegistrationChangeRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord,
         ProducerIdsRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, TrashTopicRecord,
+        UnregisterBrokerRecord,
     },
 };
 use protocol::{
@@ -221,6 +222,11 @@ impl Fixture {
         self.commit(vec![self.change(isr).into(), registration])
     }
 
+    pub(crate) fn unregister(&mut self, broker: i32) -> &mut Self {
+        let (broker_id, broker_epoch) = (BrokerId(broker), BrokerEpoch(broker.into()));
+        self.commit(vec![UnregisterBrokerRecord { broker_id, broker_epoch }.into()])
+    }
+
     pub(crate) fn fence(&mut self, broker: i32) -> &mut Self {
         let record = BrokerRegistrationChangeRecord {
             broker_id: BrokerId(broker),
@@ -247,6 +253,24 @@ impl Fixture {
             leader: BrokerId(1),
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
+            ..PartitionRecord::default()
+        };
+        let topic = TopicRecord { name: TopicName::from("orders"), topic_id: self.topic };
+        self.commit(vec![topic.into(), partition.into()])
+    }
+
+    /// With the id of a topic in the trash, this undeletes it.
+    pub(crate) fn create_leaderless_topic(&mut self, id: u8) -> &mut Self {
+        self.topic = Uuid([id; 16]);
+        let partition = PartitionRecord {
+            topic_id: self.topic,
+            partition: PARTITION,
+            replicas: brokers(&[1, 2, 3]),
+            directories: vec![Uuid::ZERO; 3],
+            last_known_elr: brokers(&[1]),
+            leader: BrokerId::default(),
+            leader_epoch: LeaderEpoch(1),
+            partition_epoch: PartitionEpoch(1),
             ..PartitionRecord::default()
         };
         let topic = TopicRecord { name: TopicName::from("orders"), topic_id: self.topic };

@@ -50,6 +50,8 @@ pub(crate) struct Partition {
     pub(crate) epoch_starts: BTreeMap<LeaderEpoch, Offset>,
     /// The controller's latest state of the partition. `None` while the topic is deleted.
     pub(crate) decided: Option<Decided>,
+    /// Its latest replicas, which it keeps while the topic is deleted.
+    pub(super) assigned: Vec<BrokerId>,
     pub(crate) losses: Losses,
     /// The lowest replication factor that it ever had, since brokers apply changes late.
     pub(crate) replication_factor_min: Option<usize>,
@@ -85,6 +87,7 @@ impl Partition {
 
     /// Records the replica set after a committed change.
     pub(crate) fn replicas_decided(&mut self, before: Option<&Decided>, after: &Decided) {
+        self.assigned.clone_from(&after.replicas);
         let factor = after.replicas.len() - after.adding_replicas.len();
         self.replication_factor_min =
             Some(self.replication_factor_min.map_or(factor, |min| min.min(factor)));

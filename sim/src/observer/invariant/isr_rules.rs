@@ -27,9 +27,9 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
     for topic in entry.image.topics().iter() {
         for (partition, decided) in topic.partitions() {
             let partition_id = PartitionId { topic: topic.id, partition };
-            let before =
-                entry.model.partitions.get(&partition_id).and_then(|it| it.decided.as_ref());
-            check_partition(decided, before, entry.image)
+            let known = entry.model.partitions.get(&partition_id);
+            let assigned = known.map(|known| known.assigned.as_slice()).unwrap_or_default();
+            check_partition(decided, assigned, entry.image)
                 .map_err(|finding| (finding, Some(partition_id)))?;
         }
     }
@@ -71,7 +71,7 @@ fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
 
 fn check_partition(
     decided: &Partition,
-    before: Option<&Partition>,
+    assigned_before: &[BrokerId],
     image: &ClusterImage,
 ) -> Verdict {
     let Partition { replicas, isr, elr, leader, .. } = decided;
@@ -89,8 +89,8 @@ fn check_partition(
             "{unknown:?} in the {name} is not a replica: {decided:?}"
         );
     }
-    // A broker that an operator unregisters stays a replica.
-    let added = replicas.iter().filter(|id| before.is_none_or(|it| !it.replicas.contains(id)));
+    // A broker that an operator unregisters stays a replica, also across an undelete.
+    let added = replicas.iter().filter(|id| !assigned_before.contains(id));
     let unknown =
         added.chain(isr).chain(elr).find(|broker| image.brokers().get(**broker).is_none());
     demand!(unknown.is_none(), ISR_RULES, "{unknown:?} isn't registered: {decided:?}");
@@ -154,6 +154,15 @@ mod tests {
         fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
         fixture.propose(1, &[1, 2, 3]).register(3).fetched(1, 3).commit_isr(&[1, 2, 3], None);
         assert_eq!(fixture.violated(), Some(ISR_RULES));
+    }
+
+    #[test]
+    fn unregistered_broker_stays_a_replica_of_an_undeleted_topic_but_gets_no_new_one() {
+        for (topic, violated) in [(1, None), (2, Some(ISR_RULES))] {
+            let mut fixture = Fixture::new();
+            fixture.trash_topic().unregister(3).create_leaderless_topic(topic);
+            assert_eq!(fixture.violated(), violated);
+        }
     }
 
     #[test]
