@@ -83,6 +83,7 @@ pub(crate) async fn wait_for_transactions(world: &World, cluster: &Cluster) -> R
         |world: &World| world.observer.transactions(Transactions::check_all_ended);
     wait_for(world, |world| {
         check_all_ended(world)?;
+        world.observer.check_restored_transactions_ended()?;
         check_converged(world)?;
         check_all_committed(&world.cast)
     })

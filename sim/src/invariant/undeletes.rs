@@ -30,6 +30,11 @@ pub(crate) async fn check(
     let Some(topic) = image.topics().by_id(id) else { return Ok(()) };
     let named = |partition| TopicPartition { topic: topic.name.clone(), partition };
 
+    // An open transaction hides its records, and would pass for an aborted one.
+    if !world.is_blind {
+        world.observer.check_restored_transactions_ended()?;
+    }
+
     // The undelete has announced that it aborts the transactions whose outcomes it lacks.
     let has_outcomes = !image.restorations().lacks_outcomes(id);
 

@@ -3,14 +3,15 @@
 //! A deleted partition keeps its replicas and its committed log. So an undelete must bring back every
 //! committed record, unless a broker has announced that it erased its log, or a fault has destroyed it.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use broker::observer::{EraseCause, ReplicaId};
 use metadata::{ClusterImage, MetadataVersion};
 use protocol::{Offset, Timestamp, TopicId, TopicPartition};
 use storage::trash::TrashClass;
 
-use super::{Observer, model::Model, partition::PartitionId};
+use super::{Observer, log::Log, model::Model, partition::PartitionId};
+use crate::property::{LSO_ADVANCES, Violation};
 
 /// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +94,40 @@ impl Model {
     }
 }
 
+/// The first offset of the oldest transaction that has no marker in a log.
+fn first_unstable_offset(log: &Log) -> Option<Offset> {
+    let mut open = BTreeMap::new();
+    for batch in log.batches().filter(|batch| batch.is_transactional()) {
+        if batch.is_control() {
+            open.remove(&batch.producer);
+        } else {
+            open.entry(batch.producer).or_insert(batch.base);
+        }
+    }
+    open.into_values().min()
+}
+
 impl Observer {
+    /// Checks that no transaction is open in the committed log of an undeleted topic. Its leader ends
+    /// them some time after its election, when their coordinators may long have completed them.
+    pub(crate) fn check_restored_transactions_ended(&self) -> Result<(), Violation> {
+        let model = self.model();
+        let restorations = model.quorum.image.restorations();
+        for (id, partition) in &model.partitions {
+            if restorations.topic(id.topic).is_some()
+                && let Some(offset) = first_unstable_offset(&partition.committed)
+            {
+                let details = format!("a restored transaction stays open from offset {offset}");
+                return Err(Violation {
+                    property: LSO_ADVANCES,
+                    partition: model.name(*id),
+                    details,
+                });
+            }
+        }
+        Ok(())
+    }
+
     /// The largest timestamp of the committed batch with this offset.
     pub(crate) fn committed_timestamp(&self, id: PartitionId, offset: Offset) -> Option<Timestamp> {
         let model = self.model();
@@ -108,7 +142,32 @@ impl Observer {
 
 #[cfg(test)]
 mod tests {
+    use protocol::{
+        ProducerId,
+        records::{Attributes, BatchHeader},
+    };
+
     use super::*;
+    use crate::observer::log::{BatchInfo, header};
+
+    #[test]
+    fn transaction_is_open_until_its_own_producers_marker() {
+        let mut log = Log::default();
+        let steps = [
+            (7, false, Some(0)),
+            (8, false, Some(0)),
+            (7, false, Some(0)),
+            (7, true, Some(1)),
+            (8, true, None),
+        ];
+        for (base, (producer, is_marker, expected)) in (0..).zip(steps) {
+            let attributes = Attributes::default().with_transactional(true).with_control(is_marker);
+            let producer_id = ProducerId(producer);
+            let batch = BatchHeader { attributes, producer_id, ..header(base, base + 1, 0) };
+            log.append(BatchInfo::from(&batch));
+            assert_eq!(first_unstable_offset(&log), expected.map(Offset));
+        }
+    }
 
     #[test]
     fn entry_name_has_the_reason_and_the_time() {
