@@ -102,13 +102,22 @@ impl ReplicaLog<'_> {
 
         // Otherwise both must have the last committed record, in the same leader epoch.
         let committed_end = other.position.high_watermark;
-        let last_committed_epoch = |log: &Self| {
-            let start = log.epochs.iter().rfind(|start| start.start_offset < committed_end);
-            start.map(|start| start.epoch)
-        };
         self.position.log_end_offset >= committed_end
-            && last_committed_epoch(self)
-                .is_some_and(|epoch| Some(epoch) == last_committed_epoch(other))
+            && self
+                .epoch_before(committed_end)
+                .is_some_and(|epoch| Some(epoch) == other.epoch_before(committed_end))
+    }
+
+    /// The leader epoch of the last record before `end`, if the report reaches back that far.
+    fn epoch_before(&self, end: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rfind(|start| start.start_offset < end).map(|start| start.epoch)
+    }
+
+    /// Whether the epochs show that the two logs have different records at the same offset.
+    fn diverges_from(&self, other: &Self) -> bool {
+        let end = self.position.log_end_offset.min(other.position.log_end_offset);
+        let epochs = self.epoch_before(end).zip(other.epoch_before(end));
+        epochs.is_some_and(|(own, others)| own != others)
     }
 
     /// This log's first epoch after the last one of `complete`, if it is uncommitted and starts at
@@ -152,7 +161,7 @@ impl Partition {
             logs.iter().filter(|log| self.conflicts(log, logs).next().is_none()).collect();
 
         let positions: Vec<_> = candidates.iter().map(|log| log.position).collect();
-        let rank = best_rank(&positions);
+        let rank = best_rank(&positions, self.lossy_epoch);
         let best = candidates.iter().filter(|log| Some(log.position.rank()) == rank);
 
         let mut best: Vec<_> = best.map(|log| log.broker).collect();
@@ -273,6 +282,17 @@ impl<'a> Reports<'a> {
 
         log.position.log_end_offset >= self.committed_end
             && refusing_followers.all(|follower| log.has_committed_of(follower))
+            && !self.reverts_lossy_election(partition, log)
+    }
+
+    /// Whether `log` has records that a lossy election gave up, where the replicas that were
+    /// complete since have others. Both may have been committed, so either choice is lossy.
+    fn reverts_lossy_election(&self, partition: &Partition, log: &ReplicaLog<'_>) -> bool {
+        let mut complete_logs = partition.formerly_complete().filter_map(|id| self.of_replica(id));
+
+        log.position.last_epoch < partition.lossy_epoch
+            && partition.formerly_complete().all(|id| id != log.broker)
+            && complete_logs.any(|complete| log.diverges_from(complete))
     }
 
     /// A replica that must have all committed records, although another replica has not reported.

@@ -72,10 +72,12 @@ impl ClusterImage {
         let (survey, mut waiting) = (Survey::new(self, reports), Vec::new());
         let is_complete = self.awaited_brokers(reports).is_empty();
         for topic in self.topics().iter() {
-            for (index, _) in topic.partitions().filter(|(_, it)| self.awaits_log_reports(it)) {
+            for (index, partition) in
+                topic.partitions().filter(|(_, it)| self.awaits_log_reports(it))
+            {
                 let holders = survey.logs.get(&(topic.id, index));
-                let reason = match holders.map_or(Err(Obstacle::NoLog), |it| self.best_holders(it))
-                {
+                let best = holders.map(|holders| self.best_holders(partition, holders));
+                let reason = match best.unwrap_or(Err(Obstacle::NoLog)) {
                     _ if !is_complete => "not all brokers have reported".to_owned(),
                     Ok(_) => "its election is due".to_owned(),
                     Err(Obstacle::NoLog) => "no broker has a log of it".to_owned(),

@@ -3,7 +3,8 @@
 //! The log whose last record has the highest leader epoch, and then the longest, has all records
 //! that were committed up to that epoch. One case remains, as in figure 8 of the Raft paper: a
 //! later leader may have committed older records without writing one of its own, so that the
-//! highest epoch belongs to records that were never committed. High watermarks reveal that case.
+//! highest epoch belongs to records that were never committed. High watermarks reveal that case,
+//! except those from before a lossy election, which gave up what its leader lacked.
 
 use protocol::{LeaderEpoch, Offset};
 
@@ -35,10 +36,16 @@ impl LogPosition {
     }
 
     /// Whether this log lacks offsets that `other` knows to be committed, although it ranks higher.
-    fn lacks_committed_of(&self, other: &Self) -> bool {
+    fn lacks_committed_of(&self, other: &Self, lossy_epoch: LeaderEpoch) -> bool {
         if other.last_epoch < LeaderEpoch(0) {
             // Retention has emptied the other log.
             return self.log_end_offset < other.high_watermark;
+        }
+
+        // The lossy election gave up the other log's records. Those in their place may be
+        // acknowledged, although a crash has set this log's high watermark back.
+        if other.last_epoch < lossy_epoch && lossy_epoch <= self.last_epoch {
+            return false;
         }
 
         // If records of the higher epoch are committed, an unclean election has overruled `other`.
@@ -50,8 +57,10 @@ impl LogPosition {
 }
 
 /// The rank of the most complete logs. Logs of equal rank have the same records.
-pub(crate) fn best_rank(logs: &[LogPosition]) -> Option<LogRank> {
-    let is_complete = |log: &&LogPosition| !logs.iter().any(|other| log.lacks_committed_of(other));
+/// `lossy_epoch` is that of the partition's last lossy election.
+pub(crate) fn best_rank(logs: &[LogPosition], lossy_epoch: LeaderEpoch) -> Option<LogRank> {
+    let is_complete =
+        |log: &&LogPosition| !logs.iter().any(|other| log.lacks_committed_of(other, lossy_epoch));
     let best = logs.iter().filter(is_complete).map(LogPosition::rank).max();
     best.or_else(|| logs.iter().map(LogPosition::rank).max())
 }
@@ -62,6 +71,10 @@ mod tests {
 
     /// The best of logs given as (last epoch, its start, log end, high watermark).
     fn best(logs: &[(i32, i64, i64, i64)]) -> Option<(i32, i64)> {
+        best_after_loss(-1, logs)
+    }
+
+    fn best_after_loss(lossy_epoch: i32, logs: &[(i32, i64, i64, i64)]) -> Option<(i32, i64)> {
         let position = |&(epoch, start, end, high_watermark): &(i32, i64, i64, i64)| LogPosition {
             last_epoch: LeaderEpoch(epoch),
             last_epoch_start: Offset(start),
@@ -69,7 +82,8 @@ mod tests {
             high_watermark: Offset(high_watermark),
         };
         let logs: Vec<_> = logs.iter().map(position).collect();
-        best_rank(&logs).map(|rank| (rank.last_epoch.0, rank.log_end_offset.0))
+        best_rank(&logs, LeaderEpoch(lossy_epoch))
+            .map(|rank| (rank.last_epoch.0, rank.log_end_offset.0))
     }
 
     #[test]
@@ -86,6 +100,14 @@ mod tests {
     #[test]
     fn records_committed_after_an_unclean_election_win() {
         assert_eq!(best(&[(2, 5, 9, 7), (1, 0, 20, 20)]), Some((2, 9)));
+    }
+
+    #[test]
+    fn high_watermark_does_not_count_across_a_lossy_election() {
+        let logs = [(4, 5, 9, 5), (2, 0, 6, 6)];
+        for (lossy_epoch, best) in [(2, (2, 6)), (3, (4, 9)), (4, (4, 9)), (5, (2, 6))] {
+            assert_eq!(best_after_loss(lossy_epoch, &logs), Some(best), "{lossy_epoch}");
+        }
     }
 
     #[test]

@@ -218,7 +218,7 @@ impl ClusterImage {
             let topic = self.topics().by_id(*topic_id)?;
             let partition =
                 topic.partition(*index).filter(|partition| self.awaits_log_reports(partition))?;
-            let best = self.best_holders(holders).ok()?;
+            let best = self.best_holders(partition, holders).ok()?;
             let change = PartitionChangeRecord {
                 topic_id: *topic_id,
                 partition: *index,
@@ -248,7 +248,11 @@ impl ClusterImage {
     }
 
     /// The active brokers that have the most complete log.
-    pub(super) fn best_holders(&self, holders: &Holders<'_>) -> Result<Vec<BrokerId>, Obstacle> {
+    pub(super) fn best_holders(
+        &self,
+        partition: &Partition,
+        holders: &Holders<'_>,
+    ) -> Result<Vec<BrokerId>, Obstacle> {
         // An unreadable log may be the best one, so it blocks the election unless its broker is
         // lost.
         let mut readable = Vec::new();
@@ -263,7 +267,7 @@ impl ClusterImage {
         }
 
         let positions: Vec<_> = readable.iter().map(|(_, position)| *position).collect();
-        let rank = best_rank(&positions).ok_or(Obstacle::NoLog)?;
+        let rank = best_rank(&positions, partition.lossy_epoch).ok_or(Obstacle::NoLog)?;
         let best = readable.iter().filter(|(_, position)| position.rank() == rank);
 
         let (active, inactive): (Vec<_>, Vec<_>) =

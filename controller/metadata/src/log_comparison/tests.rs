@@ -48,6 +48,18 @@ impl Case {
         case
     }
 
+    /// Broker 1 is elected without the others' reports, and crashes. Then all three return.
+    fn after_lossy_election() -> Self {
+        let mut case = Self::after_power_loss("false", &[1]);
+        case.report(1, &[(0, 0)], 20, 10);
+        assert_eq!(case.elect(true), Some((1, ElectionKind::BestAvailable)));
+
+        case.cluster.fence(1);
+        case.cluster.register(1, BrokerEpoch(-1)).unwrap();
+        (1..=3).for_each(|id| case.cluster.unfence(id));
+        case
+    }
+
     fn at_level_5() -> Self {
         let mut case = Self::new("false");
         case.cluster.set_level(MetadataVersion::REPLICA_REPAIR);
@@ -213,6 +225,30 @@ fn uncommitted_records_of_a_later_epoch_do_not_beat_a_former_isr_member() {
     case.report(2, &[(0, 0)], 20, 5);
     case.report(3, &[(0, 0), (1, 10)], 12, 5);
     assert_eq!(case.elect(false), Some((1, ElectionKind::MostComplete)));
+}
+
+#[test]
+fn records_written_since_a_lossy_election_beat_those_that_it_gave_up() {
+    let mut case = Case::after_lossy_election();
+    let lossy_epoch = case.partition().lossy_epoch.0;
+    case.report(1, &[(0, 0), (lossy_epoch, 20)], 40, 20);
+    case.report(2, &[(0, 0)], 30, 25);
+    case.report(3, &[(0, 0)], 10, 10);
+    assert_eq!(case.elect(false), Some((1, ElectionKind::MostComplete)));
+}
+
+#[test]
+fn log_that_a_lossy_election_gave_up_wins_without_loss_only_if_it_extends_that_leaders() {
+    let (extending, diverging) = (&[(0, 0), (1, 20)], &[(0, 0), (1, 10)]);
+    for (epochs, kind) in
+        [(extending, ElectionKind::MostComplete), (diverging, ElectionKind::BestAvailable)]
+    {
+        let mut case = Case::after_lossy_election();
+        case.report(1, &[(0, 0)], 20, 10);
+        case.report(2, epochs, 30, 25);
+        case.report(3, &[(0, 0)], 10, 10);
+        assert_eq!(case.elect(false), Some((2, kind)));
+    }
 }
 
 #[test]
