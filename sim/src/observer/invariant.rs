@@ -139,6 +139,8 @@ pub(crate) struct PartitionTransition {
     has_intact_candidate: bool,
     /// The logs that the controller has compared for an election.
     pub(crate) comparison: LogComparison,
+    /// Whether the change elects the first leader after a disaster recovery.
+    pub(crate) ends_recovery: bool,
 }
 
 impl PartitionTransition {
@@ -164,7 +166,15 @@ impl PartitionTransition {
         let has_intact_candidate = candidates.into_iter().any(is_intact)
             || former.any(|broker| image.brokers().get(*broker).is_none());
         let comparison = LogComparison::None;
-        Self { record, partition_id, before, after, has_intact_candidate, comparison }
+        Self {
+            record,
+            partition_id,
+            before,
+            after,
+            has_intact_candidate,
+            comparison,
+            ends_recovery: false,
+        }
     }
 
     pub(crate) fn with_comparison(self, comparison: LogComparison) -> Self {

@@ -9,7 +9,8 @@
 //!   data. Process kills alone must lose nothing. An election that stops waiting for a replica's log
 //!   counts as this kind.
 //! - The election of the most complete log of all replicas, under the same condition. It loses only
-//!   records that no replica has any more, which `best-copy-leads` checks.
+//!   records that no replica has any more, which `best-copy-leads` checks. The election of a disaster
+//!   recovery that has all reports is of this kind, if its leader lacks committed records.
 //!
 //! All kinds discard the logs of all other replicas. Until the ISR has grown again, fewer replicas
 //! than the minimum hold the committed records, so fewer unclean shutdowns suffice.

@@ -665,6 +665,13 @@ impl Model {
             let joined = after.isr.iter().filter(|broker| !before.isr.contains(broker));
             joined.for_each(|broker| partition.losses.rejoined_isr(*broker, is));
         } else if let Some(election) = step.election() {
+            let election = match after.leader {
+                // A recovery forms the ISR from the best of all logs, which may have lost records.
+                Some(leader) if step.ends_recovery && partition.lacks_committed(leader) => {
+                    election.max(Election::MostComplete)
+                }
+                _ => election,
+            };
             partition.losses.elected(after.leader_epoch, election);
             match election {
                 Election::InSync => {}

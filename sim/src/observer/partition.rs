@@ -128,6 +128,12 @@ impl Partition {
         }
     }
 
+    /// Whether a broker's log lacks committed records.
+    pub(crate) fn lacks_committed(&self, broker: BrokerId) -> bool {
+        let replica = self.replicas.get(&broker);
+        replica.is_some_and(|replica| self.committed_end_in(&replica.log) < self.committed.end())
+    }
+
     /// The leader epoch in which a batch of the committed log was first committed.
     pub(crate) fn commit_epoch(&self, batch: &BatchInfo) -> Option<LeaderEpoch> {
         self.committed_ends.iter().find(|(_, end)| batch.end <= **end).map(|(epoch, _)| *epoch)

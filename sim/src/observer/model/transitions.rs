@@ -1,6 +1,6 @@
 //! The changes that an entry of the metadata log, or a whole image, makes to the partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::{
     ClusterImage, MetadataRecord, Partition as Decided,
@@ -80,10 +80,18 @@ impl Model {
                 _ => {}
             }
         }
+
+        let mut awaiting_reports = BTreeSet::new();
         for step in &mut steps {
             if let MetadataRecord::PartitionChange(change) = &records[step.record] {
                 step.comparison = change.comparison;
             }
+
+            if step.before.as_ref().is_some_and(|before| image.awaits_log_reports(before)) {
+                awaiting_reports.insert(step.partition_id);
+            }
+            step.ends_recovery =
+                step.election().is_some() && awaiting_reports.remove(&step.partition_id);
         }
         steps
     }
