@@ -5,10 +5,10 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{
     ACKED_CHANGE_DURABLE, ACKED_DURABLE, ACKED_RECORDS_PRESENT, ACLS_ENFORCED, BALANCER_RESTRAINT,
-    CONTROLLER_ELECTED, CREDENTIALS_REVOKED, ELECTION_SAFETY, EPOCHS_INCREASE, LEADER_COMPLETENESS,
-    METADATA_LINEARIZABLE, METADATA_LOG_DURABLE, NO_FALSE_FAILOVER, ONE_LEADER_PER_EPOCH,
-    ONE_SESSION_PER_PRODUCER_ID, PUBLISHED_PREFIX, REPLICAS_CONVERGE, REPLICATION_QUORUM_SUPERSET,
-    SESSIONS_EXPIRE, STATE_MACHINE_SAFETY,
+    CONTROLLER_ELECTED, CREDENTIALS_REVOKED, ELECTION_SAFETY, EPOCHS_INCREASE, LAST_COPY_KEPT,
+    LEADER_COMPLETENESS, METADATA_LINEARIZABLE, METADATA_LOG_DURABLE, NO_FALSE_FAILOVER,
+    ONE_LEADER_PER_EPOCH, ONE_SESSION_PER_PRODUCER_ID, PUBLISHED_PREFIX, REPLICAS_CONVERGE,
+    REPLICATION_QUORUM_SUPERSET, SESSIONS_EXPIRE, STATE_MACHINE_SAFETY,
 };
 
 pub(super) const BUGS: &[Definition] = &[
@@ -199,7 +199,7 @@ pub(super) const BUGS: &[Definition] = &[
         title: "A recovery does not record its elections as lossy",
         tier: Tier::A,
         scenario: "lost_broker_returns_and_sets_its_records_aside",
-        properties: &[ACKED_RECORDS_PRESENT],
+        properties: &[LAST_COPY_KEPT, ACKED_RECORDS_PRESENT],
     },
     // The blocks that the lost entries allocated are allocated again. A partition then takes the batches
     // of a new producer for duplicates of an earlier one's.
