@@ -30,6 +30,9 @@ pub(super) fn without_false_damage(
 /// Turns the failure of a check on workload results into a violation of `property`.
 pub(super) fn as_violation(property: &'static str, result: Result<()>) -> Result<()> {
     result.map_err(|error| {
+        if error.downcast_ref::<Violation>().is_some_and(|known| known.property == property) {
+            return error;
+        }
         Violation { property, partition: None, details: format!("{error:#}") }.into()
     })
 }
