@@ -199,9 +199,8 @@ fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
         };
         // The older copy on a disk that was left out does wait there.
         let is_stray = |entry: &PathBuf| {
-            let awaits_command = EntryName::of(entry).is_some_and(|name| {
-                name.class() == TrashClass::UntilCommand && name.reason != "kept_by_recovery"
-            });
+            let awaits_command = EntryName::of(entry)
+                .is_some_and(|name| name.class() == TrashClass::UntilCommand && !name.is_kept());
             awaits_command
                 && !machine.has_left_out_a_log_dir()
                 && topic_id(machine, entry).is_some_and(|id| image.topics().by_id(id).is_some())

@@ -12,7 +12,10 @@ use storage::trash::TrashClass;
 
 use super::{Observer, model::Model, partition::PartitionId};
 
-/// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`.
+const KEPT_REASON: &str = "kept_by_recovery";
+
+/// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`. Below
+/// metadata.version 7, a log that a recovery keeps is named `TOPIC-N.ID-kept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryName<'a> {
     pub(crate) reason: &'a str,
@@ -23,9 +26,19 @@ pub(crate) struct EntryName<'a> {
 impl<'a> EntryName<'a> {
     /// `None` if the directory is not an entry.
     pub(crate) fn of(directory: &'a Path) -> Option<Self> {
-        let mut fields = directory.file_name()?.to_str()?.strip_suffix("-trash")?.rsplit('-');
+        let name = directory.file_name()?.to_str()?;
+        if name.ends_with("-kept") {
+            return Some(Self { reason: KEPT_REASON, time: None });
+        }
+
+        let mut fields = name.strip_suffix("-trash")?.rsplit('-');
         let time = fields.nth(1)?.parse().ok().map(Timestamp);
         Some(Self { reason: fields.next()?, time })
+    }
+
+    /// Whether a disaster recovery keeps the log.
+    pub(crate) fn is_kept(self) -> bool {
+        self.reason == KEPT_REASON
     }
 
     pub(crate) fn class(self) -> TrashClass {
@@ -122,5 +135,15 @@ mod tests {
         let orphan = name("/data/a-3.01-orphaned_move-none-0badf00d-trash").unwrap();
         assert_eq!((orphan.class(), orphan.time), (TrashClass::UntilCommand, None));
         assert_eq!([name("/data/trash"), name("/data/a-trash-3")], [None, None]);
+    }
+
+    #[test]
+    fn kept_log_is_an_entry_in_both_layouts() {
+        let name = |text: &'static str| EntryName::of(Path::new(text));
+        let kept = name("/data/a-3.01-kept").unwrap();
+        assert_eq!((kept.class(), kept.is_kept()), (TrashClass::UntilCommand, true));
+
+        assert_eq!(name("/data/trash/a-3.01-kept_by_recovery-none-0badf00d-trash"), Some(kept));
+        assert_eq!(name("/data/a-kept-3"), None);
     }
 }
