@@ -11,6 +11,7 @@ use metadata::{
     record::{
         BrokerRegistrationChangeRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord,
         ProducerIdsRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, TrashTopicRecord,
+        UnregisterBrokerRecord,
     },
 };
 use protocol::{
@@ -219,6 +220,17 @@ impl Fixture {
         self.last_broker_epoch += 1;
         let registration = registration(broker, self.last_broker_epoch);
         self.commit(vec![self.change(isr).into(), registration])
+    }
+
+    /// Commits one entry in which a broker joins `isr`, leaves it again and is unregistered.
+    pub(crate) fn commit_join_and_unregister(&mut self, isr: &[i32], broker: i32) -> &mut Self {
+        let broker_id = BrokerId(broker);
+        let broker_epoch = self.image.brokers().get(broker_id).unwrap().epoch;
+        self.commit(vec![
+            self.change(&[isr, &[broker]].concat()).into(),
+            self.change(isr).into(),
+            UnregisterBrokerRecord { broker_id, broker_epoch }.into(),
+        ])
     }
 
     pub(crate) fn fence(&mut self, broker: i32) -> &mut Self {

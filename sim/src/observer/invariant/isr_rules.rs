@@ -57,7 +57,16 @@ fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
     };
     let joining = after.isr.iter().filter(|member| !before.isr.contains(member));
     for member in joining.filter(|member| !registers_later(**member)) {
-        let registered = entry.image.brokers().get(*member).map(|broker| broker.epoch);
+        // The same entry may unregister a broker after it has joined.
+        let unregistered = entry.records[step.record..].iter().find_map(|record| match record {
+            MetadataRecord::UnregisterBroker(record) if record.broker_id == *member => {
+                Some(record.broker_epoch)
+            }
+            _ => None,
+        });
+        let registered =
+            unregistered.or_else(|| entry.image.brokers().get(*member).map(|broker| broker.epoch));
+
         let proposed_in = leading.proposed_broker_epochs.get(member).copied();
         demand!(
             proposed_in.is_none() || proposed_in == registered,
@@ -146,6 +155,21 @@ mod tests {
         fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
         fixture.propose(1, &[1, 2, 3]).commit_isr_and_register(&[1, 2, 3], 3);
         assert_eq!(fixture.violated(), None, "the broker registered again only after it joined");
+    }
+
+    #[test]
+    fn broker_that_the_same_entry_unregisters_has_joined_with_its_last_epoch() {
+        for (is_stale, violated) in [(false, None), (true, Some(ISR_RULES))] {
+            let mut fixture = Fixture::new();
+            fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
+            fixture.propose(1, &[1, 2, 3]);
+            if is_stale {
+                fixture.register(3);
+            }
+
+            fixture.commit_join_and_unregister(&[1, 2], 3);
+            assert_eq!(fixture.violated(), violated);
+        }
     }
 
     #[test]
