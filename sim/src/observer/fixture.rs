@@ -178,6 +178,16 @@ impl Fixture {
         self.commit(vec![PartitionChangeRecord { leader, ..self.change(isr) }.into()])
     }
 
+    /// Commits new replicas and a new ISR.
+    pub(crate) fn commit_replicas(&mut self, replicas: &[i32], isr: &[i32]) -> &mut Self {
+        let change = PartitionChangeRecord {
+            replicas: Some(brokers(replicas)),
+            directories: Some(vec![Uuid::ZERO; replicas.len()]),
+            ..self.change(isr)
+        };
+        self.commit(vec![change.into()])
+    }
+
     /// Commits an empty ISR, with `last` as the last known leader.
     pub(crate) fn commit_last_known(&mut self, last: i32) -> &mut Self {
         self.commit_elr(&[], last)

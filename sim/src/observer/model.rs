@@ -790,6 +790,7 @@ impl Model {
     fn assigned(&mut self, partition_id: PartitionId, id: BrokerId, assignment: &Assignment) {
         let coverage = &mut self.coverage;
         let partition = self.partitions.entry(partition_id).or_default();
+        partition.learned_of(id, assignment.leader_epoch);
         let decided_epoch = partition.leader_epoch();
         let replica = partition.replicas.entry(id).or_default();
         let (led, lags) = (replica.leading().is_some(), replica.high_watermark < replica.log.end());

@@ -56,6 +56,9 @@ pub(crate) struct Partition {
     /// The brokers that a reassignment removed, and that have not been in the ISR since, with the
     /// leader epoch of the removal. Each may delete its log at any time.
     pub(super) removed: BTreeMap<BrokerId, LeaderEpoch>,
+    /// The brokers that went from `removed` into the ISR by an election, with its leader epoch. Until one
+    /// has learned of that, it may still act on its removal.
+    pub(super) elected_after_removal: BTreeMap<BrokerId, LeaderEpoch>,
     /// The brokers that have erased their log from the trash, and have opened none since.
     pub(super) erased: BTreeSet<BrokerId>,
     /// The leader epoch in which each committed batch was lost, by its end offset and its own epoch.
@@ -91,6 +94,10 @@ impl Partition {
         let previous = before.iter().flat_map(|before| &before.replicas);
         let removed = previous.filter(|broker| !after.replicas.contains(broker));
         self.removed.extend(removed.map(|broker| (*broker, after.leader_epoch)));
+
+        let elected = after.leader.filter(|leader| self.removed.contains_key(leader));
+        self.elected_after_removal.extend(elected.map(|leader| (leader, after.leader_epoch)));
+
         self.removed.retain(|broker, _| !after.isr.contains(broker));
         let former = self.removed.keys().filter(|broker| !after.replicas.contains(broker));
         self.losses.former_replicas = former.copied().collect();
@@ -98,9 +105,16 @@ impl Partition {
 
     /// A broker opens an empty log. If it was removed before, or has erased its old one, it rightly has none.
     pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
-        if self.removed.contains_key(&broker) || self.erased.contains(&broker) {
+        let was_removed =
+            self.removed.contains_key(&broker) || self.elected_after_removal.contains_key(&broker);
+        if was_removed || self.erased.contains(&broker) {
             self.replicas.remove(&broker);
         }
+    }
+
+    /// A broker acts on the metadata of a leader epoch, and so no longer on a removal before it.
+    pub(crate) fn learned_of(&mut self, broker: BrokerId, leader_epoch: LeaderEpoch) {
+        self.elected_after_removal.retain(|id, elected| *id != broker || *elected > leader_epoch);
     }
 
     /// The highest high watermark of any leader.

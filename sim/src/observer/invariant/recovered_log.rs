@@ -130,6 +130,22 @@ mod tests {
     }
 
     #[test]
+    fn removed_replica_that_is_elected_may_lack_its_log_until_it_leads() {
+        for (has_led, violated) in [(false, None), (true, Some(SYNCED_DATA_DURABLE))] {
+            let mut fixture = Fixture::unclean_allowed();
+            fixture.append(1, 5).replicate_to_all().sync(3, 5);
+            fixture.commit_replicas(&[1, 2], &[1, 2]).commit_replicas(&[1, 2, 3], &[1, 2]);
+            fixture.kill(1).kill(2).commit_isr(&[3], Some(3));
+            if has_led {
+                fixture.assign(3);
+            }
+
+            fixture.kill(3).lose_suffix(3, 0).opens(3);
+            assert_eq!(fixture.violated(), violated);
+        }
+    }
+
+    #[test]
     fn crash_during_truncation_may_lose_synced_batches() {
         for left in [5, 7] {
             let mut fixture = Fixture::new();
