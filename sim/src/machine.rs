@@ -728,6 +728,7 @@ impl Machine {
         let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
         let process_observer = observer.process_started(self.id(), Arc::new(files));
+        clock.process_started();
         let disk = WatchedDisk::new(disk, self.id(), observer);
         let open_files_max = [1, 4, 16, usize::MAX][self.state().stream.gen_range(0..4)];
         Env {

@@ -14,4 +14,9 @@ pub(super) fn inject(world: &World, target: &Machine) {
     let skew_ms = task_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX);
     world.observer.clock_jumped(target.id(), skew_ms);
     target.clock().skew(skew_ms);
+
+    // A process that is starting may not have read the clock yet.
+    if !target.serves() {
+        target.clock().may_be_trusted();
+    }
 }

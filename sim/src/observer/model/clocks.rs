@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use protocol::{BrokerId, Timestamp};
 
 use super::Model;
+use crate::observer::Observer;
 
 impl Model {
     /// Records a node's new skew.
@@ -13,16 +14,26 @@ impl Model {
         machine.skew_ms_max = machine.skew_ms_max.max(skew_ms);
     }
 
+    /// The nodes whose clocks count: the voters and the registered brokers.
+    pub(crate) fn clock_voters(&self) -> BTreeSet<BrokerId> {
+        let brokers = self.quorum.image.brokers().iter().map(|broker| broker.id);
+        brokers.chain(self.quorum.applied_voters()).collect()
+    }
+
     /// The latest time that the clocks of half of the voters and registered brokers may have shown
     /// by the true time `now`. Half suffice, because a node that stays silent loses its vote.
     pub(crate) fn majority_time(&self, now: Timestamp) -> Timestamp {
-        let brokers = self.quorum.image.brokers().iter().map(|broker| broker.id);
-        let nodes: BTreeSet<BrokerId> = brokers.chain(self.quorum.applied_voters()).collect();
-
         let skew_of =
             |node: &BrokerId| self.machines.get(node).map_or(0, |machine| machine.skew_ms_max);
-        let mut skews: Vec<i64> = nodes.iter().map(skew_of).collect();
+        let mut skews: Vec<i64> = self.clock_voters().iter().map(skew_of).collect();
         skews.sort_unstable();
         Timestamp(now.0 + skews.get(skews.len() / 2).copied().unwrap_or(0))
+    }
+}
+
+impl Observer {
+    /// Whether a node's clock counts for the majority's time.
+    pub(crate) fn is_clock_voter(&self, node: BrokerId) -> bool {
+        self.model().clock_voters().contains(&node)
     }
 }

@@ -21,9 +21,9 @@ const RETENTION_MS: i64 = 1;
 const TIME_MAX: Duration = Duration::from_secs(90);
 
 /// Ends the retention of the deleted topics in a healed cluster, and waits until they and all due entries
-/// are gone. A topic that a clock which was ahead has stamped is purged instead.
+/// are gone. A topic whose deletion time the majority's clock may not have reached is purged instead.
 pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
-    let now = true_time();
+    let now = majority_time_min(world);
     if world.is_blind || check_empty(world, now).is_ok() {
         return Ok(());
     }
@@ -44,6 +44,15 @@ pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
         check_empty(world, now)
     };
     eventually(DELETION_COMPLETES, TIME_MAX, is_empty).await
+}
+
+/// The time that more than half of the nodes have certainly reached.
+fn majority_time_min(world: &World) -> Timestamp {
+    let voters = world.machines().iter().filter(|node| world.observer.is_clock_voter(node.id()));
+    let mut lags_ms: Vec<_> = voters.map(|node| node.clock().vote_lag_ms()).collect();
+    lags_ms.sort_unstable();
+
+    Timestamp(true_time().0 - lags_ms.get(lags_ms.len() / 2).copied().unwrap_or(0))
 }
 
 /// Checks that no topic can be undeleted, and that no entry is left that was due at `now`.
