@@ -178,14 +178,20 @@ impl Fixture {
         self.commit(vec![PartitionChangeRecord { leader, ..self.change(isr) }.into()])
     }
 
-    /// Commits new replicas and a new ISR.
-    pub(crate) fn commit_replicas(&mut self, replicas: &[i32], isr: &[i32]) -> &mut Self {
-        let change = PartitionChangeRecord {
+    /// One reassignment removes broker 3, and the next begins to add it again.
+    pub(crate) fn remove_and_add_last_replica(&mut self) -> &mut Self {
+        let with_replicas = |replicas: &[i32]| PartitionChangeRecord {
             replicas: Some(brokers(replicas)),
             directories: Some(vec![Uuid::ZERO; replicas.len()]),
-            ..self.change(isr)
+            ..self.change(&[1, 2])
         };
-        self.commit(vec![change.into()])
+        let removal = PartitionChangeRecord { leader: Some(BrokerId(1)), ..with_replicas(&[1, 2]) };
+        let addition = PartitionChangeRecord {
+            adding_replicas: Some(brokers(&[3])),
+            previous_replicas: Some(brokers(&[1, 2])),
+            ..with_replicas(&[1, 2, 3])
+        };
+        self.commit(vec![removal.into()]).commit(vec![addition.into()])
     }
 
     /// Commits an empty ISR, with `last` as the last known leader.

@@ -134,7 +134,7 @@ mod tests {
         for (has_led, violated) in [(false, None), (true, Some(SYNCED_DATA_DURABLE))] {
             let mut fixture = Fixture::unclean_allowed();
             fixture.append(1, 5).replicate_to_all().sync(3, 5);
-            fixture.commit_replicas(&[1, 2], &[1, 2]).commit_replicas(&[1, 2, 3], &[1, 2]);
+            fixture.remove_and_add_last_replica();
             fixture.kill(1).kill(2).commit_isr(&[3], Some(3));
             if has_led {
                 fixture.assign(3);
