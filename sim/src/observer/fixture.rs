@@ -178,6 +178,22 @@ impl Fixture {
         self.commit(vec![PartitionChangeRecord { leader, ..self.change(isr) }.into()])
     }
 
+    /// One reassignment removes broker 3, and the next begins to add it again.
+    pub(crate) fn remove_and_add_last_replica(&mut self) -> &mut Self {
+        let with_replicas = |replicas: &[i32]| PartitionChangeRecord {
+            replicas: Some(brokers(replicas)),
+            directories: Some(vec![Uuid::ZERO; replicas.len()]),
+            ..self.change(&[1, 2])
+        };
+        let removal = PartitionChangeRecord { leader: Some(BrokerId(1)), ..with_replicas(&[1, 2]) };
+        let addition = PartitionChangeRecord {
+            adding_replicas: Some(brokers(&[3])),
+            previous_replicas: Some(brokers(&[1, 2])),
+            ..with_replicas(&[1, 2, 3])
+        };
+        self.commit(vec![removal.into()]).commit(vec![addition.into()])
+    }
+
     /// Commits an empty ISR, with `last` as the last known leader.
     pub(crate) fn commit_last_known(&mut self, last: i32) -> &mut Self {
         self.commit_elr(&[], last)
@@ -220,6 +236,17 @@ impl Fixture {
         self.last_broker_epoch += 1;
         let registration = registration(broker, self.last_broker_epoch);
         self.commit(vec![self.change(isr).into(), registration])
+    }
+
+    /// Commits one entry in which a broker joins `isr`, leaves it again and is unregistered.
+    pub(crate) fn commit_join_and_unregister(&mut self, isr: &[i32], broker: i32) -> &mut Self {
+        let broker_id = BrokerId(broker);
+        let broker_epoch = self.image.brokers().get(broker_id).unwrap().epoch;
+        self.commit(vec![
+            self.change(&[isr, &[broker]].concat()).into(),
+            self.change(isr).into(),
+            UnregisterBrokerRecord { broker_id, broker_epoch }.into(),
+        ])
     }
 
     pub(crate) fn unregister(&mut self, broker: i32) -> &mut Self {
