@@ -289,6 +289,10 @@ impl ClusterImage {
             };
             records.push(partition.into());
         }
+
+        if let Some(state) = trashed {
+            records.push(self.adopted_restoration(state, name)?.into());
+        }
         Ok(records)
     }
 

@@ -641,4 +641,8 @@ fn recovery_suspends_expiry_and_adopts_a_topic_that_lost_history_undeleted() {
     cluster.check_snapshot();
     assert_eq!((cluster.stage(id), cluster.partition("t", 0).leader), (None, Some(BrokerId(2))));
     assert_eq!(cluster.remote_log_states(), [RemoteLogState::Active]);
+
+    // Brokers end the transactions from before the deletion, and leave the later ones running.
+    let restored = cluster.image.restorations().partition(id, FIRST).unwrap();
+    assert_eq!((restored.first_leader_epoch, restored.entry_id), (LeaderEpoch(1), Uuid::ZERO));
 }

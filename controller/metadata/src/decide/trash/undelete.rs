@@ -18,6 +18,7 @@ use crate::{
     ClusterImage, ConfigResource, DecideContext, Decision, DeletedTopic, LeaderRecoveryState,
     MetadataRecord, Partition, Refusal, Topic, TopicState,
     config::Overrides,
+    generation::EPOCH_MARGIN,
     record::{
         MirrorTopicRecord, PartitionRecord, RemoteLogState, RestoredPartition, RestoredTopicRecord,
         TopicRecord,
@@ -184,6 +185,36 @@ impl ClusterImage {
             records.push(MirrorTopicRecord { is_stopped: true, ..mirror.clone() }.into());
         }
         records
+    }
+
+    /// The restoration of a deleted topic whose kept logs a disaster recovery adopts. It has the leader
+    /// epochs of an undelete in the lost history, because a transaction that began after that one
+    /// may still be running.
+    pub(crate) fn adopted_restoration(
+        &self,
+        state: &TopicState,
+        name: &TopicName,
+    ) -> Result<RestoredTopicRecord, Refusal> {
+        let topic_id = state.topic.id;
+        let partitions = state.topic.partitions().map(|(index, partition)| {
+            // The recovery has advanced the partition's epoch, but not those of its outcomes.
+            let before_recovery = partition.leader_epoch.0 - EPOCH_MARGIN;
+            let outcomes = self.restorations().outcomes(topic_id, index);
+            let deleted_in =
+                outcomes.map(|outcome| outcome.leader_epoch.0).fold(before_recovery, i32::max);
+            RestoredPartition {
+                first_leader_epoch: LeaderEpoch(deleted_in.max(0) + 1),
+                ..RestoredPartition::default()
+            }
+        });
+
+        Ok(RestoredTopicRecord {
+            topic_id,
+            restored_at: self.recovery().recovered_at,
+            partitions: partitions.collect(),
+            former_names: former_names(state, name)?,
+            next_producer_id: state.next_producer_id,
+        })
     }
 
     /// A partition in the state that follows an unclean shutdown of all its replicas. A reassignment
