@@ -52,8 +52,13 @@ impl ReplicaManager {
         let before = self.cluster.metadata.owned_image();
         let is_deleted = |id: TopicId| {
             let was_alive = !is_first && before.topics().by_id(id).is_some();
+
+            // A recovery marks the outcomes of the topics in the trash as incomplete, because the
+            // lost history may have undeleted them.
+            let may_be_undeleted =
+                image.deleted_topics().is_restorable(id) && image.restorations().lacks_outcomes(id);
             (was_alive && image.topics().by_id(id).is_none())
-                || image.deleted_topics().by_id(id).is_some()
+                || (image.deleted_topics().by_id(id).is_some() && !may_be_undeleted)
         };
         for log in std::mem::take(&mut kept.logs) {
             let id = log.log.topic_id;

@@ -35,18 +35,23 @@ fn backup_is_restored_and_a_later_topic_is_adopted() {
     let at = format!("-b {}", node.address());
     expect(&format!("cluster recovery {at}"), 0, "never recovered");
     expect(&format!("topic create earlier {at}"), 0, "earlier");
+    expect(&format!("topic create undeleted {at}"), 0, "undeleted");
+    expect(&format!("topic delete undeleted {at}"), 0, "undeleted");
     expect(&format!("cluster backup {file} {at}"), 0, "topics: 1");
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     expect(&format!("cluster backup {file} {at}"), 2, "exists");
     expect(&format!("topic create later {at}"), 0, "later");
     fs::write(path("input"), "kept\n").unwrap();
-    let mut produce = ottla();
-    produce.args(format!("produce later {at}").split(' '));
-    assert!(produce.stdin(fs::File::open(path("input")).unwrap()).status().unwrap().success());
+    expect(&format!("topic undelete undeleted {at}"), 0, "is undeleted");
+    for topic in ["later", "undeleted"] {
+        let mut produce = ottla();
+        produce.args(format!("produce {topic} {at}").split(' '));
+        assert!(produce.stdin(fs::File::open(path("input")).unwrap()).status().unwrap().success());
+    }
     expect(&recover, 1, "stop it first");
     drop(node);
 
-    expect(&format!("cluster backup {} --dir {metadata}", path("offline")), 0, "topics: 2");
+    expect(&format!("cluster backup {} --dir {metadata}", path("offline")), 0, "topics: 3");
     expect(&format!("{recover} --backup {file} --execute"), 2, "already has metadata");
     expect(&format!("{recover} --rejoin --execute"), 1, "no newer one is known");
     expect(&format!("{recover} --survivor {file}"), 0, "This was a dry run");
@@ -83,6 +88,11 @@ fn backup_is_restored_and_a_later_topic_is_adopted() {
     expect(&format!("cluster recovery finish {at}"), 0, "finished");
     expect(&format!("consume later --from-beginning --exit {at}"), 0, "kept\n");
     expect(&format!("topic describe earlier {at}"), 0, "earlier");
+
+    // The backup has this topic in the trash.
+    expect(&format!("topic undelete undeleted --accept-loss {at}"), 1, "Adopt or discard");
+    expect(&format!("cluster recovery adopt undeleted {at}"), 0, "finished");
+    expect(&format!("consume undeleted --from-beginning --exit {at}"), 0, "kept\n");
 }
 
 #[test]

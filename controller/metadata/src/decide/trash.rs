@@ -129,12 +129,27 @@ impl ClusterImage {
 
         let mut decision = Decision::unchanged(ManageTrashResponse::default());
         for topic in self.restorable_among(&request.topic_ids) {
+            if self.may_have_kept_logs(topic) {
+                let message = format!(
+                    "Brokers have kept logs of a topic '{}', which may have been undeleted before \
+                     the disaster recovery. Adopt or discard them with `ottla cluster recovery`.",
+                    topic.name
+                );
+                return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+            }
+
             decision.records.extend(self.topic_purge(topic, context.now, PurgeReason::Requested));
             let description =
                 self.describe_deleted(topic, request.include_details, context.settings);
             decision.response.topics.push(description);
         }
         Ok(decision)
+    }
+
+    /// Whether the lost history of a disaster recovery may have undeleted the topic, and the operator
+    /// has not decided about its logs. A purge would erase its tiered records.
+    fn may_have_kept_logs(&self, topic: &DeletedTopic) -> bool {
+        self.recovery().reserved_names.contains(&topic.name)
     }
 
     /// The restorable topics with these ids, each once, the latest deletion first.

@@ -6,12 +6,13 @@ use protocol::{
 };
 
 use super::{
+    EPOCH_MARGIN,
     advance::{advanced_epoch, sorted},
     reports::{Holders, INTERNAL_TOPICS, LogReports, Obstacle, Survey},
 };
 use crate::{
     ClusterImage, DecideContext, Decision, DeletedTopic, LeaderRecoveryState, MetadataRecord,
-    Refusal, ResourceType, Settings,
+    Partition, Refusal, ResourceType, Settings,
     record::{ConfigRecord, PartitionRecord, RecoveryRecord, TopicRecord},
     validate_topic_name,
 };
@@ -208,7 +209,7 @@ impl ClusterImage {
         adoption.iter().for_each(|record| image.replay(record));
         records.extend(adoption);
         records.extend(image.elections(&survey, context.settings));
-        records.push(self.releasing(name).into());
+        records.push(self.releasing_kept(id, name).into());
         Ok(records)
     }
 
@@ -229,7 +230,7 @@ impl ClusterImage {
                 "Partition {name}-{index} has no leader yet, and may need a kept log."
             )));
         }
-        let mut record = self.releasing(name);
+        let mut record = self.releasing_kept(id, name);
         record.discarded_topics.push(id);
         Ok(vec![record.into()])
     }
@@ -266,15 +267,26 @@ impl ClusterImage {
             }
             records.extend(adopted_configs(name));
         }
-        for index in (0..=last.0).skip(known.map_or(0, |topic| topic.partition_count())) {
+
+        let deleted_partitions = trashed.into_iter().flat_map(|state| state.topic.partitions());
+        let last = deleted_partitions.map(|(index, _)| index.0).fold(last.0, i32::max);
+        for index in (0..=last).skip(known.map_or(0, |topic| topic.partition_count())) {
+            let key = (topic_id, PartitionIndex(index));
+            let own = survey.logs.get(&key);
+            let deleted = trashed.and_then(|state| state.topic.partition(PartitionIndex(index)));
+            if let Some(deleted) = deleted
+                && trash_may_have_more(deleted, own)
+            {
+                records.push(self.undeleted_partition(key, deleted).into());
+                continue;
+            }
+
             // A partition whose logs are all lost starts empty, on the brokers of another one.
-            let own = survey.logs.get(&(topic_id, PartitionIndex(index)));
             holders = own.unwrap_or(holders);
             let epoch = self.adopted_epoch(topic_id, own).ok_or_else(|| {
                 refusal(format!("The leader epoch of {name}-{index} would overflow."))
             })?;
             let directory = |log_directory| own.map_or(DirectoryId::ZERO, |_| log_directory);
-            let deleted = trashed.and_then(|state| state.topic.partition(PartitionIndex(index)));
             let epoch = epoch.max(deleted.map_or(0, |partition| partition.leader_epoch.0 + 1));
             let partition = PartitionRecord {
                 topic_id,
@@ -311,12 +323,35 @@ impl ClusterImage {
         record
     }
 
+    /// Also releases the name under which the trash has the topic.
+    fn releasing_kept(&self, id: TopicId, name: &TopicName) -> RecoveryRecord {
+        let mut record = self.releasing(name);
+        if let Some(deleted) = self.deleted_topics().by_id(id) {
+            record.reserved_names.retain(|reserved| *reserved != deleted.name);
+        }
+        record
+    }
+
     fn incomplete(&self, reports: &LogReports) -> Refusal {
         let awaited: Vec<_> = self.awaited_brokers(reports).iter().map(|id| id.0).collect();
         refusal(format!(
             "Brokers {awaited:?} have not reported their logs. Start them, or declare them lost."
         ))
     }
+}
+
+/// Whether the kept logs of a deleted partition may only be those of brokers that missed the deletion.
+/// The other replicas then have their logs in the trash, and an undelete compares them all.
+fn trash_may_have_more(deleted: &Partition, holders: Option<&Holders<'_>>) -> bool {
+    let holders = holders.map_or(&[][..], Vec::as_slice);
+
+    // The recovery has advanced the partition's epoch.
+    let deleted_in = deleted.leader_epoch.0 - EPOCH_MARGIN;
+    holders.len() < deleted.replicas.len()
+        && holders.iter().all(|(id, log)| {
+            deleted.replicas.contains(id)
+                && log.position.is_some_and(|position| position.last_epoch.0 <= deleted_in)
+        })
 }
 
 /// The topic's configuration is lost, so it gets one that deletes nothing. An internal topic gets

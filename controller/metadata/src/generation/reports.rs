@@ -192,6 +192,11 @@ impl ClusterImage {
             } else if existing.is_none() {
                 reserved.push(name.clone());
             }
+
+            // The lost history may have undeleted the topic. It is not purged while its name is
+            // reserved.
+            let deleted = self.deleted_topics().by_id(id).filter(|topic| topic.is_restorable());
+            reserved.extend(deleted.map(|topic| topic.name.clone()));
         }
 
         records.extend(image.elections(&survey, settings));

@@ -67,7 +67,8 @@ impl ClusterImage {
         let mut decision = Decision::unchanged(ExpiredTrash::default());
 
         let (mut topics, mut partitions) = (deleted.restorable_count(), deleted.partition_count());
-        for topic in deleted.restorable().take(TOPICS_PER_ROUND_MAX) {
+        let unreserved = deleted.restorable().filter(|topic| !self.may_have_kept_logs(topic));
+        for topic in unreserved.take(TOPICS_PER_ROUND_MAX) {
             let expires_at = self.deleted_topic_expiry(topic.deleted_at, &settings.static_config);
             let (purged, reason) = if expires_at <= expiry_time {
                 (&mut decision.response.expired, PurgeReason::Expired)

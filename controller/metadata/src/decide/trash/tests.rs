@@ -616,15 +616,53 @@ fn safe_downgrade_waits_for_the_end_of_a_recovery() {
     assert!(refusal.message.contains("kept logs"), "{refusal:?}");
 }
 
-#[test]
-fn recovery_suspends_expiry_and_adopts_a_topic_that_lost_history_undeleted() {
+/// A recovered cluster, whose trash has the tiered topic `t`.
+fn recovered_with_deleted_topic() -> (TestCluster, TopicId) {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.enable_tiering();
     let id = cluster.create_and_delete("t", TIERED);
+
     let generation = QuorumGeneration { number: 1, id: Uuid([9; 16]) };
     let new = NewGeneration { generation, ..NewGeneration::default() };
     cluster.image = cluster.image.start_generation(&new).unwrap();
     (1..=3).for_each(|id| cluster.join(id));
+    (cluster, id)
+}
+
+#[test]
+fn deleted_topic_with_kept_logs_is_not_purged_until_they_are_discarded() {
+    let (mut cluster, id) = recovered_with_deleted_topic();
+    let reports = cluster.reports(id, &[(1, 5), (2, 9), (3, 5)]);
+    cluster.decide(|image, context| image.apply_log_reports(&reports, context.settings));
+    let finish = RecoveryAction::Finish;
+    cluster.decide(|image, context| image.act_on_recovery(&finish, &reports, context)).unwrap();
+
+    assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS), ExpiredTrash::default());
+    assert_eq!(cluster.manage_trash(&request(PURGE, id)).error_code, ErrorCode::PolicyViolation);
+
+    let discard = RecoveryAction::Discard("t".into());
+    cluster.decide(|image, context| image.act_on_recovery(&discard, &reports, context)).unwrap();
+    assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS).expired.len(), 1);
+}
+
+#[test]
+fn log_that_missed_the_deletion_is_compared_with_those_in_the_trash() {
+    let (mut cluster, id) = recovered_with_deleted_topic();
+    let mut reports = cluster.reports(id, &[(3, 5)]);
+    for broker in [BrokerId(1), BrokerId(2)] {
+        reports.insert(broker, cluster.image.brokers().get(broker).unwrap().epoch, Vec::new());
+    }
+    cluster.decide(|image, context| image.apply_log_reports(&reports, context.settings));
+
+    let adopt = RecoveryAction::Adopt { topic: "t".into(), replace: false };
+    cluster.decide(|image, context| image.act_on_recovery(&adopt, &reports, context)).unwrap();
+    let partition = cluster.partition("t", 0);
+    assert_eq!((partition.replicas.len(), partition.leader), (3, None));
+}
+
+#[test]
+fn recovery_suspends_expiry_and_adopts_a_topic_that_lost_history_undeleted() {
+    let (mut cluster, id) = recovered_with_deleted_topic();
 
     assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS), ExpiredTrash::default());
     let described = cluster

@@ -219,7 +219,7 @@ impl ClusterImage {
 
     /// A partition in the state that follows an unclean shutdown of all its replicas. A reassignment
     /// in progress continues.
-    fn undeleted_partition(
+    pub(crate) fn undeleted_partition(
         &self,
         (topic_id, index): (TopicId, PartitionIndex),
         partition: &Partition,
