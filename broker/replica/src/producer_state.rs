@@ -158,6 +158,28 @@ impl ProducerStates {
         Ok(SequenceCheck::Next)
     }
 
+    /// Whether a batch that [`ProducerStates::check`] refuses for its sequence comes after all of its
+    /// producer's batches, and so cannot be a retry of one.
+    pub(crate) fn is_ahead(&self, header: &BatchHeader) -> bool {
+        let Some(producer) = self.producers.get(header.producer_id) else { return false };
+        if producer.transaction_first_offset.is_some() && !header.attributes.is_transactional() {
+            return false;
+        }
+
+        // Sequences wrap, so half of them count as later ones.
+        let last = producer.last_sequence().filter(|_| header.producer_epoch == producer.epoch);
+        last.is_none_or(|last| {
+            let distance = header.base_sequence.0.wrapping_sub(last.0) & i32::MAX;
+            (1..=i32::MAX / 2).contains(&distance)
+        })
+    }
+
+    /// The offset of the last record in a producer's current epoch.
+    #[must_use]
+    pub fn last_offset(&self, producer_id: ProducerId) -> Option<Offset> {
+        self.producers.get(producer_id)?.last_offset()
+    }
+
     /// Applies a batch from the log. For a control batch, `marker` is its transaction marker, or
     /// `None` if compaction removed the record.
     ///

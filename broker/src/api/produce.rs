@@ -282,9 +282,12 @@ impl Appender<'_> {
             return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
         };
 
+        let (topic_id, index) = partition.key();
+        let restored = broker.image().restorations().partition(topic_id, index);
         let terms = ProduceContext {
             zstd_allowed: context.api_version >= ZSTD_FROM,
             follows_refused,
+            restored_in: restored.map(|restored| restored.first_leader_epoch),
             protocol: transactional::protocol(context),
             verification: verified?,
             schemas: Some(&*broker.schemas),

@@ -30,6 +30,36 @@ impl Replica {
         self.append_behind([], header, acks, origin)
     }
 
+    /// Like [`Replica::append`], for a producer without a batch since the log came back from the
+    /// trash. Clients count sequences by topic name, so it may have used some on another topic of
+    /// this name. It may skip them, with the checks of an unknown producer. A retry is still a
+    /// duplicate.
+    ///
+    /// # Errors
+    /// As [`Replica::append`].
+    pub fn append_after_restoration(
+        &self,
+        header: &BatchHeader,
+        acks: Acks,
+        origin: AppendOrigin,
+    ) -> Result<Append, ErrorCode> {
+        let decision = self.append(header, acks, origin);
+        let (Err(ErrorCode::OutOfOrderSequenceNumber), AppendOrigin::Client { protocol, .. }) =
+            (&decision, origin)
+        else {
+            return decision;
+        };
+        if !self.producers.is_ahead(header) {
+            return decision;
+        }
+
+        // The sequence is checked last, so the batch has passed all other checks.
+        if header.attributes.is_transactional() {
+            self.check_first_sequence(header, protocol)?;
+        }
+        Ok(Append::New { base_offset: self.log.log_end_offset, leader_epoch: self.leader_epoch })
+    }
+
     /// Like [`Replica::append`], for a coordinator's batch that will follow the `queued` ones,
     /// which are admitted but not written yet. The result's offset does not count them.
     ///
@@ -65,7 +95,9 @@ impl Replica {
                 // The transaction's errors take precedence over those of the sequence check.
                 if is_transactional {
                     self.check_transaction(header, producer(), protocol, verification)?;
-                    self.check_first_sequence(header, protocol)?;
+                    if !self.producers.contains(header.producer_id) {
+                        self.check_first_sequence(header, protocol)?;
+                    }
                 }
                 sequence_check?;
             }
@@ -157,7 +189,7 @@ impl Replica {
         if is_voided { Err(ErrorCode::InvalidTxnState) } else { Ok(()) }
     }
 
-    /// Checks the sequence of a transactional producer that the partition has no state for. In
+    /// Checks the sequence of a transactional producer whose previous one is unknown. In
     /// protocol 2 every transaction starts at 0 (KAFKA-18202). In protocol 1 any start is possible,
     /// but a batch must not overtake one whose verification failed and will be retried.
     fn check_first_sequence(
@@ -166,10 +198,6 @@ impl Replica {
         protocol: TransactionProtocol,
     ) -> Result<(), ErrorCode> {
         let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = *header;
-        if self.producers.contains(producer_id) {
-            return Ok(());
-        }
-
         let is_out_of_order = if protocol.is_v2() {
             base_sequence != Sequence(0)
         } else {

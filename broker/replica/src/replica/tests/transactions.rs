@@ -159,6 +159,25 @@ fn batch_of_an_unknown_producer_does_not_overtake_a_waiting_one() {
 }
 
 #[test]
+fn restored_log_lets_a_producer_skip_sequences_but_not_repeat_them() {
+    let mut replica = leader(1, &[1]);
+    replica.begin_transaction(V1, 0, 20);
+    replica.end(abort(V1, 0, 0)).unwrap();
+
+    let decide = |protocol, epoch, sequence| {
+        let mut replica = replica.clone();
+        let verification = replica.verify(epoch, sequence);
+        let origin = AppendOrigin::Client { protocol, verification };
+        replica.append_after_restoration(&batch(epoch, sequence), Acks::All, origin)
+    };
+    assert!(matches!(decide(V1, 0, 400), Ok(Append::New { .. })));
+    assert!(matches!(decide(V1, 1, 7), Ok(Append::New { .. })));
+    assert!(matches!(decide(V1, 0, 20), Ok(Append::Duplicate { .. })));
+    assert!(matches!(decide(V1, 0, 19), Err(ErrorCode::OutOfOrderSequenceNumber)));
+    assert!(matches!(decide(V2, 1, 7), Err(ErrorCode::OutOfOrderSequenceNumber)));
+}
+
+#[test]
 fn late_duplicate_does_not_block_the_next_transaction() {
     let mut replica = leader(1, &[1]);
     replica.begin_transaction(V1, 0, 0);

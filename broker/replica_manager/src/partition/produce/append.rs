@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use protocol::{
-    ErrorCode, Offset, Timestamp, TransactionProtocol, bug,
+    ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, bug,
     records::{BatchHeader, set_base_offset, set_partition_leader_epoch},
 };
 use replica::{
@@ -34,6 +34,8 @@ pub struct ProduceContext<'a> {
     pub zstd_allowed: bool,
     /// Whether an earlier batch of the same producer was refused and has not been retried yet.
     pub follows_refused: bool,
+    /// The first leader epoch after the log came back from the trash, if it did.
+    pub restored_in: Option<LeaderEpoch>,
     /// The transaction protocol of the request's version.
     pub protocol: TransactionProtocol,
     /// The guard from [`Partition::start_verification`], once the coordinator has confirmed it.
@@ -57,13 +59,14 @@ pub(crate) struct Append {
     acks: Acks,
     origin: AppendOrigin,
     follows_refused: bool,
+    restored_in: Option<LeaderEpoch>,
     now: Timestamp,
 }
 
 impl Append {
     /// The parameters for a batch that the broker writes itself.
     pub(crate) fn internal(acks: Acks, origin: AppendOrigin, now: Timestamp) -> Self {
-        Self { acks, origin, follows_refused: false, now }
+        Self { acks, origin, follows_refused: false, restored_in: None, now }
     }
 }
 
@@ -94,6 +97,7 @@ impl Partition {
         let ProduceContext {
             zstd_allowed,
             follows_refused,
+            restored_in,
             protocol,
             verification,
             request_bytes,
@@ -107,7 +111,7 @@ impl Partition {
         }
 
         let origin = AppendOrigin::Client { protocol, verification };
-        let append = Append { acks, origin, follows_refused, now };
+        let append = Append { acks, origin, follows_refused, restored_in, now };
         self.append_or_roll(batch, append, Some(request_bytes)).await
     }
 
@@ -184,7 +188,7 @@ impl Partition {
         self: &Arc<Self>,
         state: &mut StateGuard<'_>,
         batch: &mut ProducedBatch,
-        Append { acks, origin, follows_refused, now }: Append,
+        Append { acks, origin, follows_refused, restored_in, now }: Append,
     ) -> Result<Option<AppendResult>, RefusedBatch> {
         let bytes = &mut batch.bytes;
         let mut header = batch.header;
@@ -203,7 +207,17 @@ impl Partition {
             });
         }
 
-        let decision = state.replica.append(&header, acks, origin)?;
+        let is_first_after_restoration = restored_in.is_some_and(|first_epoch| {
+            let last_offset = state.replica.producers().last_offset(header.producer_id);
+            let last_epoch = last_offset.and_then(|offset| state.log.epoch_for_offset(offset));
+            last_epoch.is_none_or(|epoch| epoch < first_epoch)
+        });
+        let decision = if is_first_after_restoration && !follows_refused {
+            state.replica.append_after_restoration(&header, acks, origin)?
+        } else {
+            state.replica.append(&header, acks, origin)?
+        };
+
         // An unknown producer may start at any sequence, so its batch could overtake the refused
         // one.
         if follows_refused && !state.replica.producers().contains(header.producer_id) {
