@@ -650,7 +650,7 @@ fn log_that_missed_the_deletion_is_compared_with_those_in_the_trash() {
     let (mut cluster, id) = recovered_with_deleted_topic();
     let mut reports = cluster.reports(id, &[(3, 5)]);
     for broker in [BrokerId(1), BrokerId(2)] {
-        reports.insert(broker, cluster.image.brokers().get(broker).unwrap().epoch, Vec::new());
+        reports.insert(broker, cluster.epoch(broker.0), Vec::new());
     }
     cluster.decide(|image, context| image.apply_log_reports(&reports, context.settings));
 
@@ -658,6 +658,7 @@ fn log_that_missed_the_deletion_is_compared_with_those_in_the_trash() {
     cluster.decide(|image, context| image.act_on_recovery(&adopt, &reports, context)).unwrap();
     let partition = cluster.partition("t", 0);
     assert_eq!((partition.replicas.len(), partition.leader), (3, None));
+    assert!(cluster.image.awaits_restored_logs((id, FIRST)));
 }
 
 #[test]

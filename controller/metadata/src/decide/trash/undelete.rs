@@ -86,7 +86,9 @@ impl ClusterImage {
         let restored = self.restorations().partition(topic_id, index);
         let partition = self.topics().partition(topic_id, index);
         restored.zip(partition).is_some_and(|(restored, partition)| {
-            partition.leader.is_none() && partition.leader_epoch == restored.first_leader_epoch
+            // Each disaster recovery since has advanced the partition's epoch by the margin.
+            let advance = partition.leader_epoch.0 - restored.first_leader_epoch.0;
+            partition.leader.is_none() && advance % EPOCH_MARGIN == 0
         })
     }
 
