@@ -41,8 +41,14 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         batch.producer_epoch,
         last.producer_epoch
     );
+
+    // A producer may skip sequences with its first batch after an undelete.
+    let topic = context.model.topics.get(&context.partition_id.topic);
+    let may_skip = topic.is_some_and(|topic| topic.was_deleted) && batch.epoch > last.epoch;
     demand!(
-        batch.producer_epoch > last.producer_epoch || batch.sequence == last.next_sequence(),
+        batch.producer_epoch > last.producer_epoch
+            || batch.sequence == last.next_sequence()
+            || (may_skip && batch.sequence.0 > last.next_sequence().0),
         LOG_ORDER,
         "broker {broker} appends {batch} with sequence {} of producer {} after {last}; expected \
          sequence {}",
