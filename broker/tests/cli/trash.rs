@@ -1,7 +1,7 @@
 //! `ottla trash`, `topic undelete` and `topic delete --purge`.
 
 use std::{
-    io::Write as _,
+    io::{BufRead as _, BufReader, Write as _},
     process::{Child, Stdio},
     time::Duration,
 };
@@ -167,6 +167,54 @@ fn reused_name_needs_as_or_replace() {
 }
 
 #[test]
+fn replace_spares_a_topic_that_is_being_read_or_would_be_erased() {
+    let shop = Shop::start(&[]);
+    shop.run("topic delete orders");
+    shop.run("topic create orders --partitions 1");
+    shop.produce("orders", "new\n");
+
+    // The consumer exits after the second record.
+    let mut consumer = ottla()
+        .args(["consume", "orders", "--group", "billing", "-b", shop.node.address()])
+        .args(["--from-beginning", "--max-messages", "2", "--timeout-ms", "60000"])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let mut records = BufReader::new(consumer.stdout.take().unwrap());
+    records.read_line(&mut String::new()).unwrap();
+    assert_contains(&shop.expect(1, "topic undelete orders --replace"), "billing");
+    shop.produce("orders", "last\n");
+    assert!(consumer.wait().unwrap().success());
+
+    let shop = Shop::start(&["ottla.trash.volume.percent.max=0"]);
+    shop.run("topic delete orders");
+    shop.run("topic create orders --partitions 1");
+    shop.produce("orders", "new\n");
+    let refusal = shop.expect(1, "topic undelete orders --replace --accept-loss");
+    assert_contains(&refusal, "with 1 record, could be erased");
+    shop.wait_for_records("orders", "new\n");
+}
+
+#[test]
+fn offsets_beyond_the_returned_records_are_lowered() {
+    let shop = Shop::start(&[]);
+    shop.run("consume orders --group billing --from-beginning --max-messages 2");
+    shop.run("topic delete orders");
+    let is_erased = || {
+        let purge = shop.json("trash purge --deleted-topics --broker 1 --execute");
+        ensure!(purge["records"] == 2, "{purge:#}");
+        Ok(())
+    };
+    wait::retry(format_args!("the log is erased"), WAIT_MAX, is_erased).unwrap();
+
+    let report = shop.run("topic undelete orders --accept-loss");
+    assert_contains(&report, "lowered 1 offset of group billing");
+    shop.produce("orders", "three\nfour\nfive\n");
+    assert_contains(&shop.run("consume orders --group billing --max-messages 1"), "three\n");
+}
+
+#[test]
 fn purge_erases_and_a_lost_log_needs_consent() {
     let shop = Shop::start(&[]);
     for topic in ["returns", "refunds", "secrets"] {
@@ -257,6 +305,7 @@ fn topic_that_was_deleted_while_its_only_broker_was_down_is_complete() {
     cluster.run("topic delete orders", "");
     cluster.start_broker(2);
     cluster.wait("trash list", |listing| listing["entries"][0]["broker"] == 2);
+    assert_eq!(cluster.json("trash purge --topic orders")["has_uncounted_records"], true);
 
     let partition = &cluster.json("topic undelete orders --dry-run")["partitions"][0];
     assert_eq!((&partition["state"], &partition["end_offset"]), (&json!("complete"), &json!(2)));

@@ -4,7 +4,7 @@ mod delete;
 mod delete_offsets;
 mod describe;
 mod list;
-mod lookup;
+pub(crate) mod lookup;
 pub(crate) mod reset_offsets;
 pub(crate) mod scope;
 mod summary;

@@ -8,6 +8,7 @@ pub(crate) mod access_gain;
 mod list;
 pub(crate) mod purge;
 mod restore;
+pub(crate) mod sole_copies;
 pub(crate) mod summary;
 pub(crate) mod survey;
 pub(crate) mod verification;
@@ -124,7 +125,9 @@ pub(crate) async fn manage(
 }
 
 /// All topics that can be undeleted, the latest deletion first.
-async fn deleted_topics(cluster: &Cluster) -> Result<Vec<DeletedTopicDescription>, Error> {
+pub(crate) async fn deleted_topics(
+    cluster: &Cluster,
+) -> Result<Vec<DeletedTopicDescription>, Error> {
     let support = Support::of(cluster).await?;
     support.require(Support::Entries)?;
     if support == Support::Entries {

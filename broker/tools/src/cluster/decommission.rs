@@ -24,7 +24,7 @@ use super::{
     },
     status::counted,
 };
-use crate::{Context, Error, printable::printable};
+use crate::{Context, Error, printable::printable, trash::sole_copies};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -93,6 +93,9 @@ impl Decommission {
         let planned = self.plan(&mut survey)?;
         let mut report = Report::of(&survey.layout, &planned, self.moving(&survey).len());
         flags.show(&mut context, &report)?;
+        if survey.is_ottla {
+            Box::pin(sole_copies::warn(&mut context, &survey.cluster, id)).await;
+        }
         if flags.dry_run {
             let view = Decommissioned { broker: self.id, outcome: "planned", report: &report };
             return flags.print(&mut context, &view, "dry run: nothing changed\n");

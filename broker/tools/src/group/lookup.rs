@@ -12,7 +12,7 @@ use client::{
     metadata_cache::Topic,
 };
 use protocol::{
-    ErrorCode, GroupId, MemberId, TopicPartition,
+    ErrorCode, GroupId, MemberId, TopicName, TopicPartition,
     api::{
         streams_group_describe::{DescribedGroup, Member},
         streams_group_heartbeat::TaskIds,
@@ -55,6 +55,30 @@ pub(super) async fn describe(
     }
     let described = found(admin.describe_streams_groups(groups).await)?.ok_or(missing)?;
     Ok(of_streams(described, &admin.list_topics().await?))
+}
+
+/// The groups with a member that is assigned a partition of the topic. Share groups are left out,
+/// because their members have no positions of their own.
+pub(crate) async fn groups_reading(
+    admin: &Admin,
+    topic: &TopicName,
+) -> Result<Vec<GroupId>, client::Error> {
+    let mut groups = Vec::new();
+    for listed in admin.list_groups().await? {
+        if listed.group_state == "Empty" || listed.group_type == "share" {
+            continue;
+        }
+
+        let description = match Box::pin(describe(admin, &listed.group_id)).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => continue,
+            described => described?.1,
+        };
+        let mut assigned = description.members.values().flat_map(|member| &member.assignment);
+        if assigned.any(|at| at.topic == *topic) {
+            groups.push(listed.group_id);
+        }
+    }
+    Ok(groups)
 }
 
 /// The group, if it is a share group.

@@ -4,6 +4,8 @@
 //! then checks that the leaders serve what the comparison has promised.
 
 mod comparison;
+mod group_offsets;
+mod replacement;
 mod report;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -27,8 +29,8 @@ use crate::{
     Context, Error,
     cluster::counted,
     connect::{Connect, TopicArgument},
-    output::{Output, ignore_broken_pipe},
-    printable::printable,
+    output::{Output, ids_cell, ignore_broken_pipe},
+    printable::{printable, shell_word},
     time::rfc3339,
     trash::{
         RETRY_PAUSE, Support, access_gain, manage, parse_id,
@@ -65,7 +67,7 @@ pub(super) struct Undelete {
     /// Bring it back under this name.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
-    /// Delete the topic that has the name now. It goes to the trash.
+    /// Delete the topic that has the name now. It goes to the trash. Stop its consumers first.
     #[arg(long)]
     replace: bool,
     /// Go on although records may be missing, or a transaction may be aborted wrongly.
@@ -85,6 +87,30 @@ struct Comparison {
     topic: DeletedTopicDescription,
     survey: Survey,
     forecast: Forecast,
+}
+
+impl Comparison {
+    /// Says what the comparison lacks, and which brokers the elections will wait for.
+    fn warn(&self, context: &mut Context, name: &TopicName) {
+        let Self { topic, survey, forecast } = self;
+        survey.warn_of_gaps(context);
+        if survey.entries.iter().any(|entry| entry.is_deleted_log() && !entry.is_verified()) {
+            context
+                .note("a broker has not read all of the topic's logs yet: try again to see more");
+        }
+
+        let awaited = forecast.awaited_brokers();
+        if !awaited.is_empty() {
+            context.warn(format_args!(
+                "even with --accept-loss, partitions may stay offline until broker {} returns, or \
+                 until `ottla topic elect {} --unclean` gives up its records",
+                ids_cell(&awaited),
+                shell_word(name.as_str())
+            ));
+        } else if topic.partitions.iter().any(|partition| !partition.offline_replicas.is_empty()) {
+            context.note("a replica is offline, so its partition may have no leader for a minute");
+        }
+    }
 }
 
 impl Undelete {
@@ -112,6 +138,7 @@ impl Undelete {
                 deadline,
             );
             report.verification = Some(Box::pin(wait).await);
+            Box::pin(group_offsets::lower(&mut context, &cluster, &name, &report)).await;
         }
 
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &report, Report::text))?;
@@ -168,13 +195,15 @@ impl Undelete {
 
         let admin = Admin::new(cluster.clone());
         let access_gains = access_gain::fetch(&admin, &[self.topic.name()], name).await?;
-        let Comparison { topic, survey, forecast } = self.compare(cluster, topic_id).await?;
-        survey.warn_of_gaps(context);
-        if survey.entries.iter().any(|entry| entry.is_deleted_log() && !entry.is_verified()) {
-            context
-                .note("a broker has not read all of the topic's logs yet: try again to see more");
+        let comparison = self.compare(cluster, topic_id).await?;
+        comparison.warn(context, name);
+        if response.replaced_topic_id != TopicId::ZERO {
+            let limit = self.connect.timeout.limit() / 4;
+            Box::pin(replacement::check_topic(cluster, name, &comparison, limit)).await?;
+            replacement::check_groups(context, cluster, name, self.accept_loss, limit).await?;
         }
 
+        let Comparison { topic, survey, forecast } = comparison;
         let lossless = forecast.is_lossless();
         let executed = !self.dry_run && (lossless || self.accept_loss);
         if executed {
@@ -258,7 +287,7 @@ async fn running_transactions(
 
 fn not_in_trash(topic: &str) -> Error {
     Error::NotFound(format!("no deleted topic {topic} is in the trash"))
-        .with_tip("`ottla trash list` shows the topics that can be undeleted")
+        .with_tip("`ottla trash list` shows the topics that can be undeleted, and other entries for `ottla trash restore`")
 }
 
 /// The error of an undelete that needs `--accept-loss`.
@@ -274,7 +303,7 @@ fn refusal(forecast: &Forecast) -> Error {
 
     let has_unknown_replicas = forecast.partitions.iter().any(|it| !it.unknown_replicas.is_empty());
     let tip = if has_unknown_replicas && forecast.partitions_at_risk() > 0 {
-        "start the brokers that are down and try again, or add --accept-loss"
+        "bring back the brokers or log directories that are offline, or add --accept-loss"
     } else {
         "--accept-loss brings back what is left"
     };

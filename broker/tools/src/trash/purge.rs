@@ -77,6 +77,8 @@ struct Purged {
     bytes: u64,
     /// The offsets in the entries whose range is known. Replicas in service may have the same records.
     records: u64,
+    /// Whether `records` leaves out tiered records, or entries whose range is unknown.
+    has_uncounted_records: bool,
     #[serde(flatten)]
     listing: Listing,
 }
@@ -102,6 +104,8 @@ impl Purge {
             executed: self.execute,
             bytes: total_bytes(&survey.entries),
             records: count_records(&survey.entries),
+            has_uncounted_records: topics.iter().any(|topic| topic.is_tiered)
+                || !survey.entries.iter().all(Entry::is_verified),
             listing: Listing::of(&topics, &survey),
         };
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &purged, Purged::text))?;
@@ -153,7 +157,12 @@ impl Purge {
 
 impl Purged {
     fn text(&self) -> String {
-        let amount = format!("{} and about {} records", BinaryBytes(self.bytes), self.records);
+        let records = match (self.records, self.has_uncounted_records) {
+            (0, true) => "an unknown number of records".to_owned(),
+            (count, true) => format!("about {count} records, and an unknown number more"),
+            (count, false) => format!("about {count} records"),
+        };
+        let amount = format!("{} and {records}", BinaryBytes(self.bytes));
         let conclusion = match self.executed {
             true => format!("Erased, with {amount}."),
             false => format!("Nothing was erased. --execute erases this for good, with {amount}."),

@@ -116,6 +116,13 @@ impl Verification {
         self.verified = self.partitions.iter().all(ReturnedPartition::is_back);
     }
 
+    /// The index and the high watermark of each partition that has a leader.
+    pub(crate) fn end_offsets(&self) -> impl Iterator<Item = (i32, i64)> {
+        self.partitions
+            .iter()
+            .filter_map(|returned| Some((returned.partition, returned.end_offset?)))
+    }
+
     fn shortfall(&self) -> String {
         let missing = self.partitions.iter().filter(|partition| !partition.is_back()).count();
         format!(

@@ -1,6 +1,9 @@
 //! The records of deleted topics that a shorter stay in the trash gives up.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use client::{
     Cluster,
@@ -11,15 +14,19 @@ use protocol::{
     BrokerId, Timestamp,
     api::{
         describe_configs::{SOURCE_DEFAULT, SOURCE_STATIC_BROKER},
-        describe_trash::{DELETED_TOPIC, DescribeTrashRequest, TrashEntryDescription},
+        describe_trash::{DELETED_TOPIC, DescribeTrashRequest, TrashEntryDescription, UNVERIFIED},
     },
 };
+use tokio::time::timeout;
 
 use super::describe_broker_keys;
-use crate::{best_effort::BestEffort, record_count::RecordCount};
+use crate::{best_effort::BestEffort, record_count::RecordCount, trash::deleted_topics};
 
 /// The broker key for how long a deleted topic stays in the trash.
 pub(super) const RETENTION_KEY: &str = "ottla.deleted.topic.retention.ms";
+
+/// How long an unavailable controller delays the change.
+const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Counts the records that `change` to [`RETENTION_KEY`] erases, on the brokers that respond.
 pub(super) async fn count(
@@ -48,7 +55,17 @@ pub(super) async fn count(
 
     let directories = responses.flat_map(|response| response.directories);
     let entries = directories.flat_map(|directory| directory.entries);
-    count_deleted_by(entries, Timestamp(now.0.saturating_sub(retention_ms)))
+    let time = Timestamp(now.0.saturating_sub(retention_ms));
+    let mut records = count_deleted_by(entries, time);
+
+    // The entries do not show the records in the bucket.
+    let topics = timeout(DESCRIBE_TIME_MAX, Box::pin(deleted_topics(cluster))).await;
+    for topic in topics.ok().and_then(Result::ok).unwrap_or_default() {
+        if topic.is_tiered && topic.deleted_at <= time {
+            records += RecordCount::unknown(usize::try_from(topic.partition_count).unwrap_or(0));
+        }
+    }
+    records
 }
 
 async fn value_without_override(requests: &BestEffort, id: BrokerId) -> Option<String> {
@@ -62,15 +79,24 @@ fn count_deleted_by(
     entries: impl IntoIterator<Item = TrashEntryDescription>,
     time: Timestamp,
 ) -> RecordCount {
-    let mut longest = BTreeMap::new();
+    let (mut longest, mut unread) = (BTreeMap::new(), BTreeSet::new());
     for entry in entries {
-        if entry.class == DELETED_TOPIC && entry.trashed_at <= time {
+        if entry.class != DELETED_TOPIC || entry.trashed_at > time {
+            continue;
+        }
+
+        let partition = (entry.topic_id, entry.partition_index);
+        if entry.certainty == UNVERIFIED {
+            unread.insert(partition);
+        } else {
             let records = entry.log_end_offset.0.saturating_sub(entry.first_offset.0.max(0));
-            let known = longest.entry((entry.topic_id, entry.partition_index)).or_insert(records);
+            let known = longest.entry(partition).or_insert(records);
             *known = records.max(*known);
         }
     }
-    longest.into_values().map(RecordCount::exact).sum()
+
+    unread.retain(|partition| !longest.contains_key(partition));
+    longest.into_values().map(RecordCount::exact).chain([RecordCount::unknown(unread.len())]).sum()
 }
 
 #[cfg(test)]
@@ -97,5 +123,16 @@ mod tests {
             TrashEntryDescription { class: POSSIBLE_LAST_COPY, ..entry(3, 99, 1) },
         ];
         assert_eq!(count_deleted_by(entries, Timestamp(2)), RecordCount::exact(25));
+    }
+
+    #[test]
+    fn log_that_was_not_read_has_an_unknown_number_of_records() {
+        let entry = TrashEntryDescription {
+            class: DELETED_TOPIC,
+            certainty: UNVERIFIED,
+            trashed_at: Timestamp(1),
+            ..Default::default()
+        };
+        assert_eq!(count_deleted_by([entry], Timestamp(2)), RecordCount::unknown(1));
     }
 }

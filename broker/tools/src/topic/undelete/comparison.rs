@@ -40,6 +40,9 @@ pub(super) struct PartitionForecast {
     pub(super) missing_records: i64,
     /// The replicas whose broker did not describe its trash, and which may have a better log.
     pub(super) unknown_replicas: Vec<i32>,
+    /// The offline replicas that may have the missing records. The election may wait for them without
+    /// a time limit.
+    pub(super) awaited_replicas: Vec<i32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -114,6 +117,12 @@ impl Forecast {
         self.partitions.iter().filter(|it| it.state != Completeness::Complete).count()
     }
 
+    /// The brokers without which a partition may stay offline.
+    pub(super) fn awaited_brokers(&self) -> Vec<i32> {
+        let awaited = self.partitions.iter().flat_map(|partition| &partition.awaited_replicas);
+        awaited.copied().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     pub(super) fn unknown_outcomes(&self) -> usize {
         self.transactions.iter().filter(|open| open.outcome == Outcome::Unknown).count()
     }
@@ -185,8 +194,15 @@ impl PartitionForecast {
         };
 
         let is_unknown = |replica: &&BrokerId| {
-            undescribed.contains(*replica) && logs.iter().all(|entry| entry.broker != **replica)
+            (undescribed.contains(*replica) || partition.offline_replicas.contains(*replica))
+                && logs.iter().all(|entry| entry.broker != **replica)
         };
+
+        let eligible: Vec<_> = partition.isr.iter().chain(&partition.elr).copied().collect();
+        let is_awaited = |replica: &&BrokerId| {
+            state != Completeness::Complete && (eligible.is_empty() || eligible.contains(*replica))
+        };
+        let awaited = partition.offline_replicas.iter().filter(is_awaited);
         Self {
             partition: partition.partition_index.0,
             state,
@@ -195,6 +211,7 @@ impl PartitionForecast {
             end_offset,
             missing_records,
             unknown_replicas: partition.replicas.iter().filter(is_unknown).map(|id| id.0).collect(),
+            awaited_replicas: awaited.map(|id| id.0).collect(),
         }
     }
 }
@@ -262,6 +279,21 @@ mod tests {
             ..Default::default()
         };
         DeletedTopicDescription { partitions: vec![partition], ..Default::default() }
+    }
+
+    #[test]
+    fn offline_replica_is_awaited_unless_a_complete_log_is_left() {
+        let mut topic = topic(Vec::new());
+        topic.partitions[0].offline_replicas = vec![BrokerId(2), BrokerId(3)];
+        let forecast = |entries| {
+            let survey = Survey { entries, ..Survey::default() };
+            Forecast::of(&topic, &survey, &RunningTransactions::new())
+        };
+
+        let without_logs = forecast(Vec::new());
+        assert_eq!(without_logs.awaited_brokers(), [2]);
+        assert_eq!(without_logs.partitions[0].unknown_replicas, [2, 3]);
+        assert!(forecast(vec![log(1, 5, 10, 10)]).awaited_brokers().is_empty());
     }
 
     fn log(broker: i32, last_epoch: i32, high_watermark: i64, end: i64) -> Entry {
