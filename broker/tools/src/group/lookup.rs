@@ -65,7 +65,7 @@ pub(crate) async fn groups_reading(
 ) -> Result<Vec<GroupId>, client::Error> {
     let mut groups = Vec::new();
     for listed in admin.list_groups().await? {
-        if listed.group_state == "Empty" || listed.group_type == "share" {
+        if &*listed.group_state == "Empty" || &*listed.group_type == "share" {
             continue;
         }
 

@@ -67,7 +67,7 @@ pub(super) struct Undelete {
     /// Bring it back under this name.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
-    /// Delete the topic that has the name now. It goes to the trash. Stop its consumers first.
+    /// Delete the topic that has the name now. It goes to the trash.
     #[arg(long)]
     replace: bool,
     /// Go on although records may be missing, or a transaction may be aborted wrongly.
@@ -286,8 +286,10 @@ async fn running_transactions(
 }
 
 fn not_in_trash(topic: &str) -> Error {
-    Error::NotFound(format!("no deleted topic {topic} is in the trash"))
-        .with_tip("`ottla trash list` shows the topics that can be undeleted, and other entries for `ottla trash restore`")
+    Error::NotFound(format!("no deleted topic {topic} is in the trash")).with_tip(
+        "`ottla trash list` shows the topics that can be undeleted, and other entries for \
+         `ottla trash restore`",
+    )
 }
 
 /// The error of an undelete that needs `--accept-loss`.

@@ -66,9 +66,9 @@ async fn lower_all(
     name: &TopicName,
     ends: &BTreeMap<PartitionIndex, Offset>,
 ) -> Result<(), client::Error> {
-    // A share group's coordinator adjusts its start offset by itself.
+    // A share group has no committed offsets.
     let groups = admin.list_groups().await?;
-    for listed in groups.iter().filter(|listed| listed.group_type != "share") {
+    for listed in groups.iter().filter(|listed| &*listed.group_type != "share") {
         let group = printable(listed.group_id.as_str());
         match Box::pin(lower_one(admin, &listed.group_id, name, ends)).await {
             Ok(0) => {}
