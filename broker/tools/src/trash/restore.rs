@@ -134,6 +134,13 @@ impl Restore {
         let entries: Vec<&Entry> =
             self.entries.iter().map(|id| find(&survey, *id)).collect::<Result<_, _>>()?;
 
+        if let Some(entry) = entries.iter().find(|entry| entry.is_deleted_log()) {
+            context.warn(format_args!(
+                "{} is a deleted topic's log: once it is restored, `ottla topic undelete` cannot use it",
+                entry.label()
+            ));
+        }
+
         let old_names: Vec<_> = entries.iter().map(|entry| entry.log.topic.clone()).collect();
         let access_gains =
             access_gain::fetch(&Admin::new(cluster.clone()), &old_names, name).await?;

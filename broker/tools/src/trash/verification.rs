@@ -18,6 +18,7 @@ use crate::{
     connect::Connect,
     output::{Table, optional_cell},
     printable::{printable, shell_word},
+    record_count::RecordCount,
     wait::WaitNotes,
 };
 
@@ -134,14 +135,19 @@ impl Verification {
     /// A sentence on what has come back, after a table of the partitions that have not.
     pub(crate) fn text(&self) -> String {
         let records = self.partitions.iter().filter_map(|partition| {
-            let end = partition.end_offset?.min(partition.expected_end_offset);
+            // Without a local log, the records come from the bucket.
+            let end = match partition.expected_end_offset {
+                0 => partition.end_offset?,
+                expected => partition.end_offset?.min(expected),
+            };
             u64::try_from(end.saturating_sub(partition.start_offset?)).ok()
         });
         let records = records.fold(0, u64::saturating_add);
+
+        // The offsets include transaction markers and the gaps of compaction.
+        let records = RecordCount::exact(i64::try_from(records).unwrap_or(i64::MAX)).at_most();
         if self.verified {
-            return format!(
-                "Verified: every partition has a leader; records returned: {records}.\n"
-            );
+            return format!("Verified: every partition has a leader; {records} returned.\n");
         }
 
         let mut table = Table::new(["PARTITION", "LEADER", "END", "EXPECTED END"]);
@@ -153,7 +159,7 @@ impl Verification {
                 partition.expected_end_offset.to_string(),
             ]);
         }
-        format!("Not verified: {}; records returned so far: {records}.\n{table}", self.shortfall())
+        format!("Not verified: {}; {records} returned so far.\n{table}", self.shortfall())
     }
 
     /// The command's result.

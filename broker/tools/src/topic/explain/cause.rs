@@ -199,8 +199,8 @@ fn without_leader(role: Role, last_known_leader: bool) -> (CauseKind, &'static s
     match (role, last_known_leader) {
         (Role::OutOfSync, true) => (
             CauseKind::UncleanShutdown,
-            "is up, but left the ELR after an unclean shutdown or a disk failure: it may have lost \
-             records",
+            "is up, but left the ELR after an unclean shutdown, a disk failure or an undelete: it \
+             may have lost records",
         ),
         (Role::OutOfSync, false) => (
             CauseKind::NotEligible,
