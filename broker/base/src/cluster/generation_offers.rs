@@ -23,6 +23,10 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between two rounds of queries.
 const QUERY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The longest wait for an election in the broker's own quorum. Without it, a long session timeout
+/// would prolong the outage after a real recovery.
+const ELECTION_WAIT_MAX: Duration = Duration::from_secs(20);
+
 #[derive(Clone, Debug)]
 pub struct GenerationOffers {
     pub cluster: Arc<ClusterView>,
@@ -75,11 +79,12 @@ impl GenerationOffers {
 
         let active = &self.cluster.active_controller;
         let own = self.cluster.generation.accepted();
+        let wait = self.session_timeout.min(ELECTION_WAIT_MAX);
         let started_at = Instant::now();
         loop {
-            let has_waited = started_at.elapsed() >= self.session_timeout;
+            let has_waited = started_at.elapsed() >= wait;
             // An open connection may work although the controller accepts no new one.
-            if has_waited && active.is_caught_up_within(self.session_timeout) {
+            if has_waited && active.is_caught_up_within(wait) {
                 return Some(own);
             }
 
