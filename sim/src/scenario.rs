@@ -310,6 +310,7 @@ scenarios! {
         recovery::old_controllers_return_and_stop,
         recovery::old_backup_is_restored_and_loses_no_log,
         recovery::recovery_follows_a_lost_reassignment,
+        recovery::topic_deleted_during_a_recovery_is_undeleted,
         recovery::lost_broker_returns_and_sets_its_records_aside,
     }
     JOURNAL on (journal::three_brokers) {

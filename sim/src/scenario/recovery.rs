@@ -28,9 +28,9 @@ use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     nemesis::{self, Fault, Impact, operations::give_up_lost_replicas, schedule::FaultPlan},
-    property::ACKED_RECORDS_PRESENT,
+    property::{ACKED_RECORDS_PRESENT, UNDELETE_RESTORES},
     workload::churn,
-    workload::{Flush, consume::read_log, create, small_topic},
+    workload::{Flush, consume::read_log, create, small_topic, trash},
     world::World,
 };
 
@@ -155,6 +155,39 @@ pub(super) async fn old_backup_is_restored_and_loses_no_log(world: World) -> Res
     let values = log.iter().filter_map(|record| record.value.as_ref());
     let is_complete = values.eq(sent.iter().map(|(value, _)| value));
     require(is_complete, ACKED_RECORDS_PRESENT, "the adopted topic lacks records")
+}
+
+/// A broker's first image of the new generation already lacks a topic that the operator has deleted
+/// after the recovery. The undelete must find that broker's log too.
+pub(super) async fn topic_deleted_during_a_recovery_is_undeleted(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let at = fixture.partition.clone();
+    fixture.write(5).await?;
+    let id = world.cast.image().topics().get(at.topic.as_str()).context("no such topic")?.id;
+
+    let late = world.any_broker();
+    let (survivor, lost) = up_to_date_survivor_and_others(&world).await?;
+    lost.iter().chain([&survivor, &late]).for_each(Machine::kill);
+    recover(&survivor, RecoverOptions::default()).await?;
+    survivor.start();
+
+    let delete = || async {
+        if !world.cast.image().deleted_topics().is_restorable(id) {
+            trash::delete(&world, &world.client().await?, id).await?;
+        }
+        anyhow::Ok(())
+    };
+    Box::pin(repeat("the deletion", delete)).await?;
+    late.start();
+    let kept = wait_for_reports(&world).await?.kept_topics;
+    ensure!(kept.is_empty(), "the recovery has kept the logs of {kept:?}");
+
+    trash::undelete(&world, &world.client().await?, id, &at.topic).await?;
+    world.wait_for_isr_size(&at, 3).await?;
+    let left = late.trash();
+    require(left.is_empty(), UNDELETE_RESTORES, &format!("the trash still has {left:?}"))?;
+    fixture.write(5).await?;
+    fixture.expect_acked_records().await
 }
 
 /// The survivor has missed a reassignment, so the only replica that it knows has no log. The

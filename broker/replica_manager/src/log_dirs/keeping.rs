@@ -10,7 +10,7 @@ use base::{
     },
 };
 use metadata::{ClusterImage, MetadataVersion};
-use protocol::{Offset, TopicId, TopicPartition};
+use protocol::{DirectoryId, Offset, TopicId, TopicPartition};
 use storage::{
     LogConfig, LogExtent,
     trash::{TrashEntry, TrashReason},
@@ -90,6 +90,14 @@ impl LogManager {
         let extent = self.recover_and_close(dir_index, partition, topic_id).inspect_err(|error| {
             error!(%partition, %error, "failed to open a log that the recovered metadata lacks");
         });
+
+        let is_deleted = |id| self.is_deleted_replica(image, (id, partition.partition), dir_index);
+        if topic_id.is_some_and(is_deleted) {
+            let reason = Some(TrashReason::TopicDeleted);
+            let _trashed = self.remove_closed_log(dir_index, partition, reason, extent.ok())?;
+            return dir.sync_entries();
+        }
+
         if image.metadata_version() < MetadataVersion::TRASH {
             let entry =
                 dir.keep_log_for_rollback(partition, self.env.entropy.uuid(), extent.ok())?;
@@ -107,6 +115,17 @@ impl LogManager {
              `ottla cluster recovery`"
         );
         Ok(())
+    }
+
+    /// Whether this directory had a replica of a topic that was deleted after the recovery, and can be
+    /// undeleted. A recovery marks the outcomes of the topics that were deleted before it as incomplete.
+    fn is_deleted_replica(&self, image: &ClusterImage, (id, index): Key, dir_index: usize) -> bool {
+        let state = image.deleted_topics().by_id(id).and_then(|topic| topic.state());
+        let partition = state.and_then(|state| state.topic.partition(index));
+        let recorded = partition.and_then(|partition| partition.directory(self.config.node_id));
+
+        recorded.is_some_and(|dir| [self.dirs[dir_index].id, DirectoryId::ZERO].contains(&dir))
+            && !image.restorations().lacks_outcomes(id)
     }
 
     /// Leaves a log as after a clean shutdown, so that it needs no recovery whenever it returns.
