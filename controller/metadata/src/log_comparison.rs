@@ -553,16 +553,27 @@ impl ClusterImage {
 
         let is_complete = comparison == LogComparison::Complete;
         if is_complete {
-            let has_log = |id: &BrokerId| {
-                !partition.empty_replicas.contains(id)
-                    && !partition.has_damage(*id, DamageKind::LostTail)
+            // A broker may report the empty log on a new disk before it assigns the replica to that
+            // disk, which marks the replica as empty.
+            let is_online = |id: BrokerId| {
+                let place = self.brokers().get(id).zip(partition.directory(id));
+                place.is_some_and(|(broker, directory)| broker.has_online(directory))
             };
+            let has_log = |id: BrokerId| {
+                is_online(id)
+                    && !partition.empty_replicas.contains(&id)
+                    && !partition.has_damage(id, DamageKind::LostTail)
+            };
+
+            // Only the leader that copied a segment is sure to have synced it.
+            let former_elr = &partition.former_elr;
+            let has_tiered_records = !former_elr.is_empty()
+                && former_elr.iter().copied().chain(partition.original_replicas()).all(has_log);
+
             outcome.leader_recovery_state = match self.remote_logs().active(topic_id) {
-                // A replica that was complete still has its log. The leader need not compare its
-                // log with the bucket, unless an earlier leader has left that undone.
-                Some(_) if partition.former_elr.iter().any(has_log) => {
-                    partition.leader_recovery_state
-                }
+                // The leader need not compare its log with the bucket, unless an earlier leader has
+                // left that undone.
+                Some(_) if has_tiered_records => partition.leader_recovery_state,
                 // The bucket may have more records than the best log.
                 Some(_) => LeaderRecoveryState::Recovering,
                 None => LeaderRecoveryState::Recovered,

@@ -230,11 +230,12 @@ impl ClusterImage {
                 ..Default::default()
             };
 
-            // The bucket may have records that no log has. Without reporters the election is
-            // unclean, so the leader starts in the recovering state.
+            // The bucket may have records that no log has: an empty log may replace the one from
+            // which they were copied. Without reporters the election is unclean, so the leader
+            // starts in the recovering state.
             let needs_bucket = self.remote_logs().active(*topic_id).is_some()
                 && (partition.leader_recovery_state == LeaderRecoveryState::Recovering
-                    || holders.iter().filter_map(|(_, log)| log.position).all(is_empty));
+                    || holders.iter().filter_map(|(_, log)| log.position).any(is_empty));
             let reporters = if needs_bucket { &[] } else { &survey.reporters[..] };
             let mut changes = election(change, partition, holders, &best, reporters);
 

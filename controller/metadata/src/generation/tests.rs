@@ -320,13 +320,14 @@ fn recovered_with_tiering(is_restored: bool) -> Recovered {
 #[test]
 fn tiered_partition_recovers_from_the_bucket_if_no_log_was_compared_with_it() {
     use LeaderRecoveryState::{Recovered, Recovering};
-    for (is_restored, log, state, isr) in [
-        (true, (7, 5), Recovering, &[1][..]),
-        (false, (-1, 0), Recovering, &[1]),
-        (false, (0, 5), Recovered, &[1, 2]),
+    for (is_restored, logs, state, isr) in [
+        (true, [(7, 5); 2], Recovering, &[1][..]),
+        (false, [(-1, 0); 2], Recovering, &[1]),
+        (false, [(0, 5), (-1, 0)], Recovering, &[1]),
+        (false, [(0, 5); 2], Recovered, &[1, 2]),
     ] {
         let mut case = recovered_with_tiering(is_restored);
-        case.report_all(&[Some(log); 2]);
+        case.report_all(&logs.map(Some));
         let partition = case.cluster.partition("t", 0);
         assert_eq!((partition.leader_recovery_state, &partition.isr), (state, &brokers(isr)));
     }

@@ -29,6 +29,7 @@ impl Case {
     /// The same brokers, with other replicas and another configuration.
     fn on(replicas: &[i32], configs: &[(&str, &str)]) -> Self {
         let mut cluster = TestCluster::with_brokers(3);
+        cluster.enable_tiering();
         let topic_id = cluster.create_with("t", &[replicas], configs);
         Self {
             cluster,
@@ -364,6 +365,35 @@ fn restored_partition_stays_recovering_although_all_logs_were_compared() {
     (1..=2).for_each(|id| case.report(id, &[], 0, 0));
     assert!(case.elect(false).is_some());
     assert_eq!(case.partition().leader_recovery_state, LeaderRecoveryState::Recovering);
+}
+
+#[test]
+fn tiered_partition_recovers_from_the_bucket_if_a_replica_is_on_a_new_disk() {
+    use LeaderRecoveryState::{Recovered, Recovering};
+
+    for (disk, state) in [(1, Recovered), (2, Recovering)] {
+        let configs = [("min.insync.replicas", "2"), ("remote.storage.enable", "true")];
+        let mut case = Case::on(&[1, 2], &configs);
+
+        let key = (case.topic_id, PartitionIndex(0));
+        let (epoch, assignment) = (case.cluster.epoch(1), [(key, directory(1, 1))].into());
+        let assigned = case.cluster.decide(|image, context| {
+            image.assign_directories(BrokerId(1), epoch, &assignment, context.settings)
+        });
+        assert_eq!(assigned, Ok(vec![ErrorCode::None]));
+
+        // Both crash. Broker 1 reports its log before it assigns the replica to a directory again.
+        [2, 1].into_iter().for_each(|id| case.cluster.fence(id));
+        let mut request = case.cluster.registration(1);
+        request.log_dirs = vec![directory(1, disk)];
+        case.cluster.decide(|image, context| image.register_broker(&request, false, context));
+        case.cluster.join(2);
+        case.report(1, &[], 0, 0);
+        case.report(2, &[(0, 0)], 10, 10);
+
+        assert_eq!(case.elect(false).map(|(leader, _)| leader), Some(2));
+        assert_eq!(case.partition().leader_recovery_state, state, "disk {disk}");
+    }
 }
 
 #[test]
