@@ -216,6 +216,7 @@ async fn from_metadata(
             state.empty_replicas.clone_from(&record.empty_replicas);
             state.former_elr.clone_from(&record.former_elr);
             state.damage.clone_from(&record.damage);
+            state.lossy_epoch = record.lossy_epoch;
             // Clients are not told of a leader that waits for the bucket.
             if record.leader_recovery_state == LeaderRecoveryState::Recovering
                 && record.leader_epoch == state.leader_epoch
