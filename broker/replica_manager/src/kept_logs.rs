@@ -151,5 +151,11 @@ fn is_adopted(image: &ClusterImage, kept: &Kept, broker: BrokerId) -> bool {
 
 pub(crate) fn position(extent: LogExtent) -> LogPosition {
     let LogExtent { last_epoch, last_epoch_start, log_end_offset, high_watermark, .. } = extent;
-    LogPosition { last_epoch, last_epoch_start, log_end_offset, high_watermark }
+    LogPosition {
+        last_epoch,
+        last_epoch_start,
+        log_end_offset,
+        high_watermark,
+        ..LogPosition::default()
+    }
 }

@@ -1,7 +1,10 @@
 //! The contents of a ReportLogs request: the logs that an election or a disaster recovery compares, and
 //! the damaged ones.
 
-use metadata::{ClusterImage, DamagedLog, Partition, generation::ReportedLog};
+use metadata::{
+    ClusterImage, DamagedLog, Partition,
+    generation::{LogPosition, ReportedLog},
+};
 
 use super::{KeptLogs, ReplicaManager, kept_logs::position};
 
@@ -23,7 +26,10 @@ impl ReplicaManager {
                     partition: index,
                     directory: replica.map_or(assigned_dir, |replica| replica.log_dir().id()),
                     is_kept: false,
-                    position: end.as_ref().map(|end| position(end.extent)),
+                    position: end.as_ref().map(|end| LogPosition {
+                        emptied_epoch: end.emptied_epoch.unwrap_or_default(),
+                        ..position(end.extent)
+                    }),
                     leader_epoch: state.leader_epoch,
                     committed_end: end.as_ref().map(|end| end.committed_end).unwrap_or_default(),
                     is_undecided: end.as_ref().is_some_and(|end| end.is_undecided),

@@ -345,6 +345,7 @@ impl Broker {
             last_epoch_start: epochs.last().map_or(Offset(0), |last| last.start_offset),
             log_end_offset: self.log_end(),
             high_watermark: self.replica.high_watermark(),
+            ..LogPosition::default()
         };
         ReportedLog {
             topic_id: TOPIC_ID,

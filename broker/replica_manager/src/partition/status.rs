@@ -60,6 +60,8 @@ const REPORTED_EPOCHS_MAX: usize = 8;
 #[derive(Debug)]
 pub(crate) struct LogEnd {
     pub(crate) extent: LogExtent,
+    /// The latest leader epoch of a log whose records were all deleted.
+    pub(crate) emptied_epoch: Option<LeaderEpoch>,
     /// The latest epochs that have records, oldest first.
     pub(crate) epochs: Vec<EpochStart>,
     /// The highest offset that is known to be committed.
@@ -167,7 +169,10 @@ impl Partition {
     pub(crate) fn log_end(&self) -> Option<LogEnd> {
         let state = self.state();
         state.replica.admit(Operation::Inspect).ok()?;
+
+        let is_empty = state.log.log_start_offset() == state.log.log_end_offset();
         Some(LogEnd {
+            emptied_epoch: state.log.last_epoch().filter(|_| is_empty),
             is_undecided: state.replica.damage().is_undecided(),
             is_synced: state.log.is_synced_before_acks() && state.config.flush_messages == Some(1),
             unconfirmed_from: state.log.unconfirmed_from(),

@@ -18,6 +18,9 @@ protocol::wire_struct! {
         last_epoch_start: Offset { 0.. },
         log_end_offset: Offset { 0.. },
         high_watermark: Offset { 0.. },
+        /// If all records were deleted, an epoch that none of them exceeded; otherwise, or if it is
+        /// unknown, -1.
+        emptied_epoch: LeaderEpoch { 0.., tag 0 },
     }
 }
 
@@ -37,15 +40,16 @@ impl LogPosition {
 
     /// Whether this log lacks offsets that `other` knows to be committed, although it ranks higher.
     fn lacks_committed_of(&self, other: &Self, lossy_epoch: LeaderEpoch) -> bool {
+        // The lossy election gave up the other log's records. Those in their place may be
+        // acknowledged, although a crash has set this log's high watermark back.
+        let other_epoch = other.last_epoch.max(other.emptied_epoch);
+        if (LeaderEpoch(0)..lossy_epoch).contains(&other_epoch) && lossy_epoch <= self.last_epoch {
+            return false;
+        }
+
         if other.last_epoch < LeaderEpoch(0) {
             // Retention has emptied the other log.
             return self.log_end_offset < other.high_watermark;
-        }
-
-        // The lossy election gave up the other log's records. Those in their place may be
-        // acknowledged, although a crash has set this log's high watermark back.
-        if other.last_epoch < lossy_epoch && lossy_epoch <= self.last_epoch {
-            return false;
         }
 
         // If records of the higher epoch are committed, an unclean election has overruled `other`.
@@ -80,6 +84,7 @@ mod tests {
             last_epoch_start: Offset(start),
             log_end_offset: Offset(end),
             high_watermark: Offset(high_watermark),
+            ..LogPosition::default()
         };
         let logs: Vec<_> = logs.iter().map(position).collect();
         best_rank(&logs, LeaderEpoch(lossy_epoch))
@@ -107,6 +112,27 @@ mod tests {
         let logs = [(4, 5, 9, 5), (2, 0, 6, 6)];
         for (lossy_epoch, best) in [(2, (2, 6)), (3, (4, 9)), (4, (4, 9)), (5, (2, 6))] {
             assert_eq!(best_after_loss(lossy_epoch, &logs), Some(best), "{lossy_epoch}");
+        }
+    }
+
+    #[test]
+    fn emptied_log_loses_if_a_lossy_election_gave_it_up() {
+        let written_since = LogPosition {
+            last_epoch: LeaderEpoch(3),
+            last_epoch_start: Offset(20),
+            log_end_offset: Offset(40),
+            ..LogPosition::default()
+        };
+        for (epoch, is_given_up) in [(2, true), (3, false), (-1, false)] {
+            let emptied = LogPosition {
+                log_end_offset: Offset(50),
+                high_watermark: Offset(50),
+                emptied_epoch: LeaderEpoch(epoch),
+                ..LogPosition::default()
+            };
+            let winner = if is_given_up { written_since } else { emptied };
+            let best = best_rank(&[written_since, emptied], LeaderEpoch(3));
+            assert_eq!(best, Some(winner.rank()), "{epoch}");
         }
     }
 

@@ -87,6 +87,7 @@ impl Case {
                 last_epoch_start: last.start_offset,
                 log_end_offset: Offset(end),
                 high_watermark: Offset(high_watermark.min(end)),
+                ..LogPosition::default()
             }),
             leader_epoch: self.partition().leader_epoch,
             epochs: epochs.iter().map(start).collect(),

@@ -199,5 +199,6 @@ fn any_position() -> LogPosition {
         last_epoch_start: Offset(if is_empty { end } else { rng.gen_range(0..end) }),
         log_end_offset: Offset(end),
         high_watermark: Offset(if is_empty { end } else { rng.gen_range(0..=end) }),
+        ..LogPosition::default()
     }
 }

@@ -137,6 +137,7 @@ fn most_complete(partition: &Partition, may_lead: &dyn Fn(BrokerId) -> bool) -> 
             last_epoch_start: epochs.last().map_or(Offset(log.end), |it| it.start_offset),
             log_end_offset: Offset(log.end),
             high_watermark: Offset(log.high_watermark.unwrap_or(0)),
+            ..LogPosition::default()
         };
         ReplicaLog { broker: *broker, position, epochs, unconfirmed_from: None }
     });
