@@ -284,11 +284,11 @@ impl Replica {
             return Err(Refusal::MustKeep);
         }
 
-        // A log that restarts ahead of its end has not been compared with the leader's, so any of its
-        // records may diverge.
-        let from = match (reason, requested) {
-            (DropReason::Diverged { .. }, _) | (_, Truncation::To(_)) => offset,
-            (_, Truncation::FullyAndStartAt(_)) => self.log.log_start_offset,
+        // A log that restarts could not be compared with the leader's, so any of its records may
+        // diverge, also those below the leader's start.
+        let from = match requested {
+            Truncation::To(_) => offset,
+            Truncation::FullyAndStartAt(_) => self.log.log_start_offset,
         };
 
         // Records from before a lossy election may have been acknowledged. Only a follower whose log

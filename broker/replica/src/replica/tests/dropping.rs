@@ -90,7 +90,8 @@ fn committed_records_are_truncated_only_after_a_lossy_election_and_then_set_asid
 
 #[test]
 fn log_that_restarts_after_a_lossy_election_goes_to_the_trash() {
-    let epochs = LeaderEpochCache::default();
+    let mut epochs = LeaderEpochCache::default();
+    epochs.assign(LeaderEpoch(0), Offset(0));
     let log = LogView {
         epochs: &epochs,
         last_epoch: Some(LeaderEpoch(0)),
@@ -104,14 +105,21 @@ fn log_that_restarts_after_a_lossy_election_goes_to_the_trash() {
         partition.lossy_epoch = LeaderEpoch(lossy_epoch);
         replica.damage.apply_metadata(LOCAL, &partition, true);
 
-        let reason =
-            OutOfRange { fetch: replica.fetch_position().unwrap(), leader_start: Offset(100) };
-        let Ok(Dropped::Truncated(plan)) = replica.decide_drop(&reason, &log) else { panic!() };
-        plan.trashed.map(|tail| tail.from)
+        // The leader's log starts after this one's end, or within it but after they diverge.
+        let fetch = replica.fetch_position().unwrap();
+        let leader_end = EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset(3) };
+        let reasons = [
+            OutOfRange { fetch, leader_start: Offset(100) },
+            Diverged { fetch, leader_end, leader_start: Offset(8) },
+        ];
+        reasons.map(|reason| {
+            let Ok(Dropped::Truncated(plan)) = replica.decide_drop(&reason, &log) else { panic!() };
+            plan.trashed.map(|tail| tail.from)
+        })
     };
 
-    assert_eq!(trashed_from(0), None);
-    assert_eq!(trashed_from(1), Some(Offset(0)));
+    assert_eq!(trashed_from(0), [None; 2]);
+    assert_eq!(trashed_from(1), [Some(Offset(0)); 2]);
 }
 
 #[test]
