@@ -6,7 +6,10 @@
 //! trash and is reported, until the controller assigns it to this broker or the operator discards it. Later
 //! images of that generation remove logs as usual.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use base::runtime::blocking;
 use metadata::{
@@ -14,7 +17,7 @@ use metadata::{
     generation::{EPOCH_MARGIN, LogPosition, ReportedLog},
     record::QuorumGeneration,
 };
-use protocol::{BrokerId, TopicId, bug};
+use protocol::{BrokerId, TopicId, TopicPartition, bug};
 use replica::DropReason;
 use storage::LogExtent;
 
@@ -27,6 +30,9 @@ pub struct KeptLogs {
     generation: QuorumGeneration,
     /// If a partition has several, the most complete one comes first.
     logs: Vec<Kept>,
+    /// The topics among them that were deleted in this generation. The recovery has nothing to decide
+    /// about their logs, which are not reported, but an undelete may still need them.
+    deleted_topics: BTreeSet<TopicId>,
 }
 
 impl ReplicaManager {
@@ -36,9 +42,11 @@ impl ReplicaManager {
             std::mem::replace(&mut kept.generation, image.generation()) != image.generation();
         let node_id = self.cluster.node_id;
         if is_first && !bug!(RecoveryDeletesUnknownLogs) {
-            let is_unknown = |key: Key| !is_assigned(image, key, node_id);
-            self.partitions.missing().retain(|key, _| !is_unknown(*key));
-            for partition in self.unhost(|partition| is_unknown(partition.key())) {
+            let is_known = |key: Key, name: &TopicPartition| {
+                is_assigned(image, key, node_id) && present_name(image, key).as_ref() == Some(name)
+            };
+            self.partitions.missing().retain(|key, missing| is_known(*key, &missing.request.name));
+            for partition in self.unhost(|partition| !is_known(partition.key(), partition.name())) {
                 self.log_dirs.cancel_move(partition.key());
                 partition.log_dir().cancel_sync(partition.name());
                 partition.close().await;
@@ -51,7 +59,8 @@ impl ReplicaManager {
         }
         let before = self.cluster.metadata.owned_image();
         let is_deleted = |id: TopicId| {
-            let was_alive = !is_first && before.topics().by_id(id).is_some();
+            let was_alive = !is_first
+                && (before.topics().by_id(id).is_some() || kept.deleted_topics.contains(&id));
 
             // A recovery marks the outcomes of the topics in the trash as incomplete, because the
             // lost history may have undeleted them.
@@ -60,35 +69,45 @@ impl ReplicaManager {
             (was_alive && image.topics().by_id(id).is_none())
                 || (image.deleted_topics().by_id(id).is_some() && !may_be_undeleted)
         };
+        let topic_ids = kept.logs.iter().map(|kept| kept.log.topic_id);
+        kept.deleted_topics = topic_ids.filter(|id| is_deleted(*id)).collect();
+
         for log in std::mem::take(&mut kept.logs) {
             let id = log.log.topic_id;
             let is_gone = if log.dir.is_offline() {
                 false
             } else if log.is_gone() {
                 true
-            } else if is_adopted(image, &log, node_id) && !self.hosts(key(&log)) {
-                self.restore(log.clone()).await
+            } else if is_adopted(image, &log, node_id)
+                && !self.hosts(key(&log))
+                && !self.log_dirs.has_later_entry(&log)
+            {
+                self.restore(log.clone(), image).await
             } else if image.recovery().discarded_topics.contains(&id) {
                 let (log_dirs, log) = (Arc::clone(&self.log_dirs), log.clone());
                 let deleted = blocking::spawn(move || log_dirs.delete_kept_log(&log)).await;
                 deleted.expect("deleting a log does not panic")
             } else {
                 // No recovery is left to decide about it. It stays in the trash until a purge.
-                is_deleted(id)
+                kept.deleted_topics.contains(&id) && !image.deleted_topics().is_restorable(id)
             };
             kept.logs.extend((!is_gone).then_some(log));
         }
     }
 
-    async fn restore(&self, kept: Kept) -> bool {
+    async fn restore(&self, kept: Kept, image: &Arc<ClusterImage>) -> bool {
+        // An undelete may have given the topic another name.
+        let Some(name) = present_name(image, key(&kept)) else { return false };
+
         // The adopted topic may replace another one of the same name.
-        if self.log_dirs.has_log(&kept.log.partition) {
-            let replaced = self.unhost(|partition| *partition.name() == kept.log.partition);
+        if self.log_dirs.has_log(&name) {
+            let replaced = self.unhost(|partition| *partition.name() == name);
             let replaced = replaced.into_iter().map(|partition| (partition, DropReason::Replaced));
             self.log_dirs.remove_open_logs(replaced.collect()).await;
         }
-        let log_dirs = Arc::clone(&self.log_dirs);
-        let restored = blocking::spawn(move || log_dirs.restore_kept_log(&kept)).await;
+        let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(image));
+        let restored =
+            blocking::spawn(move || log_dirs.restore_kept_log(&kept, &name, &image)).await;
         restored.expect("restoring a log does not panic")
     }
 
@@ -112,9 +131,11 @@ impl ReplicaManager {
 impl KeptLogs {
     /// The kept logs for a ReportLogs request.
     pub(crate) fn report(&self) -> impl Iterator<Item = ReportedLog> {
-        let identified =
-            self.logs.iter().filter(|kept| kept.log.topic_id != TopicId::ZERO && !kept.is_gone());
-        identified.map(|Kept { dir, log }| ReportedLog {
+        let undecided = self.logs.iter().filter(|kept| {
+            let id = kept.log.topic_id;
+            id != TopicId::ZERO && !self.deleted_topics.contains(&id) && !kept.is_gone()
+        });
+        undecided.map(|Kept { dir, log }| ReportedLog {
             topic: log.partition.topic.clone(),
             topic_id: log.topic_id,
             partition: log.partition.partition,
@@ -130,6 +151,10 @@ fn key(kept: &Kept) -> Key {
     (kept.log.topic_id, kept.log.partition.partition)
 }
 
+fn present_name(image: &ClusterImage, (id, partition): Key) -> Option<TopicPartition> {
+    image.topics().by_id(id).map(|topic| TopicPartition { topic: topic.name.clone(), partition })
+}
+
 fn is_assigned(image: &ClusterImage, (id, index): Key, broker: BrokerId) -> bool {
     image
         .topics()
@@ -137,9 +162,9 @@ fn is_assigned(image: &ClusterImage, (id, index): Key, broker: BrokerId) -> bool
         .is_some_and(|partition| partition.replicas.contains(&broker))
 }
 
-/// Whether the recovery has made a kept log this broker's replica. A replica that a later
-/// reassignment adds, or one of a partition that was created anew, starts empty instead: the kept
-/// log would be truncated to match the leader's.
+/// Whether the recovery or an undelete has made a kept log this broker's replica. A replica that a
+/// later reassignment adds, or one of a partition that was created anew, starts empty instead: the
+/// kept log would be truncated to match the leader's.
 fn is_adopted(image: &ClusterImage, kept: &Kept, broker: BrokerId) -> bool {
     let (id, index) = key(kept);
     image.topics().partition(id, index).is_some_and(|partition| {

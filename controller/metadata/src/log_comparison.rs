@@ -329,11 +329,15 @@ impl<'a> Reports<'a> {
         let has_complete_log =
             former_elr.iter().any(|id| self.of_replica(*id).is_some_and(has_records));
 
+        // A disaster recovery forgets the complete replicas. If the topic was deleted before its
+        // first election, any replica may be one.
+        let candidates = if former_elr.is_empty() { &partition.replicas } else { former_elr };
+
         Erasures {
             has_empty_log: !self.logs.iter().all(has_records),
             lacks_complete_log: !has_complete_log && self.logs.iter().any(has_records),
             awaits_complete_log: !has_complete_log
-                && former_elr.iter().any(|id| !self.reported.contains_key(id)),
+                && candidates.iter().any(|id| !self.reported.contains_key(id)),
         }
     }
 

@@ -13,7 +13,7 @@ use metadata::{ClusterImage, MetadataVersion};
 use protocol::{DirectoryId, Offset, TopicId, TopicPartition};
 use storage::{
     LogConfig, LogExtent,
-    trash::{TrashEntry, TrashReason},
+    trash::{TrashClass, TrashEntry, TrashReason},
 };
 
 use super::{Key, LogDirHandle, LogManager, ProducerStateReplay};
@@ -128,6 +128,17 @@ impl LogManager {
             && !image.restorations().lacks_outcomes(id)
     }
 
+    /// Whether a deletion has put a newer log of the same partition into the trash. An undelete takes
+    /// that one.
+    pub(crate) fn has_later_entry(&self, Kept { log, .. }: &Kept) -> bool {
+        let is_later =
+            |entry: &TrashEntry| entry.class() == TrashClass::DeletedTopic && entry.time > log.time;
+        self.dirs.iter().any(|handle| {
+            let entries = handle.dir.trash_entries_of(log.topic_id, log.partition.partition);
+            entries.is_ok_and(|entries| entries.iter().any(is_later))
+        })
+    }
+
     /// Leaves a log as after a clean shutdown, so that it needs no recovery whenever it returns.
     fn recover_and_close(
         &self,
@@ -146,18 +157,24 @@ impl LogManager {
         Ok(log_extent(&log, dir.high_watermark(partition).unwrap_or(Offset(0))))
     }
 
-    /// Moves a kept log back, unless its partition has a log already. A log of another topic with
+    /// Moves a kept log back as `partition`, unless that has a log already. A log of another topic with
     /// that name must be closed. Returns whether the log is no longer a kept one.
-    pub(crate) fn restore_kept_log(&self, kept: &Kept) -> bool {
+    pub(crate) fn restore_kept_log(
+        &self,
+        kept: &Kept,
+        partition: &TopicPartition,
+        image: &ClusterImage,
+    ) -> bool {
         let Kept { dir, log } = kept;
-        let partition = &log.partition;
         let restore = || {
             let occupant = self.locations.lock().get(partition).copied();
             if let Some(dir_index) = occupant {
-                if self.dirs[dir_index].dir.topic_id(partition)? == Some(log.topic_id) {
-                    return Ok(false);
-                }
-                let reason = Some(TrashReason::WrongTopicId);
+                let occupant_id = self.dirs[dir_index].dir.topic_id(partition)?;
+                let reason = Some(match occupant_id {
+                    Some(id) if id == log.topic_id => return Ok(false),
+                    Some(id) if image.exists_or_is_restorable(id) => TrashReason::TopicReplaced,
+                    _ => TrashReason::WrongTopicId,
+                });
                 let _trashed = self.remove_closed_log(dir_index, partition, reason, None)?;
             }
             if self.locations.lock().collision(partition, self.index_of(dir)).is_some() {

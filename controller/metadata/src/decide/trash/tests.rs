@@ -630,6 +630,24 @@ fn recovered_with_deleted_topic() -> (TestCluster, TopicId) {
 }
 
 #[test]
+fn topic_deleted_before_its_first_election_after_a_recovery_waits_for_all_replicas() {
+    let mut cluster = TestCluster::with_brokers(3);
+    let id = cluster.create_on("t", &[&[1, 2, 3]]);
+    let generation = QuorumGeneration { number: 1, id: Uuid([9; 16]) };
+    let new = NewGeneration { generation, ..NewGeneration::default() };
+    cluster.image = cluster.image.start_generation(&new).unwrap();
+    (1..=3).for_each(|id| cluster.join(id));
+    cluster.delete("t");
+
+    let collected = RecoveryRecord { is_collecting: false, ..cluster.image.recovery().clone() };
+    cluster.commit(vec![collected.into()]);
+    assert_eq!(cluster.undelete(id, None), ErrorCode::None);
+
+    assert_eq!(cluster.elect(id, &[(1, 5), (2, 5)]), None);
+    assert_eq!(cluster.elect(id, &[(1, 5), (2, 5), (3, 9)]).map(|(leader, _)| leader), Some(3));
+}
+
+#[test]
 fn deleted_topic_with_kept_logs_is_not_purged_until_they_are_discarded() {
     let (mut cluster, id) = recovered_with_deleted_topic();
     let reports = cluster.reports(id, &[(1, 5), (2, 9), (3, 5)]);
