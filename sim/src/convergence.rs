@@ -83,6 +83,7 @@ pub(crate) async fn wait_for_transactions(world: &World, cluster: &Cluster) -> R
         |world: &World| world.observer.transactions(Transactions::check_all_ended);
     wait_for(world, |world| {
         check_all_ended(world)?;
+        world.observer.check_restored_transactions_ended()?;
         check_converged(world)?;
         check_all_committed(&world.cast)
     })
@@ -199,9 +200,8 @@ fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
         };
         // The older copy on a disk that was left out does wait there.
         let is_stray = |entry: &PathBuf| {
-            let awaits_command = EntryName::of(entry).is_some_and(|name| {
-                name.class() == TrashClass::UntilCommand && name.reason != "kept_by_recovery"
-            });
+            let awaits_command = EntryName::of(entry)
+                .is_some_and(|name| name.class() == TrashClass::UntilCommand && !name.is_kept());
             awaits_command
                 && !machine.has_left_out_a_log_dir()
                 && topic_id(machine, entry).is_some_and(|id| image.topics().by_id(id).is_some())

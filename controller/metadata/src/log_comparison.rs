@@ -102,13 +102,22 @@ impl ReplicaLog<'_> {
 
         // Otherwise both must have the last committed record, in the same leader epoch.
         let committed_end = other.position.high_watermark;
-        let last_committed_epoch = |log: &Self| {
-            let start = log.epochs.iter().rfind(|start| start.start_offset < committed_end);
-            start.map(|start| start.epoch)
-        };
         self.position.log_end_offset >= committed_end
-            && last_committed_epoch(self)
-                .is_some_and(|epoch| Some(epoch) == last_committed_epoch(other))
+            && self
+                .epoch_before(committed_end)
+                .is_some_and(|epoch| Some(epoch) == other.epoch_before(committed_end))
+    }
+
+    /// The leader epoch of the last record before `end`, if the report reaches back that far.
+    fn epoch_before(&self, end: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rfind(|start| start.start_offset < end).map(|start| start.epoch)
+    }
+
+    /// Whether the epochs show that the two logs have different records at the same offset.
+    fn diverges_from(&self, other: &Self) -> bool {
+        let end = self.position.log_end_offset.min(other.position.log_end_offset);
+        let epochs = self.epoch_before(end).zip(other.epoch_before(end));
+        epochs.is_some_and(|(own, others)| own != others)
     }
 
     /// This log's first epoch after the last one of `complete`, if it is uncommitted and starts at
@@ -152,7 +161,7 @@ impl Partition {
             logs.iter().filter(|log| self.conflicts(log, logs).next().is_none()).collect();
 
         let positions: Vec<_> = candidates.iter().map(|log| log.position).collect();
-        let rank = best_rank(&positions);
+        let rank = best_rank(&positions, self.lossy_epoch);
         let best = candidates.iter().filter(|log| Some(log.position.rank()) == rank);
 
         let mut best: Vec<_> = best.map(|log| log.broker).collect();
@@ -273,6 +282,17 @@ impl<'a> Reports<'a> {
 
         log.position.log_end_offset >= self.committed_end
             && refusing_followers.all(|follower| log.has_committed_of(follower))
+            && !self.reverts_lossy_election(partition, log)
+    }
+
+    /// Whether `log` has records that a lossy election gave up, where the replicas that were
+    /// complete since have others. Both may have been committed, so either choice is lossy.
+    fn reverts_lossy_election(&self, partition: &Partition, log: &ReplicaLog<'_>) -> bool {
+        let mut complete_logs = partition.formerly_complete().filter_map(|id| self.of_replica(id));
+
+        log.position.last_epoch < partition.lossy_epoch
+            && partition.formerly_complete().all(|id| id != log.broker)
+            && complete_logs.any(|complete| log.diverges_from(complete))
     }
 
     /// A replica that must have all committed records, although another replica has not reported.
@@ -309,11 +329,15 @@ impl<'a> Reports<'a> {
         let has_complete_log =
             former_elr.iter().any(|id| self.of_replica(*id).is_some_and(has_records));
 
+        // A disaster recovery forgets the complete replicas. If the topic was deleted before its
+        // first election, any replica may be one.
+        let candidates = if former_elr.is_empty() { &partition.replicas } else { former_elr };
+
         Erasures {
             has_empty_log: !self.logs.iter().all(has_records),
             lacks_complete_log: !has_complete_log && self.logs.iter().any(has_records),
             awaits_complete_log: !has_complete_log
-                && former_elr.iter().any(|id| !self.reported.contains_key(id)),
+                && candidates.iter().any(|id| !self.reported.contains_key(id)),
         }
     }
 
@@ -533,16 +557,27 @@ impl ClusterImage {
 
         let is_complete = comparison == LogComparison::Complete;
         if is_complete {
-            let has_log = |id: &BrokerId| {
-                !partition.empty_replicas.contains(id)
-                    && !partition.has_damage(*id, DamageKind::LostTail)
+            // A broker may report the empty log on a new disk before it assigns the replica to that
+            // disk, which marks the replica as empty.
+            let is_online = |id: BrokerId| {
+                let place = self.brokers().get(id).zip(partition.directory(id));
+                place.is_some_and(|(broker, directory)| broker.has_online(directory))
             };
+            let has_log = |id: BrokerId| {
+                is_online(id)
+                    && !partition.empty_replicas.contains(&id)
+                    && !partition.has_damage(id, DamageKind::LostTail)
+            };
+
+            // Only the leader that copied a segment is sure to have synced it.
+            let former_elr = &partition.former_elr;
+            let has_tiered_records = !former_elr.is_empty()
+                && former_elr.iter().copied().chain(partition.original_replicas()).all(has_log);
+
             outcome.leader_recovery_state = match self.remote_logs().active(topic_id) {
-                // A replica that was complete still has its log. The leader need not compare its
-                // log with the bucket, unless an earlier leader has left that undone.
-                Some(_) if partition.former_elr.iter().any(has_log) => {
-                    partition.leader_recovery_state
-                }
+                // The leader need not compare its log with the bucket, unless an earlier leader has
+                // left that undone.
+                Some(_) if has_tiered_records => partition.leader_recovery_state,
                 // The bucket may have more records than the best log.
                 Some(_) => LeaderRecoveryState::Recovering,
                 None => LeaderRecoveryState::Recovered,

@@ -11,6 +11,7 @@ use metadata::{
     record::{
         BrokerRegistrationChangeRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord,
         ProducerIdsRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, TrashTopicRecord,
+        UnregisterBrokerRecord,
     },
 };
 use protocol::{
@@ -177,6 +178,22 @@ impl Fixture {
         self.commit(vec![PartitionChangeRecord { leader, ..self.change(isr) }.into()])
     }
 
+    /// One reassignment removes broker 3, and the next begins to add it again.
+    pub(crate) fn remove_and_add_last_replica(&mut self) -> &mut Self {
+        let with_replicas = |replicas: &[i32]| PartitionChangeRecord {
+            replicas: Some(brokers(replicas)),
+            directories: Some(vec![Uuid::ZERO; replicas.len()]),
+            ..self.change(&[1, 2])
+        };
+        let removal = PartitionChangeRecord { leader: Some(BrokerId(1)), ..with_replicas(&[1, 2]) };
+        let addition = PartitionChangeRecord {
+            adding_replicas: Some(brokers(&[3])),
+            previous_replicas: Some(brokers(&[1, 2])),
+            ..with_replicas(&[1, 2, 3])
+        };
+        self.commit(vec![removal.into()]).commit(vec![addition.into()])
+    }
+
     /// Commits an empty ISR, with `last` as the last known leader.
     pub(crate) fn commit_last_known(&mut self, last: i32) -> &mut Self {
         self.commit_elr(&[], last)
@@ -221,6 +238,22 @@ impl Fixture {
         self.commit(vec![self.change(isr).into(), registration])
     }
 
+    /// Commits one entry in which a broker joins `isr`, leaves it again and is unregistered.
+    pub(crate) fn commit_join_and_unregister(&mut self, isr: &[i32], broker: i32) -> &mut Self {
+        let broker_id = BrokerId(broker);
+        let broker_epoch = self.image.brokers().get(broker_id).unwrap().epoch;
+        self.commit(vec![
+            self.change(&[isr, &[broker]].concat()).into(),
+            self.change(isr).into(),
+            UnregisterBrokerRecord { broker_id, broker_epoch }.into(),
+        ])
+    }
+
+    pub(crate) fn unregister(&mut self, broker: i32) -> &mut Self {
+        let (broker_id, broker_epoch) = (BrokerId(broker), BrokerEpoch(broker.into()));
+        self.commit(vec![UnregisterBrokerRecord { broker_id, broker_epoch }.into()])
+    }
+
     pub(crate) fn fence(&mut self, broker: i32) -> &mut Self {
         let record = BrokerRegistrationChangeRecord {
             broker_id: BrokerId(broker),
@@ -247,6 +280,24 @@ impl Fixture {
             leader: BrokerId(1),
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
+            ..PartitionRecord::default()
+        };
+        let topic = TopicRecord { name: TopicName::from("orders"), topic_id: self.topic };
+        self.commit(vec![topic.into(), partition.into()])
+    }
+
+    /// With the id of a topic in the trash, this undeletes it.
+    pub(crate) fn create_leaderless_topic(&mut self, id: u8) -> &mut Self {
+        self.topic = Uuid([id; 16]);
+        let partition = PartitionRecord {
+            topic_id: self.topic,
+            partition: PARTITION,
+            replicas: brokers(&[1, 2, 3]),
+            directories: vec![Uuid::ZERO; 3],
+            last_known_elr: brokers(&[1]),
+            leader: BrokerId::default(),
+            leader_epoch: LeaderEpoch(1),
+            partition_epoch: PartitionEpoch(1),
             ..PartitionRecord::default()
         };
         let topic = TopicRecord { name: TopicName::from("orders"), topic_id: self.topic };

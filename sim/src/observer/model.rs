@@ -669,6 +669,13 @@ impl Model {
             let joined = after.isr.iter().filter(|broker| !before.isr.contains(broker));
             joined.for_each(|broker| partition.losses.rejoined_isr(*broker, is));
         } else if let Some(election) = step.election() {
+            let election = match after.leader {
+                // A recovery forms the ISR from the best of all logs, which may have lost records.
+                Some(leader) if step.ends_recovery && partition.lacks_committed(leader) => {
+                    election.max(Election::MostComplete)
+                }
+                _ => election,
+            };
             partition.losses.elected(after.leader_epoch, election);
             match election {
                 Election::InSync => {}
@@ -794,6 +801,7 @@ impl Model {
     fn assigned(&mut self, partition_id: PartitionId, id: BrokerId, assignment: &Assignment) {
         let coverage = &mut self.coverage;
         let partition = self.partitions.entry(partition_id).or_default();
+        partition.learned_of(id, assignment.leader_epoch);
         let decided_epoch = partition.leader_epoch();
         let replica = partition.replicas.entry(id).or_default();
         let (led, lags) = (replica.leading().is_some(), replica.high_watermark < replica.log.end());

@@ -50,12 +50,17 @@ pub(crate) struct Partition {
     pub(crate) epoch_starts: BTreeMap<LeaderEpoch, Offset>,
     /// The controller's latest state of the partition. `None` while the topic is deleted.
     pub(crate) decided: Option<Decided>,
+    /// Its latest replicas, which it keeps while the topic is deleted.
+    pub(super) assigned: Vec<BrokerId>,
     pub(crate) losses: Losses,
     /// The lowest replication factor that it ever had, since brokers apply changes late.
     pub(crate) replication_factor_min: Option<usize>,
     /// The brokers that a reassignment removed, and that have not been in the ISR since, with the
     /// leader epoch of the removal. Each may delete its log at any time.
     pub(super) removed: BTreeMap<BrokerId, LeaderEpoch>,
+    /// The brokers that went from `removed` into the ISR by an election, with its leader epoch. Until one
+    /// has learned of that, it may still act on its removal.
+    pub(super) elected_after_removal: BTreeMap<BrokerId, LeaderEpoch>,
     /// The brokers that have erased their log from the trash, and have opened none since.
     pub(super) erased: BTreeSet<BrokerId>,
     /// The leader epoch in which each committed batch was lost, by its end offset and its own epoch.
@@ -85,12 +90,17 @@ impl Partition {
 
     /// Records the replica set after a committed change.
     pub(crate) fn replicas_decided(&mut self, before: Option<&Decided>, after: &Decided) {
+        self.assigned.clone_from(&after.replicas);
         let factor = after.replicas.len() - after.adding_replicas.len();
         self.replication_factor_min =
             Some(self.replication_factor_min.map_or(factor, |min| min.min(factor)));
         let previous = before.iter().flat_map(|before| &before.replicas);
         let removed = previous.filter(|broker| !after.replicas.contains(broker));
         self.removed.extend(removed.map(|broker| (*broker, after.leader_epoch)));
+
+        let elected = after.leader.filter(|leader| self.removed.contains_key(leader));
+        self.elected_after_removal.extend(elected.map(|leader| (leader, after.leader_epoch)));
+
         self.removed.retain(|broker, _| !after.isr.contains(broker));
         let former = self.removed.keys().filter(|broker| !after.replicas.contains(broker));
         self.losses.former_replicas = former.copied().collect();
@@ -98,9 +108,16 @@ impl Partition {
 
     /// A broker opens an empty log. If it was removed before, or has erased its old one, it rightly has none.
     pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
-        if self.removed.contains_key(&broker) || self.erased.contains(&broker) {
+        let was_removed =
+            self.removed.contains_key(&broker) || self.elected_after_removal.contains_key(&broker);
+        if was_removed || self.erased.contains(&broker) {
             self.replicas.remove(&broker);
         }
+    }
+
+    /// A broker acts on the metadata of a leader epoch, and so no longer on a removal before it.
+    pub(crate) fn learned_of(&mut self, broker: BrokerId, leader_epoch: LeaderEpoch) {
+        self.elected_after_removal.retain(|id, elected| *id != broker || *elected > leader_epoch);
     }
 
     /// The highest high watermark of any leader.
@@ -126,6 +143,12 @@ impl Partition {
             true => end,
             false => log.common_end(&self.committed).min(end),
         }
+    }
+
+    /// Whether a broker's log lacks committed records.
+    pub(crate) fn lacks_committed(&self, broker: BrokerId) -> bool {
+        let replica = self.replicas.get(&broker);
+        replica.is_some_and(|replica| self.committed_end_in(&replica.log) < self.committed.end())
     }
 
     /// The leader epoch in which a batch of the committed log was first committed.

@@ -3,16 +3,20 @@
 //! A deleted partition keeps its replicas and its committed log. So an undelete must bring back every
 //! committed record, unless a broker has announced that it erased its log, or a fault has destroyed it.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use broker::observer::{EraseCause, ReplicaId};
 use metadata::{ClusterImage, MetadataVersion};
 use protocol::{Offset, Timestamp, TopicId, TopicPartition};
 use storage::trash::TrashClass;
 
-use super::{Observer, model::Model, partition::PartitionId};
+use super::{Observer, log::Log, model::Model, partition::PartitionId};
+use crate::property::{LSO_ADVANCES, Violation};
 
-/// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`.
+const KEPT_REASON: &str = "kept_by_recovery";
+
+/// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`. Below
+/// metadata.version 7, a log that a recovery keeps is named `TOPIC-N.ID-kept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryName<'a> {
     pub(crate) reason: &'a str,
@@ -23,9 +27,19 @@ pub(crate) struct EntryName<'a> {
 impl<'a> EntryName<'a> {
     /// `None` if the directory is not an entry.
     pub(crate) fn of(directory: &'a Path) -> Option<Self> {
-        let mut fields = directory.file_name()?.to_str()?.strip_suffix("-trash")?.rsplit('-');
+        let name = directory.file_name()?.to_str()?;
+        if name.ends_with("-kept") {
+            return Some(Self { reason: KEPT_REASON, time: None });
+        }
+
+        let mut fields = name.strip_suffix("-trash")?.rsplit('-');
         let time = fields.nth(1)?.parse().ok().map(Timestamp);
         Some(Self { reason: fields.next()?, time })
+    }
+
+    /// Whether a disaster recovery keeps the log.
+    pub(crate) fn is_kept(self) -> bool {
+        self.reason == KEPT_REASON
     }
 
     pub(crate) fn class(self) -> TrashClass {
@@ -93,7 +107,40 @@ impl Model {
     }
 }
 
+/// The first offset of the oldest transaction that has no marker in a log.
+fn first_unstable_offset(log: &Log) -> Option<Offset> {
+    let mut open = BTreeMap::new();
+    for batch in log.batches().filter(|batch| batch.is_transactional()) {
+        if batch.is_control() {
+            open.remove(&batch.producer);
+        } else {
+            open.entry(batch.producer).or_insert(batch.base);
+        }
+    }
+    open.into_values().min()
+}
+
 impl Observer {
+    /// Checks that no transaction is open in the committed log of an undeleted topic. Its leader ends
+    /// them some time after its election, when their coordinators may long have completed them.
+    pub(crate) fn check_restored_transactions_ended(&self) -> Result<(), Violation> {
+        let model = self.model();
+        let restorations = model.quorum.image.restorations();
+        for (id, partition) in &model.partitions {
+            if restorations.topic(id.topic).is_some()
+                && let Some(offset) = first_unstable_offset(&partition.committed)
+            {
+                let details = format!("a restored transaction stays open from offset {offset}");
+                return Err(Violation {
+                    property: LSO_ADVANCES,
+                    partition: model.name(*id),
+                    details,
+                });
+            }
+        }
+        Ok(())
+    }
+
     /// The largest timestamp of the committed batch with this offset.
     pub(crate) fn committed_timestamp(&self, id: PartitionId, offset: Offset) -> Option<Timestamp> {
         let model = self.model();
@@ -108,7 +155,32 @@ impl Observer {
 
 #[cfg(test)]
 mod tests {
+    use protocol::{
+        ProducerId,
+        records::{Attributes, BatchHeader},
+    };
+
     use super::*;
+    use crate::observer::log::{BatchInfo, header};
+
+    #[test]
+    fn transaction_is_open_until_its_own_producers_marker() {
+        let mut log = Log::default();
+        let steps = [
+            (7, false, Some(0)),
+            (8, false, Some(0)),
+            (7, false, Some(0)),
+            (7, true, Some(1)),
+            (8, true, None),
+        ];
+        for (base, (producer, is_marker, expected)) in (0..).zip(steps) {
+            let attributes = Attributes::default().with_transactional(true).with_control(is_marker);
+            let producer_id = ProducerId(producer);
+            let batch = BatchHeader { attributes, producer_id, ..header(base, base + 1, 0) };
+            log.append(BatchInfo::from(&batch));
+            assert_eq!(first_unstable_offset(&log), expected.map(Offset));
+        }
+    }
 
     #[test]
     fn entry_name_has_the_reason_and_the_time() {
@@ -122,5 +194,15 @@ mod tests {
         let orphan = name("/data/a-3.01-orphaned_move-none-0badf00d-trash").unwrap();
         assert_eq!((orphan.class(), orphan.time), (TrashClass::UntilCommand, None));
         assert_eq!([name("/data/trash"), name("/data/a-trash-3")], [None, None]);
+    }
+
+    #[test]
+    fn kept_log_is_an_entry_in_both_layouts() {
+        let name = |text: &'static str| EntryName::of(Path::new(text));
+        let kept = name("/data/a-3.01-kept").unwrap();
+        assert_eq!((kept.class(), kept.is_kept()), (TrashClass::UntilCommand, true));
+
+        assert_eq!(name("/data/trash/a-3.01-kept_by_recovery-none-0badf00d-trash"), Some(kept));
+        assert_eq!(name("/data/a-kept-3"), None);
     }
 }

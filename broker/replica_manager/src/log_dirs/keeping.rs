@@ -10,10 +10,10 @@ use base::{
     },
 };
 use metadata::{ClusterImage, MetadataVersion};
-use protocol::{Offset, TopicId, TopicPartition};
+use protocol::{DirectoryId, Offset, TopicId, TopicPartition};
 use storage::{
     LogConfig, LogExtent,
-    trash::{TrashEntry, TrashReason},
+    trash::{TrashClass, TrashEntry, TrashReason},
 };
 
 use super::{Key, LogDirHandle, LogManager, ProducerStateReplay};
@@ -90,6 +90,14 @@ impl LogManager {
         let extent = self.recover_and_close(dir_index, partition, topic_id).inspect_err(|error| {
             error!(%partition, %error, "failed to open a log that the recovered metadata lacks");
         });
+
+        let is_deleted = |id| self.is_deleted_replica(image, (id, partition.partition), dir_index);
+        if topic_id.is_some_and(is_deleted) {
+            let reason = Some(TrashReason::TopicDeleted);
+            let _trashed = self.remove_closed_log(dir_index, partition, reason, extent.ok())?;
+            return dir.sync_entries();
+        }
+
         if image.metadata_version() < MetadataVersion::TRASH {
             let entry =
                 dir.keep_log_for_rollback(partition, self.env.entropy.uuid(), extent.ok())?;
@@ -107,6 +115,28 @@ impl LogManager {
              `ottla cluster recovery`"
         );
         Ok(())
+    }
+
+    /// Whether this directory had a replica of a topic that was deleted after the recovery, and can be
+    /// undeleted. A recovery marks the outcomes of the topics that were deleted before it as incomplete.
+    fn is_deleted_replica(&self, image: &ClusterImage, (id, index): Key, dir_index: usize) -> bool {
+        let state = image.deleted_topics().by_id(id).and_then(|topic| topic.state());
+        let partition = state.and_then(|state| state.topic.partition(index));
+        let recorded = partition.and_then(|partition| partition.directory(self.config.node_id));
+
+        recorded.is_some_and(|dir| [self.dirs[dir_index].id, DirectoryId::ZERO].contains(&dir))
+            && !image.restorations().lacks_outcomes(id)
+    }
+
+    /// Whether a deletion has put a newer log of the same partition into the trash. An undelete takes
+    /// that one.
+    pub(crate) fn has_later_entry(&self, Kept { log, .. }: &Kept) -> bool {
+        let is_later =
+            |entry: &TrashEntry| entry.class() == TrashClass::DeletedTopic && entry.time > log.time;
+        self.dirs.iter().any(|handle| {
+            let entries = handle.dir.trash_entries_of(log.topic_id, log.partition.partition);
+            entries.is_ok_and(|entries| entries.iter().any(is_later))
+        })
     }
 
     /// Leaves a log as after a clean shutdown, so that it needs no recovery whenever it returns.
@@ -127,18 +157,24 @@ impl LogManager {
         Ok(log_extent(&log, dir.high_watermark(partition).unwrap_or(Offset(0))))
     }
 
-    /// Moves a kept log back, unless its partition has a log already. A log of another topic with
+    /// Moves a kept log back as `partition`, unless that has a log already. A log of another topic with
     /// that name must be closed. Returns whether the log is no longer a kept one.
-    pub(crate) fn restore_kept_log(&self, kept: &Kept) -> bool {
+    pub(crate) fn restore_kept_log(
+        &self,
+        kept: &Kept,
+        partition: &TopicPartition,
+        image: &ClusterImage,
+    ) -> bool {
         let Kept { dir, log } = kept;
-        let partition = &log.partition;
         let restore = || {
             let occupant = self.locations.lock().get(partition).copied();
             if let Some(dir_index) = occupant {
-                if self.dirs[dir_index].dir.topic_id(partition)? == Some(log.topic_id) {
-                    return Ok(false);
-                }
-                let reason = Some(TrashReason::WrongTopicId);
+                let occupant_id = self.dirs[dir_index].dir.topic_id(partition)?;
+                let reason = Some(match occupant_id {
+                    Some(id) if id == log.topic_id => return Ok(false),
+                    Some(id) if image.exists_or_is_restorable(id) => TrashReason::TopicReplaced,
+                    _ => TrashReason::WrongTopicId,
+                });
                 let _trashed = self.remove_closed_log(dir_index, partition, reason, None)?;
             }
             if self.locations.lock().collision(partition, self.index_of(dir)).is_some() {

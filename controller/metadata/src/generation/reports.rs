@@ -205,6 +205,11 @@ impl ClusterImage {
             } else if existing.is_none() {
                 reserved.push(name.clone());
             }
+
+            // The lost history may have undeleted the topic. It is not purged while its name is
+            // reserved.
+            let deleted = self.deleted_topics().by_id(id).filter(|topic| topic.is_restorable());
+            reserved.extend(deleted.map(|topic| topic.name.clone()));
         }
 
         records.extend(image.resume_remote_logs(reports, settings));
@@ -232,18 +237,19 @@ impl ClusterImage {
             let topic = self.topics().by_id(*topic_id)?;
             let partition =
                 topic.partition(*index).filter(|partition| self.awaits_log_reports(partition))?;
-            let best = self.best_holders(holders).ok()?;
+            let best = self.best_holders(partition, holders).ok()?;
             let change = PartitionChangeRecord {
                 topic_id: *topic_id,
                 partition: *index,
                 ..Default::default()
             };
 
-            // The bucket may have records that no log has. Without reporters the election is
-            // unclean, so the leader starts in the recovering state.
+            // The bucket may have records that no log has: an empty log may replace the one from
+            // which they were copied. Without reporters the election is unclean, so the leader
+            // starts in the recovering state.
             let needs_bucket = self.remote_logs().active(*topic_id).is_some()
                 && (partition.leader_recovery_state == LeaderRecoveryState::Recovering
-                    || holders.iter().filter_map(|(_, log)| log.position).all(is_empty));
+                    || holders.iter().filter_map(|(_, log)| log.position).any(is_empty));
             let reporters = if needs_bucket { &[] } else { &survey.reporters[..] };
             let mut changes = election(change, partition, holders, &best, reporters);
 
@@ -262,7 +268,11 @@ impl ClusterImage {
     }
 
     /// The active brokers that have the most complete log.
-    pub(super) fn best_holders(&self, holders: &Holders<'_>) -> Result<Vec<BrokerId>, Obstacle> {
+    pub(super) fn best_holders(
+        &self,
+        partition: &Partition,
+        holders: &Holders<'_>,
+    ) -> Result<Vec<BrokerId>, Obstacle> {
         // An unreadable log may be the best one, so it blocks the election unless its broker is
         // lost.
         let mut readable = Vec::new();
@@ -277,7 +287,7 @@ impl ClusterImage {
         }
 
         let positions: Vec<_> = readable.iter().map(|(_, position)| *position).collect();
-        let rank = best_rank(&positions).ok_or(Obstacle::NoLog)?;
+        let rank = best_rank(&positions, partition.lossy_epoch).ok_or(Obstacle::NoLog)?;
         let best = readable.iter().filter(|(_, position)| position.rank() == rank);
 
         let (active, inactive): (Vec<_>, Vec<_>) =

@@ -27,9 +27,9 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
     for topic in entry.image.topics().iter() {
         for (partition, decided) in topic.partitions() {
             let partition_id = PartitionId { topic: topic.id, partition };
-            let before =
-                entry.model.partitions.get(&partition_id).and_then(|it| it.decided.as_ref());
-            check_partition(decided, before, entry.image)
+            let known = entry.model.partitions.get(&partition_id);
+            let assigned = known.map(|known| known.assigned.as_slice()).unwrap_or_default();
+            check_partition(decided, assigned, entry.image)
                 .map_err(|finding| (finding, Some(partition_id)))?;
         }
     }
@@ -57,7 +57,16 @@ fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
     };
     let joining = after.isr.iter().filter(|member| !before.isr.contains(member));
     for member in joining.filter(|member| !registers_later(**member)) {
-        let registered = entry.image.brokers().get(*member).map(|broker| broker.epoch);
+        // The same entry may unregister a broker after it has joined.
+        let unregistered = entry.records[step.record..].iter().find_map(|record| match record {
+            MetadataRecord::UnregisterBroker(record) if record.broker_id == *member => {
+                Some(record.broker_epoch)
+            }
+            _ => None,
+        });
+        let registered =
+            unregistered.or_else(|| entry.image.brokers().get(*member).map(|broker| broker.epoch));
+
         let proposed_in = leading.proposed_broker_epochs.get(member).copied();
         demand!(
             proposed_in.is_none() || proposed_in == registered,
@@ -71,7 +80,7 @@ fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
 
 fn check_partition(
     decided: &Partition,
-    before: Option<&Partition>,
+    assigned_before: &[BrokerId],
     image: &ClusterImage,
 ) -> Verdict {
     let Partition { replicas, isr, elr, leader, .. } = decided;
@@ -89,8 +98,8 @@ fn check_partition(
             "{unknown:?} in the {name} is not a replica: {decided:?}"
         );
     }
-    // A broker that an operator unregisters stays a replica.
-    let added = replicas.iter().filter(|id| before.is_none_or(|it| !it.replicas.contains(id)));
+    // A broker that an operator unregisters stays a replica, also across an undelete.
+    let added = replicas.iter().filter(|id| !assigned_before.contains(id));
     let unknown =
         added.chain(isr).chain(elr).find(|broker| image.brokers().get(**broker).is_none());
     demand!(unknown.is_none(), ISR_RULES, "{unknown:?} isn't registered: {decided:?}");
@@ -149,11 +158,35 @@ mod tests {
     }
 
     #[test]
+    fn broker_that_the_same_entry_unregisters_has_joined_with_its_last_epoch() {
+        for (is_stale, violated) in [(false, None), (true, Some(ISR_RULES))] {
+            let mut fixture = Fixture::new();
+            fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
+            fixture.propose(1, &[1, 2, 3]);
+            if is_stale {
+                fixture.register(3);
+            }
+
+            fixture.commit_join_and_unregister(&[1, 2], 3);
+            assert_eq!(fixture.violated(), violated);
+        }
+    }
+
+    #[test]
     fn stale_proposal_is_detected_despite_a_later_fetch() {
         let mut fixture = Fixture::new();
         fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
         fixture.propose(1, &[1, 2, 3]).register(3).fetched(1, 3).commit_isr(&[1, 2, 3], None);
         assert_eq!(fixture.violated(), Some(ISR_RULES));
+    }
+
+    #[test]
+    fn unregistered_broker_stays_a_replica_of_an_undeleted_topic_but_gets_no_new_one() {
+        for (topic, violated) in [(1, None), (2, Some(ISR_RULES))] {
+            let mut fixture = Fixture::new();
+            fixture.trash_topic().unregister(3).create_leaderless_topic(topic);
+            assert_eq!(fixture.violated(), violated);
+        }
     }
 
     #[test]
