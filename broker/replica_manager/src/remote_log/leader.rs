@@ -171,8 +171,7 @@ impl Leader {
             let is_commit_due = self.commit_at.is_some_and(|at| at <= Instant::now());
             has_copied = !is_commit_due && self.attempt(Step::Copy, Self::copy).await;
         }
-        let must_commit = self.commit_at.is_some_and(|at| !has_copied || at <= Instant::now())
-            && !self.awaits_takeover();
+        let must_commit = self.commit_at.is_some_and(|at| !has_copied || at <= Instant::now());
         let has_committed = must_commit && self.attempt(Step::Commit, Self::commit).await;
         if !self.is_confirmed {
             self.context.lead_on_full_store();
@@ -191,17 +190,6 @@ impl Leader {
         let has_swept = self.commit_at.is_none() && self.attempt(Step::Sweep, Self::sweep).await;
         self.report();
         has_copied || has_committed || has_expired || has_swept
-    }
-
-    /// Whether this recovered cluster leaves the remote log to the life that wrote it, which may still run. Without a
-    /// confirmed manifest nothing is copied or deleted. A partition that cannot serve without one does not wait.
-    fn awaits_takeover(&self) -> bool {
-        let image = self.context.manager.cluster.metadata.image();
-        !image.may_write_store()
-            && self.published.stored_in().is_some()
-            && self.published.life != image.life_id()
-            && self.lost_markers.is_empty()
-            && !self.context.partition.needs_confirmed_manifest()
     }
 
     /// Whether the next manifest cannot be written until objects are deleted, and the controller can stand in for it.

@@ -119,16 +119,6 @@ impl Partition {
         state.replica.tier_in(term).is_ok() && state.replica.standing() == Standing::Unvouched
     }
 
-    /// Whether an election, a follower outside the ISR or a DeleteRecords may be waiting for a confirmed manifest.
-    pub(crate) fn needs_confirmed_manifest(&self) -> bool {
-        let state = self.state();
-        let has_full_isr = state
-            .replica
-            .leader()
-            .is_ok_and(|leader| leader.isr().len() == leader.replication_factor());
-        !has_full_isr || state.replica.tier().is_some_and(|tier| tier.requested_start() > Offset(0))
-    }
-
     /// See [`Replica::doubt_log`].
     pub(crate) fn doubt_log(&self, term: &Term) {
         let mut state = self.state();
