@@ -5,7 +5,7 @@
 
 use protocol::{TopicId, Uuid, bug};
 
-use super::LogReports;
+use super::{LogReports, actions::KEEP_ALL_RECORDS};
 use crate::{
     ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, Settings,
     config::{Overrides, REMOTE_STORAGE_ENABLE},
@@ -71,8 +71,13 @@ impl ClusterImage {
             ..RemoteLogRecord::default()
         };
 
+        // The lost history may have raised the retention together with the tiering, so the one in
+        // this metadata could delete the records in the bucket.
+        let configs = KEEP_ALL_RECORDS.iter().copied().chain([(REMOTE_STORAGE_ENABLE, "true")]);
+        let tiered: Overrides =
+            configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+
         let resource = ConfigResource::topic(topic.name.as_str());
-        let tiered = Overrides::from([(REMOTE_STORAGE_ENABLE.to_owned(), "true".to_owned())]);
         let logs = ended.into_iter().chain([resumed]).map(MetadataRecord::from);
         resource.records(&tiered).map(MetadataRecord::from).chain(logs).collect()
     }

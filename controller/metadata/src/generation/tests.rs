@@ -352,6 +352,25 @@ fn adopted_topic_continues_the_generation_that_the_bucket_has() {
     let enabled = image.configs().get(&ConfigResource::topic("u"), "remote.storage.enable");
     assert!(enabled.is_some());
     assert_eq!(case.leader("u", 0), Some(1));
+    assert!(has_unlimited_retention(&case, "u"));
+}
+
+fn has_unlimited_retention(case: &Recovered, topic: &str) -> bool {
+    let (configs, resource) = (case.cluster.image.configs(), ConfigResource::topic(topic));
+    ["retention.bytes", "retention.ms"].iter().all(|key| configs.get(&resource, key) == Some("-1"))
+}
+
+#[test]
+fn known_topic_gets_unlimited_retention_only_with_a_remote_log_that_the_metadata_lacks() {
+    let mut case = recovered_with_tiering(false);
+    let topic = case.topic;
+    case.report(1, &[("t", topic, 0, 0, 5)]);
+
+    find_remote_log(&mut case, topic, 0);
+    assert!(!has_unlimited_retention(&case, "t"));
+
+    find_remote_log(&mut case, topic, 1);
+    assert!(has_unlimited_retention(&case, "t"));
 }
 
 #[test]
