@@ -260,7 +260,9 @@ impl Leader {
             .is_some_and(|topic| {
                 std::mem::replace(&mut self.manifest.topic, topic) != self.manifest.topic
             });
-        owns_others || is_described_otherwise || self.context.needs_registration(Offset(0))
+        // Nothing else links the life before a downgrade to the one after the next upgrade.
+        let names_other_life = self.manifest.life != image.life_id();
+        owns_others || is_described_otherwise || names_other_life || self.context.needs_registration(Offset(0))
     }
 
     fn reader(&self) -> RemoteLogReader {
