@@ -128,10 +128,9 @@ pub(super) async fn manage(
     context: RequestContext,
     request: ManageRecoveryRequest,
 ) -> ManageRecoveryResponse {
-    if context.connection.kind == ListenerKind::Broker
-        && (request.take_over || request.finish)
+    if (request.take_over || request.finish)
         && context.allows(&broker, Operation::Alter, Resource::Cluster)
-        && let Some(message) = Box::pin(doubt_that_former_life_is_gone(&broker)).await
+        && let Some(message) = Box::pin(takeover_refusal(&broker, &context)).await
     {
         return ManageRecoveryResponse {
             error_code: ErrorCode::InvalidRequest,
@@ -155,6 +154,24 @@ pub(super) async fn manage(
     };
     let result = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     result.unwrap_or_else(|error_code| ManageRecoveryResponse { error_code, ..Default::default() })
+}
+
+/// A controller may have no access to the store, so it leaves the check to the broker that forwards the request.
+async fn takeover_refusal(broker: &Broker, context: &RequestContext) -> Option<String> {
+    let is_forwarded = context.misdirected.is_some();
+    match context.connection.kind {
+        ListenerKind::Broker => doubt_that_former_life_is_gone(broker).await,
+        ListenerKind::Controller if is_forwarded => None,
+        ListenerKind::Controller => {
+            let image = broker.controller().ok()?.image();
+            let needs_check = !image.may_write_store() && image.remote_logs().store_id().is_some();
+            needs_check.then(|| {
+                "Only a broker can tell whether the original cluster still uses the object store. Send the request \
+                 to a broker."
+                    .to_owned()
+            })
+        }
+    }
 }
 
 /// This life writes no heartbeat before its takeover, so any recent one is from the cluster that it was copied from.
