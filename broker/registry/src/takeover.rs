@@ -50,6 +50,22 @@ impl Registry {
         contexts.chain(takeovers).collect()
     }
 
+    /// Adds a takeover's margin to the records that a snapshot has found [missing](Self::records_missing_from) from
+    /// this registry, since its writer may have given out further ids. The margin precedes the last record, which makes
+    /// the registry writable again.
+    pub fn with_margin(&self, mut missing: Vec<RawRecord>, takeover: &str) -> Vec<RawRecord> {
+        let mut after = self.clone();
+        for record in &missing {
+            // Only the records of other registries depend on their offset.
+            after.replay(0, record);
+        }
+
+        let last = missing.pop();
+        missing.extend(after.skip_ids(&[takeover.to_owned()]));
+        missing.extend(last);
+        missing
+    }
+
     /// Compares every id of `source`, also the soft-deleted ones, which records may still carry.
     pub fn id_differences(&self, source: &Self) -> IdDifferences {
         let (mut differences, mut compared) = (IdDifferences::default(), BTreeSet::new());

@@ -122,7 +122,8 @@ async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<(), Fai
         };
 
         let key = to.directory.key(id);
-        match Box::pin(schemas.load(snapshot)).await.map_err(Failure::Load)? {
+        let takeover = to.broker.env.random.uuid();
+        match Box::pin(schemas.load(snapshot, takeover)).await.map_err(Failure::Load)? {
             Loading::Complete { versions } => {
                 sometimes!("the registry loads lost schemas from the bucket", versions > 0);
                 if versions > 0 {

@@ -155,7 +155,8 @@ fn lost_logs_erase_no_upload() {
     let (node, cli) = site.start("node");
     node.wait_for_log(&["loaded schemas from the object store"]);
     register(&cli, "Click");
-    assert_eq!(column(&cli.json("schema list").unwrap(), "/id"), json!([2, 1]));
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
+    assert!(ids[0].as_i64() > Some(100_000) && ids[1] == 1, "{ids}");
 
     // One of these shares the partition of `__consumer_offsets` with the lost group.
     for group in ["dashboard-1", "dashboard-2"] {

@@ -262,7 +262,8 @@ fn schemas_return_from_the_bucket_unless_their_ids_are_taken() {
     assert_says(&cli, &restore, "", true, "schema registry restored from its snapshot");
     cli.run_with_input(REGISTER, ORDER).unwrap();
     assert_says(&cli, &restore, "", true, "was already restored");
-    assert_eq!(column(&cli.json("schema list").unwrap(), "/id"), json!([1, 2]));
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
+    assert!(ids[0] == 1 && ids[1].as_i64() > Some(100_000), "{ids}");
 
     let (_used, cli) = start(&settings);
     cli.run_with_input(REGISTER, ORDER).unwrap();

@@ -57,6 +57,23 @@ fn margin_outlasts_compaction_a_snapshot_and_the_way_back() {
 }
 
 #[test]
+fn loaded_snapshot_has_its_margin_before_the_registry_is_writable() {
+    let mut lost = Topic::default();
+    lost.new_id("a", 1);
+    let mut topic = Topic::default();
+
+    let missing = lost.registry.records_missing_from(&topic.registry);
+    let records = topic.registry.with_margin(missing.clone(), "load");
+    assert_eq!((records.first(), records.last()), (missing.first(), missing.last()));
+    for record in records {
+        topic.append(record);
+    }
+
+    assert!(topic.new_id("b", 2) > 100_000);
+    assert_eq!(topic.new_id("c", 1), 1);
+}
+
+#[test]
 fn two_takeovers_of_one_state_take_different_ids() {
     let ids = ["east", "west"].map(|name| {
         let mut topic = Topic::default();

@@ -5,7 +5,7 @@ use std::{pin::pin, time::Duration};
 
 use base::runtime::blocking;
 use metadata::SCHEMAS_TOPIC;
-use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sync::Mutex};
+use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid, sync::Mutex};
 use registry::Registry;
 use tokio::{
     sync::Notify,
@@ -67,11 +67,12 @@ impl SchemaRegistry {
             .then_some((topic.id, partition.leader_epoch))
     }
 
-    /// Appends the records of `snapshot` that the registry lacks, unless the two contradict each other.
+    /// Appends the records of `snapshot` that the registry lacks, unless the two contradict each other. The lost log may
+    /// have had newer ids, so it also skips a margin, whose length the random `takeover` decides.
     ///
     /// # Errors
     /// NOT_COORDINATOR, and those of a commit. Another call completes a partial load.
-    pub(crate) async fn load(&self, snapshot: Registry) -> Result<Loading, ErrorCode> {
+    pub(crate) async fn load(&self, snapshot: Registry, takeover: Uuid) -> Result<Loading, ErrorCode> {
         let _changing = self.changing.lock().await;
         let shard = self.runtime.shard(PartitionIndex(0)).ok_or(ErrorCode::NotCoordinator)?;
         let is_current = self.catch_up(Instant::now()).await;
@@ -80,16 +81,20 @@ impl SchemaRegistry {
         let current = state.registry.clone();
         let comparing = blocking::spawn(move || match snapshot.conflict_with(&current) {
             Some(taken) => Err(format!("{taken} now names another schema")),
-            None => Ok(snapshot.records_missing_from(&current)),
+            None => {
+                let missing = snapshot.records_missing_from(&current);
+                Ok((missing.is_empty(), current.with_margin(missing, &takeover.to_string())))
+            }
         });
-        let records = match comparing.await.expect("comparing registries does not panic") {
-            Ok(records) if records.is_empty() => return Ok(Loading::Complete { versions: 0 }),
-            Ok(records) => records,
+        let (has_snapshot, records) = match comparing.await.expect("comparing registries does not panic") {
+            Ok(compared) => compared,
             Err(conflict) => return Ok(Loading::Refused(conflict)),
         };
         let defect = self.cluster.metadata.image().schemas_topic_defect();
-        if let Some(defect) = defect {
-            return Ok(Loading::Refused(defect));
+        match defect {
+            Some(_) if has_snapshot => return Ok(Loading::Complete { versions: 0 }),
+            Some(defect) => return Ok(Loading::Refused(defect)),
+            None => {}
         }
 
         super::leader::append(&shard, &state.position, records, &mut false).await?;

@@ -12,7 +12,7 @@ use crate::{Error, consume::read_range};
 const ADMIN_CLIENT: &str = "__admin_client";
 
 impl RestoreTarget {
-    /// Appends the records that the topic lacks. Returns whether there were any.
+    /// Appends the records that the topic lacks, with a margin of ids. Returns whether there were any.
     pub(super) async fn restore_schemas(
         &self,
         records: &[RawRecord],
@@ -42,14 +42,28 @@ impl RestoreTarget {
             existing.push((it.offset.0, (it.key.unwrap_or_default(), it.value)))
         })
         .await?;
-        // A second run must not bring back the schemas that were deleted since the first.
-        if existing.iter().map(|it| &it.1).take(records.len()).eq(records) {
+        // The topic's id is random, and the same in a second run.
+        let topic_id = self.cluster.wait_for_topic(&at.topic).await?.id;
+        let takeover = topic_id.unwrap_or_default().to_string();
+
+        // A second run must not bring back the schemas that were deleted since the first. Release 0.3.0 wrote no margin.
+        let starts_with = |written: &[RawRecord]| {
+            existing.iter().map(|(_, record)| record).take(written.len()).eq(written)
+        };
+        if starts_with(records)
+            || starts_with(&Registry::default().with_margin(records.to_vec(), &takeover))
+        {
             return Ok(false);
         }
         let current =
             Registry::from_records(existing.iter().map(|(offset, record)| (*offset, record)));
         snapshot.conflict_with(&current).map_or(Ok(()), |it| Err(conflict(&it)))?;
         let missing = snapshot.records_missing_from(&current);
+        if missing.is_empty() {
+            return Ok(false);
+        }
+
+        let missing = current.with_margin(missing, &takeover);
         let Some((first, rest)) = missing.split_first() else { return Ok(false) };
         let producer = self.admin_producer().await?;
         let record = |(key, value): &RawRecord| ProducerRecord {
