@@ -285,6 +285,12 @@ metrics! {
         /// Bytes of batches and indexes in the cache of remote reads, which `ottla.remote.cache.bytes`
         /// limits.
         REMOTE_CACHE_SIZE: Gauge = "ottla_remote_cache_bytes";
+        /// Groups coordinated by this broker with committed offsets that the cluster has lost and
+        /// the bucket keeps. The broker's log names them.
+        REMOTE_LOST_OFFSETS_GROUPS: Gauge = "ottla_remote_lost_offsets_groups";
+        /// Snapshots in the bucket with schemas that `_schemas` has lost and cannot load. Only the
+        /// leader of that topic counts them.
+        REMOTE_KEPT_SCHEMA_SNAPSHOTS: Gauge = "ottla_remote_kept_schema_snapshots";
     }
 
     "Brokers: mirrors" {

@@ -6,10 +6,11 @@
 use std::{
     collections::BTreeMap,
     hash::{DefaultHasher, Hasher as _},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 
 use base::{
+    metrics::count,
     remote_storage::RemoteStorage,
     runtime::{Supervisor, blocking},
 };
@@ -87,6 +88,9 @@ async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
                 warn!(%partition, %error, "upload of group offsets failed; retrying at the next interval");
             }
         }
+
+        let groups = states.values().map(|state| state.lost.groups().len()).sum();
+        broker.metrics.remote.groups_with_lost_offsets.store(count(groups), Ordering::Relaxed);
     }
 }
 

@@ -1,9 +1,9 @@
 //! The leader of `_schemas` uploads a snapshot of the registry after each change, for `ottla restore`. No request waits
 //! for it. A new leader first reads the store's snapshot, and loads it if the topic has lost its records.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::{Arc, atomic::Ordering}, time::Duration};
 
-use base::{remote_storage::RemoteStorage, runtime::blocking};
+use base::{metrics::count, remote_storage::RemoteStorage, runtime::blocking};
 use metadata::{ClusterImage, SCHEMAS_TOPIC};
 use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sometimes};
 use registry::Registry;
@@ -44,6 +44,7 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
             () = broker.cluster.metadata.watch_until(|image| term(image) != current) => {}
             () = Box::pin(upload_changes(&broker, &remote, current.unwrap_or_default())), if current.is_some() => {}
         }
+        broker.metrics.remote.kept_schema_snapshots.store(0, Ordering::Relaxed);
     }
 }
 
@@ -73,6 +74,9 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
                 Err(_) => reviewing.await,
             }
         };
+        let kept = count(uploaded.kept_count());
+        broker.metrics.remote.kept_schema_snapshots.store(kept, Ordering::Relaxed);
+
         let result = match reviewed {
             Ok(()) => Box::pin(upload(&mut uploaded, &to)).await,
             Err(error) => Err(error),

@@ -121,6 +121,11 @@ impl Uploaded {
         self.digest = None;
     }
 
+    /// The number of uploads that this leader or an earlier one has left in the store for good.
+    pub(super) fn kept_count(&self) -> usize {
+        self.kept.len()
+    }
+
     /// The descent of the next upload, without its position in the log.
     pub(super) fn descent(&self) -> Descent {
         let life = self.owner.map_or(Uuid::ZERO, |(_, life)| life);

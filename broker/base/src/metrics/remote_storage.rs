@@ -44,6 +44,10 @@ pub struct RemoteMetrics {
     pub unreadable_objects: Counter,
     /// The size of the batches and indexes in the caches.
     pub cached_bytes: AtomicU64,
+    /// The groups with offsets that only this broker's uploads have.
+    pub groups_with_lost_offsets: AtomicU64,
+    /// The snapshots that contradict the registry, while this broker leads `_schemas`.
+    pub kept_schema_snapshots: AtomicU64,
 }
 
 #[derive(Debug, Default)]
