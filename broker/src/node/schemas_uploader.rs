@@ -126,7 +126,7 @@ async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<(), Fai
         };
 
         let key = to.directory.key(id);
-        let takeover = to.broker.env.random.uuid();
+        let takeover = to.broker.env.entropy.uuid();
         match Box::pin(schemas.load(snapshot, takeover)).await.map_err(Failure::Load)? {
             Loading::Complete { versions } => {
                 sometimes!("the registry loads lost schemas from the bucket", versions > 0);
