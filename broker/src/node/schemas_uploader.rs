@@ -1,7 +1,11 @@
 //! The leader of `_schemas` uploads a snapshot of the registry after each change, for `ottla restore`. No request waits
 //! for it. A new leader first reads the store's snapshot, and loads it if the topic has lost its records.
 
-use std::{pin::pin, sync::{Arc, atomic::Ordering}, time::Duration};
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use base::{metrics::count, remote_storage::RemoteStorage, runtime::blocking};
 use metadata::{ClusterImage, SCHEMAS_TOPIC};

@@ -2,6 +2,8 @@
 
 use std::{fs, path::Path};
 
+use client::{Connection, ConnectionOptions, Endpoint, net::Tcp};
+use controller::disaster_recovery::generation::ManageRecoveryRequest;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::{Cli, Port};
@@ -56,6 +58,7 @@ impl Site {
             logs.as_str(),
             metadata.as_str(),
             store.as_str(),
+            "ottla.admin.listener=127.0.0.1:0",
             "ottla.registry.listener=127.0.0.1:0",
         ];
 
@@ -120,6 +123,30 @@ fn commit(cli: &Cli, group: &str) {
     wait_until("a commit", || cli.run(&line).is_ok());
 }
 
+fn wait_for_sample(node: &Node, sample: &str) {
+    let line = node.wait_for_log(&["metrics are on http://"]);
+    let admin = line.split_once("http://").unwrap().1.split('/').next().unwrap().parse().unwrap();
+    wait_until(sample, || {
+        testkit::http::get(admin, "/metrics", "").unwrap().lines().any(|line| line == sample)
+    });
+}
+
+/// The message with which the node's controller listener refuses a takeover.
+fn refusal_of_direct_takeover(node: &Node) -> String {
+    let Endpoint { host, port } = node.controller_address().parse().unwrap();
+    let (options, request) = (
+        ConnectionOptions::default(),
+        ManageRecoveryRequest { take_over: true, ..Default::default() },
+    );
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let response = runtime.block_on(async {
+        let connection = Connection::open(&Tcp, &host, port, &options).await.unwrap();
+        connection.call(&request).await.unwrap()
+    });
+    response.error_message.unwrap()
+}
+
 #[test]
 fn restore_asks_which_life_is_meant() {
     let site = Site::new();
@@ -163,6 +190,7 @@ fn lost_logs_erase_no_upload() {
         commit(&cli, group);
     }
     node.wait_for_log(&["offsets that the cluster has lost", "billing"]);
+    wait_for_sample(&node, "ottla_remote_lost_offsets_groups 1");
     let expected = json!(["billing", "dashboard-1", "dashboard-2"]);
     wait_until("an upload with all groups", || {
         site.keys("/groups/").len() == 2
@@ -201,12 +229,13 @@ fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
     let port = Port::reserve().unwrap();
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
     site.on_disks("spare", &format!("recover --set {listeners} --backup {backup} --execute"));
-    let (_spare, cli) = site.start("spare");
+    let (spare, cli) = site.start("spare");
     assert_eq!(cli.json("cluster metadata /life").unwrap()["ancestors"], json!([original_life]));
 
     // Only the recovered life has leader epochs of a million.
     let is_written = || !site.keys("/manifest/0001").is_empty();
     assert_fails(&cli, "cluster recovery take-over", 1, &["may still run"]);
+    assert!(refusal_of_direct_takeover(&spare).contains("Only a broker"));
     assert!(!is_written(), "{:?}", site.keys("/manifest/"));
 
     drop(original);

@@ -262,7 +262,10 @@ impl Leader {
             });
         // Nothing else links the life before a downgrade to the one after the next upgrade.
         let names_other_life = self.manifest.life != image.life_id();
-        owns_others || is_described_otherwise || names_other_life || self.context.needs_registration(Offset(0))
+        owns_others
+            || is_described_otherwise
+            || names_other_life
+            || self.context.needs_registration(Offset(0))
     }
 
     fn reader(&self) -> RemoteLogReader {

@@ -62,8 +62,10 @@ fn write_store(metrics: &RemoteMetrics, page: &mut Exposition) {
     page.family(&catalog::REMOTE_BYTES_READ).value(metrics.bytes_read.get());
     page.family(&catalog::REMOTE_UNREADABLE_OBJECTS).value(metrics.unreadable_objects.get());
     page.family(&catalog::REMOTE_CACHE_SIZE).value(metrics.cached_bytes.load(Ordering::Relaxed));
-    page.family(&catalog::REMOTE_LOST_OFFSETS_GROUPS).value(metrics.groups_with_lost_offsets.load(Ordering::Relaxed));
-    page.family(&catalog::REMOTE_KEPT_SCHEMA_SNAPSHOTS).value(metrics.kept_schema_snapshots.load(Ordering::Relaxed));
+    page.family(&catalog::REMOTE_LOST_OFFSETS_GROUPS)
+        .value(metrics.groups_with_lost_offsets.load(Ordering::Relaxed));
+    page.family(&catalog::REMOTE_KEPT_SCHEMA_SNAPSHOTS)
+        .value(metrics.kept_schema_snapshots.load(Ordering::Relaxed));
 }
 
 fn write_logs(topics: &Topics, page: &mut Exposition) {

@@ -72,7 +72,11 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// NOT_COORDINATOR, and those of a commit. Another call completes a partial load.
-    pub(crate) async fn load(&self, snapshot: Registry, takeover: Uuid) -> Result<Loading, ErrorCode> {
+    pub(crate) async fn load(
+        &self,
+        snapshot: Registry,
+        takeover: Uuid,
+    ) -> Result<Loading, ErrorCode> {
         let _changing = self.changing.lock().await;
         let shard = self.runtime.shard(PartitionIndex(0)).ok_or(ErrorCode::NotCoordinator)?;
         let is_current = self.catch_up(Instant::now()).await;
@@ -86,10 +90,11 @@ impl SchemaRegistry {
                 Ok((missing.is_empty(), current.with_margin(missing, &takeover.to_string())))
             }
         });
-        let (has_snapshot, records) = match comparing.await.expect("comparing registries does not panic") {
-            Ok(compared) => compared,
-            Err(conflict) => return Ok(Loading::Refused(conflict)),
-        };
+        let (has_snapshot, records) =
+            match comparing.await.expect("comparing registries does not panic") {
+                Ok(compared) => compared,
+                Err(conflict) => return Ok(Loading::Refused(conflict)),
+            };
         let defect = self.cluster.metadata.image().schemas_topic_defect();
         match defect {
             Some(_) if has_snapshot => return Ok(Loading::Complete { versions: 0 }),
