@@ -57,6 +57,7 @@ mod store_costs;
 mod strangers;
 mod swarm;
 mod throttles;
+mod tiered_snapshots;
 mod tiered_storage;
 mod transaction_failover;
 mod transaction_fixture;
@@ -411,6 +412,7 @@ scenarios! {
         tiered_storage::new_replica_starts_at_the_tiered_offset,
         tiered_storage::duplicated_writes_leave_no_orphans,
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
+        tiered_snapshots::lost_producer_snapshots_come_from_the_bucket,
         tiered_storage::leader_loses_power_after_each_step_of_an_upload,
         tiered_storage::leaders_outlast_a_foreign_full_or_narrow_store,
         tiered_storage::page_in_a_foreign_store_is_written_again,

@@ -62,8 +62,14 @@ pub(crate) struct Repairer {
 enum Work {
     Check,
     Repair,
+    RestoreSnapshot,
     ProbeWrites,
     Verify,
+}
+
+impl Work {
+    const ALL: [Self; 5] =
+        [Self::Check, Self::Repair, Self::RestoreSnapshot, Self::ProbeWrites, Self::Verify];
 }
 
 /// The holder of another copy of the log.
@@ -119,7 +125,7 @@ impl Repairer {
                     was_woken.then_some(id).into_iter().collect()
                 }
                 keys = self.signals.next_work() => {
-                    keys.into_iter().flat_map(|key| [Work::Check, Work::Repair, Work::ProbeWrites, Work::Verify].map(|work| (key, work))).collect()
+                    keys.into_iter().flat_map(|key| Work::ALL.map(|work| (key, work))).collect()
                 }
             };
             for id @ (key, work) in due {
@@ -146,6 +152,9 @@ impl Repairer {
                 }
             }
             Work::Repair => self.repair_until_whole(&partition, &wake).await,
+            Work::RestoreSnapshot => {
+                Box::pin(partition.restore_start_snapshot(&self.cluster)).await
+            }
             Work::ProbeWrites => partition.wait_until_writable().await,
         }
     }

@@ -25,6 +25,7 @@ mod roll;
 mod salvage;
 mod segment_age;
 mod start;
+mod start_snapshot;
 mod swap;
 mod swap_job;
 mod sync;

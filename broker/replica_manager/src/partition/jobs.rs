@@ -56,6 +56,9 @@ impl Partition {
             state.update_role();
             state.update_durability();
             state.update_sync_promise();
+
+            // The replay may have found the snapshot damaged.
+            state.request_start_snapshot();
         }
         result
     }

@@ -41,6 +41,8 @@ pub(crate) struct PartitionState {
     pub(crate) config: Arc<TopicConfig>,
     /// Set if the topic is tiered, and the broker has an object store.
     pub(super) tier_task: Option<Box<TierTask>>,
+    /// The age at which a produce request first waited for a missing producer snapshot.
+    pub(super) start_snapshot_awaited_since: Option<Duration>,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
@@ -95,6 +97,7 @@ impl PartitionState {
             leader_high_watermark: None,
             last_leader_high_watermark: None,
             tier_task: None,
+            start_snapshot_awaited_since: None,
             replica,
             log,
             config,

@@ -3,6 +3,7 @@
 mod copying;
 mod reads;
 mod start;
+mod start_snapshot;
 
 use std::{ops::ControlFlow, sync::Arc};
 

@@ -46,8 +46,8 @@ pub struct SegmentCheck {
     /// The position of reported damage. The check then covers only its surroundings.
     near: Option<u64>,
     is_started: bool,
-    /// Whether the segment is the log's first, whose replay needs no producer snapshot.
-    is_first: bool,
+    /// Whether the segment is the log's first, and its replay needs no producer snapshot.
+    may_start_empty: bool,
     /// Whether the replay has the producer state of all batches so far.
     has_producers: bool,
     /// The transactions that the batches so far have aborted.
@@ -185,7 +185,8 @@ impl Log {
             walk,
             near,
             is_started: false,
-            is_first: base_offset == self.first_base_offset(),
+            may_start_empty: base_offset == self.first_base_offset()
+                && !self.needs_start_snapshot(),
             has_producers: false,
             aborted: Vec::new(),
             indexes: Indexes {
@@ -343,7 +344,7 @@ impl SegmentCheck {
 
         let snapshot =
             SnapshotFile::read(&self.dir, self.snapshot_file(self.segment.base_offset).path())?;
-        self.has_producers = snapshot.is_some() || self.is_first;
+        self.has_producers = snapshot.is_some() || self.may_start_empty;
         match snapshot {
             Some(snapshot) => snapshot.replay(replay)?,
             None => replay.snapshot(&mut std::iter::empty()),

@@ -31,7 +31,7 @@ pub(super) struct Damage {
     pub(super) suspects: BTreeMap<Offset, Option<u64>>,
     /// See [`Log::lost_tail`].
     pub(super) lost_tail: Option<Range<Offset>>,
-    /// Whether the replay of the producer state has crossed a hole.
+    /// Whether the replay of the producer state has crossed a hole, or lacked the tiered producers.
     pub(super) has_incomplete_producer_state: bool,
     /// See [`Log::is_end_unconfirmed`].
     pub(super) is_end_unconfirmed: bool,
@@ -55,6 +55,10 @@ impl Damage {
 
     pub(super) fn transactions_mut(&mut self) -> &mut AroundHoles {
         self.transactions.get_or_insert_default()
+    }
+
+    pub(super) fn forget_transactions(&mut self) {
+        self.transactions = None;
     }
 }
 
@@ -137,8 +141,8 @@ impl Log {
             .unwrap_or(self.log_end_offset)
     }
 
-    /// Whether the producer state lacks the batches of a hole. It has to be replayed after the
-    /// repair.
+    /// Whether the producer state lacks the batches of a hole, or the snapshot of
+    /// [`Log::missing_start_snapshot`]. It has to be replayed after the repair.
     #[must_use]
     pub fn has_incomplete_producer_state(&self) -> bool {
         self.damage.has_incomplete_producer_state
@@ -224,11 +228,12 @@ impl Log {
     ///
     /// A check needs the producer snapshot at its segment's start, and writes the one at its end.
     /// So the segments since the last snapshot are checked too. Returns false, and schedules
-    /// nothing, if one of them has a hole.
+    /// nothing, if one of them has a hole, or the snapshot has to come from the bucket.
     pub(super) fn verify_txn_index(&mut self, base_offset: Offset) -> bool {
         let mut needed = Vec::new();
         for base_offset in self.segments.range(..=base_offset).rev().map(|(base, _)| *base) {
-            if self.has_holes_in(base_offset) {
+            if self.has_holes_in(base_offset) || self.missing_start_snapshot() == Some(base_offset)
+            {
                 return false;
             }
             needed.push((base_offset, None));
@@ -288,7 +293,7 @@ impl Log {
             }
         });
         if damage.holes.len() < holes_before {
-            damage.transactions = None;
+            damage.forget_transactions();
         }
 
         damage.recorded.retain(|entry| {

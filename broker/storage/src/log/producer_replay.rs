@@ -134,17 +134,24 @@ impl Log {
             self.damage.transactions_mut().indexed.insert(active);
         }
 
+        // From here on, checks can verify every index again.
+        if !has_crossed_hole && !self.needs_repair() && self.missing_start_snapshot().is_none() {
+            self.damage.forget_transactions();
+        }
+
         self.damage.has_incomplete_producer_state = has_crossed_hole;
         Ok(())
     }
 
     /// Replays a snapshot and the later batches, and replaces the transaction indexes that `reindex`
-    /// lists. Returns whether the replay has crossed a hole.
+    /// lists. Returns whether the replay has crossed a hole. Tiered batches count as one, unless a
+    /// snapshot covers them.
     fn reindex(&mut self, replay: &mut dyn Replay, reindex: &Reindex) -> Result<bool, Error> {
         // Batches below the log start offset count as long as their segment exists.
         let mut from = self.first_base_offset();
         let snapshot = self.find_snapshot(reindex.from)?;
-        let has_lost_start = self.damage.holes.first().is_some_and(Hole::is_before_first_segment);
+        let has_lost_start = self.damage.holes.first().is_some_and(Hole::is_before_first_segment)
+            || self.needs_start_snapshot();
         let mut has_crossed_hole = snapshot.is_none() && has_lost_start;
         if let Some((offset, snapshot)) = snapshot {
             snapshot.replay(replay)?;

@@ -532,3 +532,48 @@ fn start_that_only_the_checkpoint_of_a_release_has_survives_the_upgrade() {
         assert_eq!(fixture.log.log_start_offset(), Offset(2));
     }
 }
+
+#[test]
+fn tiered_log_lacks_producers_until_its_start_snapshot_is_restored() {
+    use crate::disk::Disk as _;
+
+    let entry = |id, last_offset, first: Option<i64>| protocol::ProducerStateEntry {
+        producer_id: protocol::ProducerId(id),
+        producer_epoch: protocol::ProducerEpoch(0),
+        last_sequence: protocol::Sequence(0),
+        last_offset: Offset(last_offset),
+        offset_delta: 0,
+        timestamp: Timestamp(0),
+        coordinator_epoch: -1,
+        current_txn_first_offset: first.map(Offset),
+    };
+    let tiered = vec![entry(1, 5, None), entry(2, 9, Some(8))];
+    let config = LogConfig { is_tiered: true, ..LogConfig::default() };
+
+    let mut fixture = Fixture::new(config.clone());
+    fixture.log.truncate_fully_and_start_at(Offset(10), Timestamp(0)).unwrap();
+    fixture.log.start_with_producers(&tiered).unwrap();
+    assert_eq!(fixture.log.missing_start_snapshot(), None);
+    OsDisk.remove_file(&fixture.path("00000000000000000010.snapshot")).unwrap();
+
+    // Neither a roll nor a clean shutdown may hide the loss from the next start.
+    for _ in 0..3 {
+        fixture = fixture.reopen(config.clone(), &mut ());
+        assert_eq!(fixture.log.missing_start_snapshot(), Some(Offset(10)));
+        assert!(fixture.log.has_incomplete_producer_state());
+
+        fixture.append(0, 10).unwrap();
+        fixture.log.roll(Timestamp(0), Vec::new()).unwrap();
+        fixture.log.close(&Vec::new()).unwrap();
+    }
+
+    let mut fixture = fixture.reopen(config, &mut ());
+    let later = [&tiered[..], &[entry(3, 10, None), entry(4, 7, Some(12))]].concat();
+    fixture.log.restore_start_snapshot(Box::new(later)).unwrap();
+
+    let mut replayed: Vec<protocol::ProducerStateEntry> = Vec::new();
+    fixture.log.replay_producers(&mut replayed).unwrap();
+    assert_eq!(replayed, tiered);
+    assert_eq!(fixture.log.missing_start_snapshot(), None);
+    assert!(!fixture.log.has_incomplete_producer_state());
+}

@@ -175,6 +175,7 @@ impl StateGuard<'_> {
             if !unchecked.is_empty()
                 || self.log.needs_repair()
                 || self.log.has_suspects()
+                || self.log.missing_start_snapshot().is_some()
                 || self.replica.damage().is_undecided()
             {
                 partition.request_work();

@@ -9,13 +9,13 @@ use protocol::{
     records::Batches,
     sometimes,
 };
-use replica::{DropReason, Operation, Refusal};
+use replica::{DropReason, Operation, ProducerStates, Refusal};
 use storage::{FirstBatch, Hole, Repair, RepairPlan};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::{
     log_dirs::ProducerStateReplay,
-    partition::{Partition, jobs::drop_on_pool},
+    partition::{Partition, StateGuard, jobs::drop_on_pool},
 };
 
 /// How often a repair rolls or syncs the log before it gives up for now. It needs one of each.
@@ -217,7 +217,9 @@ impl Partition {
         let replayed = self.job(
             Operation::Replay,
             |state| {
-                let is_due = state.log.has_incomplete_producer_state() && !state.log.needs_repair();
+                let is_due = state.log.has_incomplete_producer_state()
+                    && !state.log.needs_repair()
+                    && state.log.missing_start_snapshot().is_none();
                 sometimes!("a repair replays the producer state", is_due);
                 is_due.then(|| state.log.begin_truncation()).ok_or(Refusal::Obsolete)
             },
@@ -227,16 +229,27 @@ impl Partition {
             },
             |state, (result, log)| {
                 drop_on_pool(state.log.finish_replay(log));
-                state.report_holes(&state.holes());
-                state.mark_changed();
-                let producers = state.check(result)?;
-                let advance = state.replica.producers_replayed(producers);
-                state.complete_delayed_requests(advance);
-                Ok(())
+                state.adopt_replayed_producers(result)
             },
         );
         if replayed.await.is_ok() {
             info!(partition = %self.name, "replayed the producer state after a repair");
         }
+    }
+}
+
+impl StateGuard<'_> {
+    /// Takes over the result of a replay, once the working copy has replaced the log.
+    pub(crate) fn adopt_replayed_producers(
+        &mut self,
+        result: Result<ProducerStates, storage::Error>,
+    ) -> Result<(), Refusal> {
+        self.report_holes(&self.holes());
+        self.mark_changed();
+
+        let producers = self.check(result)?;
+        let advance = self.replica.producers_replayed(producers);
+        self.complete_delayed_requests(advance);
+        Ok(())
     }
 }

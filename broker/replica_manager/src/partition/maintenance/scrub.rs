@@ -158,6 +158,7 @@ impl StateGuard<'_> {
         let outcome = self.log.finish_check(&mut check, now);
         drop_on_pool(check);
         self.report_holes(&known);
+        self.request_start_snapshot();
         for path in &outcome.rebuilt_files {
             warn!(partition = %self.partition.name, path = %path.display(), "rebuilt a damaged file from the log");
             self.partition.metrics.rebuilt_files.increment();

@@ -82,8 +82,9 @@ impl Partition {
     ) -> Result<AppendResult, RefusedBatch> {
         // Check leadership first: whatever else fails here, the real leader may accept the batch.
         let config = {
-            let state = self.state();
+            let mut state = self.state();
             state.replica.admit(Operation::Produce).map_err(ErrorCode::from)?;
+            state.check_tiered_producers()?;
             Arc::clone(&state.config)
         };
 

@@ -206,6 +206,32 @@ impl Partition {
         self.state().replica.tier().is_some()
     }
 
+    /// The remote log, by the leader's manifest or else the bucket's highest. It is empty without one.
+    pub(super) async fn remote_log_reader(
+        &self,
+        cluster: &ClusterView,
+    ) -> Result<RemoteLogReader, String> {
+        let (storage, prefix, loaded) = {
+            let state = self.state();
+            let (Some(tier), Some(storage)) = (state.replica.tier(), state.remote_storage()) else {
+                return Err("the replica has no object store".to_owned());
+            };
+            (Arc::clone(storage), tier.log().prefix(&cluster.cluster_id), tier.manifest().cloned())
+        };
+
+        let directory = Directory { prefix: &prefix, partition: self.name.partition };
+        let manifest = match loaded {
+            Some(manifest) => manifest,
+            None => storage
+                .in_store(cluster.store_identity(), storage.bucket.latest_manifest(directory))
+                .await
+                .map_err(|error| error.to_string())?
+                .map(Arc::new)
+                .unwrap_or_default(),
+        };
+        Ok(RemoteLogReader { storage, manifest })
+    }
+
     /// Reads the first batches of a range for this replica's repair, as another replica would. `None` if the
     /// store may respond later.
     pub(crate) async fn read_bucket_for_repair(
@@ -213,22 +239,8 @@ impl Partition {
         cluster: &ClusterView,
         offsets: Range<Offset>,
     ) -> Option<ReadReplicaResponse> {
-        let (storage, prefix, loaded) = {
-            let state = self.state();
-            let tier = state.replica.tier()?;
-            let prefix = tier.log().prefix(&cluster.cluster_id);
-            (Arc::clone(state.remote_storage()?), prefix, tier.manifest().cloned())
-        };
-        let directory = Directory { prefix: &prefix, partition: self.name.partition };
-        let manifest = match loaded {
-            Some(manifest) => manifest,
-            None => storage
-                .in_store(cluster.store_identity(), storage.bucket.latest_manifest(directory))
-                .await
-                .ok()?
-                .map(Arc::new)
-                .unwrap_or_default(),
-        };
+        let reader = self.remote_log_reader(cluster).await.ok()?;
+        let manifest = &reader.manifest;
         let (start, end) = (offsets.start.max(manifest.start_offset), manifest.end_offset);
         let next_epoch = manifest.epoch_for_offset(offsets.end).filter(|_| offsets.end < end);
         let mut response = ReadReplicaResponse {
@@ -241,7 +253,6 @@ impl Partition {
             return Some(response);
         }
         let offsets = offsets.start..offsets.end.min(end);
-        let reader = RemoteLogReader { storage, manifest };
         let limits = BatchLimits { offsets, bytes_max: BYTES_MAX, first_batch: FirstBatch::Whole };
         let loaded = reader.load(&limits, limits.offsets.end).await.ok()?;
         response.records = loaded.map(|it| reader.select(it, &limits).0).unwrap_or_default();
