@@ -33,7 +33,7 @@ pub(super) async fn lost_producer_snapshots_come_from_the_bucket(world: World) -
         fixture.write(3 * RECORDS).await?;
         let has_deleted =
             |broker: &Machine| first_segment(broker, &partition) > Some(first_producer_end);
-        world.wait_for("local retention", || brokers.iter().all(has_deleted)).await?;
+        world.wait_for("local retention", || world.brokers().all(has_deleted)).await?;
 
         let outage = world.bucket()?.inject(Fault::new(Effect::Unavailable));
         for loses_snapshots in [true, false] {
