@@ -163,7 +163,7 @@ fn is_assigned(image: &ClusterImage, (id, index): Key, broker: BrokerId) -> bool
 }
 
 /// Whether the recovery or an undelete has made a kept log this broker's replica. A replica that a
-/// later reassignment adds, or one of a partition that was created anew, starts empty instead: the
+/// later reassignment adds, or one of a partition that was re-created, starts empty instead: the
 /// kept log would be truncated to match the leader's.
 fn is_adopted(image: &ClusterImage, kept: &Kept, broker: BrokerId) -> bool {
     let (id, index) = key(kept);

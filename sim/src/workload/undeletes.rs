@@ -48,7 +48,7 @@ const GENERATIONS_MAX: usize = 6;
 const TRANSACTION_TIME_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a topic must have when it is back.
+/// The expected contents of a topic after its undelete.
 #[derive(Debug, Default)]
 pub(crate) struct Generation {
     pub(crate) records: Vec<WrittenRecord>,

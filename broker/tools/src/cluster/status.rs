@@ -98,7 +98,7 @@ struct StatusView {
     /// The ranges that replicas have lost. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     damage: Vec<Damage>,
-    /// What the responding brokers have in the trash, the largest first. Left out if they have nothing.
+    /// The contents of the responding brokers' trash, the largest first. Left out if it is empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     trash: Vec<TrashSummary>,
     /// `None` if the search failed, or the brokers do not support it.

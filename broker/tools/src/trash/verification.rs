@@ -31,7 +31,7 @@ const ROUND_TIME_MAX: Duration = Duration::from_secs(10);
 /// How many partitions a report's table shows.
 pub(crate) const ROWS_MAX: usize = 50;
 
-/// What a topic serves now, compared with what the trash had.
+/// The offsets that a topic serves now, compared with those of its entries in the trash.
 #[derive(Debug, Serialize)]
 pub(crate) struct Verification {
     /// Whether every partition has a leader that serves up to its expected end offset.

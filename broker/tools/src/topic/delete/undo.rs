@@ -30,7 +30,7 @@ const NAMED_MAX: usize = 5;
 /// The log directories whose volume is too full to keep deleted topics.
 pub(super) type FullDirectories = BTreeSet<(BrokerId, DirectoryId)>;
 
-/// What a deletion would do, as far as it is known beforehand.
+/// The effect of a deletion, as far as it is known beforehand.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Undo {
     Possible,

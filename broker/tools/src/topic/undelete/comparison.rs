@@ -20,7 +20,7 @@ use crate::trash::survey::{Entry, Survey};
 /// The transactional ids whose current transaction includes a partition of the topic's old name.
 pub(super) type RunningTransactions = BTreeMap<(PartitionIndex, ProducerId), String>;
 
-/// What an undelete would bring back.
+/// The predicted result of an undelete.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Forecast {
     pub(super) partitions: Vec<PartitionForecast>,
