@@ -488,6 +488,7 @@ impl Controller {
             tracing::warn!(sender = %request.asking, %error, "VoterIdentity request failed");
             ErrorCode::BrokerNotAvailable
         };
+
         let founded = self.quorum.is_initialized().await.map_err(unavailable)?;
         let mut voters = self.quorum.voters().await.map_err(unavailable)?;
         if voters.is_empty() {
@@ -496,6 +497,7 @@ impl Controller {
             let pinned = pinned.map(|pinned| pinned.into_iter().collect());
             voters = pinned.unwrap_or_else(|| self.initial_voters.clone());
         }
+
         let info = self.quorum.info();
         let has_changed = self.quorum.have_members_changed();
         let members = info.voters.into_iter().chain(info.observers).filter(|_| has_changed);

@@ -209,12 +209,14 @@ impl Quorum {
         let raft_config = raft_config(&config)?;
         let (fault_handler, latencies) =
             (Arc::<FaultHandler>::default(), Arc::<Mutex<Latencies>>::default());
+
         let publisher = Publisher {
             node: config.key.node_id,
             published: published.clone(),
             events,
             observer: observer.clone(),
         };
+
         let loading = {
             let (fault_handler, latencies) = (fault_handler.clone(), latencies.clone());
             let election_timeout = config.election_timeout;
@@ -238,6 +240,7 @@ impl Quorum {
             }
         };
         let (log, newcomer, machine) = blocking::run(loading).await?;
+
         let network = Network {
             links: Arc::new(Links::new(net, latencies.clone())),
             cluster_id: config.cluster_id.clone(),
@@ -253,6 +256,7 @@ impl Quorum {
                 .await;
         let raft = raft.map_err(stopped_error)?;
         let _first = network.metrics.set(raft.metrics());
+
         let may_have_granted_lease = log.has_voted() && !bug!(VoteImmediatelyAfterRestart);
         let timer =
             ElectionTimer::new(config.election_timeout, may_have_granted_lease, Instant::now());
@@ -274,6 +278,7 @@ impl Quorum {
             is_resigning: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
         };
+
         if let Err(error) = quorum.join().await {
             quorum.shut_down().await;
             return Err(error);

@@ -165,6 +165,7 @@ impl Machine {
         let address = node_spec.address();
         let node = Handle::current().create_node().name(address.to_string()).build();
         let mut stream = Stream::named(&format!("machine {}", node_spec.id));
+
         let shared = Shared {
             spec: *node_spec,
             address,
@@ -185,6 +186,7 @@ impl Machine {
             state: Mutex::new(MachineState { stream, ..MachineState::default() }),
             reservation: Arc::default(),
         };
+
         let files = DiskFiles::new(shared.disk.clone(), shared.config.log_dirs.clone());
         observer.disk_attached(node_spec.id, files, shared.config.set_aside_retention);
         let machine = Self { shared: Arc::new(shared) };

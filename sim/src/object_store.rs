@@ -343,11 +343,13 @@ impl Client {
             own.is_some_and(|rest| rest.starts_with('/') || rest.starts_with(DIVERGED)),
             "{verb:?} of a neighbour's {key}"
         );
+
         bucket.state.lock().requests += 1;
         if self.is_misdirected(key) {
             sleep(bucket.delay()).await;
             return Ok(Some(Effect::Foreign));
         }
+
         let hit = {
             let State { faults, stream, last_request, .. } = &mut *bucket.state.lock();
             if StoreIdentity::parse(key).is_none() {
@@ -358,6 +360,7 @@ impl Client {
                 .find(|(_, it)| stream.gen_bool(it.probability))
                 .map(|(id, it)| (*id, it.effect))
         };
+
         let Some((id, effect)) = hit else { return Ok(None) };
         match effect {
             Effect::Unavailable if bucket.draw(|it| it.gen_bool(0.2)) => {

@@ -94,6 +94,7 @@ impl ReplicaManager {
             net: Arc::clone(&env.net),
             throttles: Arc::clone(&throttles),
         };
+
         let partitions = Arc::<Partitions>::default();
         let repairer = repairer::Repairer {
             cluster: Arc::clone(&cluster),
@@ -108,6 +109,7 @@ impl ReplicaManager {
             clock: Arc::clone(&env.clock),
             metrics: Arc::clone(&log_dirs.metrics),
         };
+
         let alter_partition = Arc::<AlterPartitionManager>::default();
         let manage = |storage| {
             RemoteLogManager::new(
@@ -119,6 +121,7 @@ impl ReplicaManager {
                 supervisor.clone(),
             )
         };
+
         Self {
             remote_logs: remote.clone().map(manage),
             remote,
@@ -159,17 +162,20 @@ impl ReplicaManager {
             self.directory_assignments.start(supervisor, cluster),
             tokio::spawn(log_dirs::LogMover::new(self, shutdown).run()),
         ]);
+
         for dir in self.log_dirs.all() {
             let (dir, partitions) = (Arc::clone(dir), Arc::clone(partitions));
             let trash = Arc::clone(&self.log_dirs).run_trash(dir, partitions, shutdown.clone());
             tasks.push(tokio::spawn(trash));
         }
+
         if let Some(remote) = self.remote.clone() {
             tasks.push(
                 supervisor
                     .spawn("remote cache expiry", move || Arc::clone(&remote).expire_cached()),
             );
         }
+
         let watched = (
             Arc::clone(&self.cut_off),
             Arc::clone(cluster),
@@ -180,6 +186,7 @@ impl ReplicaManager {
             let (watch, cluster, partitions, session_timeout) = watched.clone();
             watch.run(cluster, partitions, session_timeout)
         }));
+
         let repairer = Arc::clone(&self.repairer);
         tasks.push(supervisor.spawn("log repairer", move || Arc::clone(&repairer).run()));
         for (dir, config) in self.log_dirs.all().iter().filter_map(|dir| Some((dir, config.scrub?)))

@@ -53,6 +53,7 @@ pub(crate) fn start(
         claimed: Arc::default(),
         postponed: Vec::new(),
     };
+
     tokio::spawn(async move {
         let mut cleaners = Vec::new();
         loop {
@@ -135,6 +136,7 @@ impl LogCleaner {
         let mut hash_key = [0; 16];
         self.entropy.fill(&mut hash_key);
         let memory_bytes = settings.dedupe_buffer_size / settings.threads.max(1);
+
         let _rewrite = partition.lock_rewrite().await;
         let mut cleaning = partition.begin_cleaning(log, memory_bytes, hash_key).await;
         while let CleaningStep::InProgress(cleaner, bytes) = cleaning {
@@ -144,6 +146,7 @@ impl LogCleaner {
             }
             cleaning = partition.clean_step(cleaner, self.clock.stamp_time()).await;
         }
+
         match cleaning {
             CleaningStep::Failed => {
                 warn!(
@@ -170,6 +173,7 @@ impl LogCleaner {
                 info!(partition = %partition.name(), dirty_ratio = ratio, "log compacted");
             }
         }
+
         self.with_claimed(|claimed| claimed.remove(&partition.key()));
     }
 

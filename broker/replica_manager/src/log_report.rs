@@ -15,6 +15,7 @@ impl ReplicaManager {
         let is_compared = |it: &Partition| {
             image.awaits_log_reports(it) || (image.compares_logs() && it.leader.is_none())
         };
+
         for topic in image.topics().iter() {
             for (index, state) in topic.partitions().filter(|(_, it)| is_compared(it)) {
                 let Some(assigned_dir) = state.directory(self.cluster.node_id) else { continue };
@@ -43,6 +44,7 @@ impl ReplicaManager {
                 });
             }
         }
+
         logs.extend(kept.report());
         logs
     }

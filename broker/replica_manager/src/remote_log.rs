@@ -134,6 +134,7 @@ impl RemoteLogManager {
         loop {
             let _already_seen = signals.term_changed.notified().now_or_never();
             let ControlFlow::Continue(term) = partition.tier_term(&signals) else { return };
+
             let mut task = term.map(|term| {
                 let (manager, partition) = (Arc::clone(&self), Arc::clone(&partition));
                 let context = Context {
@@ -148,6 +149,7 @@ impl RemoteLogManager {
                 };
                 tokio::spawn(leader::run(context))
             });
+
             let panicked = async {
                 let Some(task) = &mut task else { return std::future::pending().await };
                 let _panic = task.await;
@@ -160,6 +162,7 @@ impl RemoteLogManager {
                 () = signals.term_changed.notified() => false,
                 () = panicked => false,
             };
+
             task.iter().for_each(tokio::task::JoinHandle::abort);
             if has_ended {
                 return;

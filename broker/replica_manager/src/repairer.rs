@@ -184,6 +184,7 @@ impl Repairer {
             let log_dir = Arc::clone(partition.log_dir());
             let (_rewrite, _permit) =
                 (partition.lock_rewrite().await, log_dir.repair_permit().await);
+
             let (sources, have_all_responded) = self.survey(partition, &hole).await;
             match self.repair(partition, &hole, &sources, have_all_responded).await {
                 Ok(()) => *failing_since = None,
@@ -210,6 +211,7 @@ impl Repairer {
             }
             after = hole.offsets.end;
         }
+
         let is_whole = partition.hole_after(Offset(-1)).is_none();
         if is_whole {
             partition.reload_producers().await;

@@ -62,12 +62,14 @@ pub(super) async fn scrape(
     let shares = Box::pin(ShareMetrics::collect(broker, &leaders.records));
     let (groups, shares) = join(groups, shares).await;
     let process = ProcessMetrics::collect().await;
+
     let mut page = Exposition::new(format).filtered(filter);
     let BrokerId(id) = broker.id();
     let build = [build_info::VERSION, &id.to_string(), build_info::commit()];
     page.family(&catalog::BUILD_INFO).sample(&build, 1_u64);
     process.write(&mut page);
     page.family(&catalog::CLOCK_SKEW).value(broker.cluster.clock.skew_ms() / 1000);
+
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
         logs::write(broker, &mut page);
@@ -79,10 +81,12 @@ pub(super) async fn scrape(
         transactions::write(broker, &mut page);
         telemetry::write(&broker.metrics.telemetry, &mut page);
     }
+
     if let Ok(controller) = broker.controller() {
         controllers::write(controller, &mut page);
         balancer::write(controller, &mut page);
     }
+
     requests::write(&broker.metrics, &mut page);
     quotas::write(&broker.metrics, &mut page);
     certificates::write(&broker.tls, &mut page);

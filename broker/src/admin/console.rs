@@ -175,6 +175,7 @@ impl Console {
         if matches!(route, "degraded" | "topics" | "topic") {
             source.find_unreachable().await;
         }
+
         match route {
             "node" => Ok(self.node(source, request)),
             "history" => Ok(self.history.to_json()),

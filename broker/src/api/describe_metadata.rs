@@ -32,11 +32,13 @@ pub(super) async fn handle(
         let error_code = ErrorCode::ClusterAuthorizationFailed;
         return DescribeMetadataResponse { error_code, ..DescribeMetadataResponse::default() };
     }
+
     // The index is published after the image, so the image is at least this new.
     let index = broker.cluster.metadata.index();
     let image = broker.cluster.metadata.owned_image();
     let level = image.metadata_version();
     let mut response = DescribeMetadataResponse { index, ..DescribeMetadataResponse::default() };
+
     if request.first_topic.is_none() {
         let mut records = image.redacted_cluster_records(broker_key);
         if !context.may_see(&broker, Operation::DescribeConfigs, Resource::Cluster) {
@@ -48,6 +50,7 @@ pub(super) async fn handle(
         hide_config_values(&broker, &context, &mut records);
         response.records = RecordBatch::pack(&records, level).records;
     }
+
     let names = request.topics.map(BTreeSet::from_iter);
     let first = request.first_topic.unwrap_or_default();
     let (mut budget, mut bytes) = (YieldBudget::start(), 0);

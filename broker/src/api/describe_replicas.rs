@@ -43,6 +43,7 @@ pub(super) async fn handle(
         let clock_skew_ms = broker.cluster.clock.lasting_skew_ms();
         return DescribeReplicasResponse { tiering_problems, clock_skew_ms, ..Default::default() };
     }
+
     let image = broker.cluster.metadata.owned_image();
     let Some(topic) = image.topics().by_id(request.topic_id) else {
         return refusal(ErrorCode::UnknownTopicId);
@@ -53,6 +54,7 @@ pub(super) async fn handle(
     if request.partitions.len() > PARTITIONS_MAX {
         return refusal(ErrorCode::InvalidRequest);
     }
+
     let shows_cause = context.may_see(&broker, Operation::Describe, Resource::Cluster);
     let mut budget = YieldBudget::start();
     let mut replicas = Vec::with_capacity(request.partitions.len());

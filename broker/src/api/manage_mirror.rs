@@ -30,6 +30,7 @@ pub(super) async fn handle(
 ) -> ManageMirrorResponse {
     let is_forwarded = context.connection.kind == ListenerKind::Broker;
     let is_allowed = || context.allows(&broker, Operation::Alter, Resource::Cluster);
+
     if is_forwarded {
         request.source_cluster_id = None;
         let reconnects = request.configs.iter().any(|entry| is_mirror_connection_key(&entry.name));
@@ -53,6 +54,7 @@ pub(super) async fn handle(
             }
         }
     }
+
     let (name, action, validate_only) =
         (request.name.clone(), request.action, request.validate_only);
     let stored = || broker.cluster.metadata.image().mirrors().get(&name).cloned();
@@ -69,6 +71,7 @@ pub(super) async fn handle(
         }
         controller.manage_mirror(request).await
     };
+
     let decided = decide_or_forward(&broker, &context, request, decide, |_, _| true).await;
     let mut response = decided.unwrap_or_else(|error_code| failure(error_code, None));
     // The image cannot show the change: it may still have an earlier mirror of that name, or none yet.

@@ -139,6 +139,7 @@ impl OffsetReader<'_> {
         }
         let read = view.read(group.clone(), Some(partitions)).await;
         let committed = read.map_err(|fault| on_store_error(view, fault))?;
+
         let result = |name: &Result<TopicName, ErrorCode>, partition| {
             let at = match name.clone() {
                 Ok(topic) => TopicPartition { topic, partition },
@@ -153,6 +154,7 @@ impl OffsetReader<'_> {
                 None => missing(partition, ErrorCode::None),
             }
         };
+
         let topics = topics.iter().zip(&names);
         Ok(topics
             .map(|(topic, name)| respond(topic, |partition| result(name, partition)))
@@ -189,11 +191,13 @@ impl OffsetReader<'_> {
             let TopicPartition { topic, partition } = at;
             topics.entry(topic).or_default().push(present(partition, committed));
         }
+
         // Kafka omits a partition whose first offset is pending, as if it had no offset.
         for TopicPartition { topic, partition } in unstable {
             let response = missing(*partition, ErrorCode::UnstableOffsetCommit);
             topics.entry(topic.clone()).or_default().push(response);
         }
+
         let id_of = |name: &TopicName| image.topics().get(name.as_str()).map(|topic| topic.id);
         let by_id = self.context.api_version >= TOPIC_ID_FROM;
         let topics = topics.into_iter().filter(|(name, _)| {

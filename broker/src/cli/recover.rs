@@ -93,10 +93,12 @@ impl Recover {
         for warning in warnings {
             warn!("{warning}");
         }
+
         let env = Env::production(process.quorum_runtime.clone());
         if self.rejoin {
             return Box::pin(self.run_rejoin(&config, &env, &mut process)).await;
         }
+
         let planning = async {
             let options = self.options().await?;
             Box::pin(recover::plan(&config, &env, options)).await.map_err(refusal)
@@ -106,6 +108,7 @@ impl Recover {
             () = &mut process.stop => return Err(Error::Interrupted),
             plan = Box::pin(planning) => plan?,
         };
+
         let mut report = Report::of(&plan, &config);
         if self.execute {
             report.executed(Box::pin(plan.execute()).await.map_err(refusal)?);

@@ -72,6 +72,7 @@ impl Restore {
         for warning in warnings {
             warn!("{warning}");
         }
+
         let remote = config.remote_storage.as_ref().ok_or_else(|| {
             Error::Usage("the configuration has no tiered storage".to_owned()).with_tip(
                 "--config FILE takes a broker's file, with remote.log.storage.system.enable=true \
@@ -82,6 +83,7 @@ impl Restore {
         let url = remote.url.to_string();
         let target = Box::pin(self.flags.connect(&url)).await?;
         let target = target.as_ref();
+
         let (old_id, mut old) = Box::pin(self.find_source(&bucket, &url, target)).await?;
         let source = liveness::Source { bucket: &bucket, cluster_id: &old_id, target };
         let before = match self.flags.owns_objects() {
@@ -89,6 +91,7 @@ impl Restore {
             false => None,
         };
         Box::pin(lives::keep_one(&bucket, &old_id, &mut old, self.life, target)).await?;
+
         let (inventory, unread_uploads) =
             Box::pin(read(&bucket, &old_id, &old, &self.flags, target)).await?;
         let schemas = Box::pin(read_schemas(&bucket, &old, target)).await?;
@@ -96,6 +99,7 @@ impl Restore {
             Some(before) => Box::pin(source.check_unchanged(before)).await,
             None => Ok(()),
         };
+
         let context = process.into_tool_context();
         let latest = inventory.written_at().map(|at| Heartbeat::new(at, remote.task_interval));
         if let Some(wait) =
@@ -108,6 +112,7 @@ impl Restore {
             sleep(wait).await;
         }
         check_is_gone().await?;
+
         let final_check = async { check_is_gone().await.map_err(|error| error.to_string()) };
         let running = self.flags.run(
             &old_id,

@@ -64,6 +64,7 @@ impl GroupCoordinator {
         let (topics, rebalances) = (Arc::default(), Arc::default());
         let configs = KnownGroupConfigs { node: Arc::clone(config), image: Arc::default() };
         let configs = Arc::new(ArcSwap::from_pointee(configs));
+
         let shard_config = GroupShardConfig {
             groups: config.groups,
             topics: Arc::clone(&topics),
@@ -78,6 +79,7 @@ impl GroupCoordinator {
             serves_without_quorum: true,
             commit_timeout: config.offsets_commit_timeout,
         };
+
         Self {
             runtime: CoordinatorRuntime::new(shard_config, context, Arc::clone(&env.stores)),
             topics,

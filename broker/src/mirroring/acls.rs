@@ -66,6 +66,7 @@ pub(super) async fn copy(
         SourceAcls::Disabled => BTreeSet::new(),
         SourceAcls::Unreadable(problem) => return if is_enabled { Err(problem) } else { Ok(()) },
     };
+
     let mut image = mirror.context.cluster.metadata.owned_image();
     if is_enabled {
         let mut plan = image.plan_mirror_acls(&mirror.record, &acls);
@@ -85,6 +86,7 @@ pub(super) async fn copy(
         // The operator manages this cluster's ACLs, so they may differ on purpose.
         compare_local(&image.plan_mirror_acls(&mirror.record, &acls), WARNING, comparison);
     }
+
     let copied = acls.iter().filter(|acl| image.acls().contains(acl)).count();
     comparison.count(Kind::Acls, copied, acls.len() - copied);
     comparison.exclude(Kind::Acls, (!is_enabled && copied < acls.len()).then_some("the ACLs"));
@@ -106,18 +108,21 @@ fn compare(
         let remedy = "if they only fence the source, remove them there, and deny Write to User:* instead; otherwise create those that are needed here with `ottla acl add`";
         comparison.block("missing-denies", problem(cause, remedy));
     }
+
     if let Some(acls) = listed(&plan.withheld) {
         let cause = format!(
             "these ACLs are newer than a promotion, and apply only to the read-only topics: {acls}"
         );
         comparison.warn("later-acls", problem(cause, ADD));
     }
+
     if let Some(acls) = listed(&plan.fences) {
         let cause = format!(
             "these Denies are newer than a promotion, so they count as the source's fence, and are not copied: {acls}"
         );
         comparison.warn("source-fence", problem(cause, ADD));
     }
+
     let withheld: BTreeSet<_> = plan.withheld.iter().chain(&plan.fences).collect();
     if let Some(acls) =
         listed(source.iter().filter(|acl| !image.acls().contains(acl) && !withheld.contains(acl)))

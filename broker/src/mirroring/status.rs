@@ -156,6 +156,7 @@ fn merge(
             reported.insert((key, partition.leader_epoch, topic.is_stopped), partition);
         }
     }
+
     let mut merged = outline(image, record, |key, is_stopped| {
         let leader_epoch = image.topics().partition(key.0, key.1)?.leader_epoch;
         let unknown = || MirrorPartition {
@@ -170,6 +171,7 @@ fn merge(
             reported.get(&(key, leader_epoch, is_stopped)).map_or_else(unknown, |it| (*it).clone()),
         )
     });
+
     let ages = reports.iter().map(|it| it.map(|it| it.offsets_age_ms).filter(|age| *age >= 0));
     let ages = ages.collect::<Option<Vec<_>>>().unwrap_or_default();
     merged.offsets_age_ms = ages.into_iter().max().unwrap_or(-1);
@@ -180,6 +182,7 @@ fn merge(
             merged.promotion_waits.extend(report.promotion_waits.iter().cloned());
         }
     }
+
     merged.stored_differences = image.mirrors().differences(record.id).map(<[_]>::to_vec);
     if !record.is_stopped() {
         merged.comparison = compare(record, &merged, reports).to_wire();

@@ -85,6 +85,7 @@ fn changes_from(
             SourceValue { value: it.value.clone(), is_override: it.config_source == SOURCE_TOPIC },
         )
     });
+
     for (key, SourceValue { value, is_override }) in translate_configs(source.collect()) {
         let Some(text) =
             value.as_ref().filter(|_| is_override || INHERITED_KEYS.contains(&key.as_str()))
@@ -120,12 +121,14 @@ fn changes_from(
             }
         }
     }
+
     result.copied = wanted.len();
     wanted.extend(config.topic_configs.clone());
     if TopicConfig::resolve(&Layers { topic: &wanted, ..*layers }).cleanup_policy.compact {
         wanted.retain(|key, _| !is_tiered_key(key));
     }
     fit_local_limits(&mut wanted, layers.topic, &defaults);
+
     let normalized =
         |key: &str, text: &String| topic_key(key)?.parse(text).ok().map(|it| it.to_string());
     let differs = |key: &str, value: &String| {
@@ -139,6 +142,7 @@ fn changes_from(
         layers.topic.keys().filter(|key| config.copies_config(key) && !wanted.contains_key(*key));
     let changes =
         set.map(|(key, value)| (key, Some(value.clone()))).chain(removed.map(|key| (key, None)));
+
     Changes {
         entries: changes
             .map(|(key, value)| MirrorConfigEntry { name: key.clone(), value })

@@ -56,6 +56,7 @@ pub(super) async fn copy(
     let leaders = Leaders::new(&response);
     let stopped = mirror.record.stopped_patterns();
     let (mut selected, mut problems) = (Vec::new(), Vec::new());
+
     for topic in response.topics.iter().filter(|topic| !topic.is_internal) {
         let Some(name) = &topic.name else { continue };
         let local = image.topics().get(name.as_str());
@@ -83,6 +84,7 @@ pub(super) async fn copy(
             problems.push(of_topic(name, source::refused("Metadata", topic.error_code)));
         }
     }
+
     let is_short = |topic: &MetadataResponseTopic| {
         topic.partitions.iter().any(|it| it.isr_nodes.len() < it.replica_nodes.len())
     };
@@ -91,10 +93,12 @@ pub(super) async fn copy(
         .filter(|(_, topic)| is_short(topic))
         .map(|(name, _)| (*name).clone())
         .collect();
+
     let mut copied = Copied { problems, under_replicated, ..Copied::default() };
     for topics in selected.chunks(TOPICS_PER_REQUEST_MAX.get()) {
         copy_topics(mirror, &image, topics, &mut copied).await?;
     }
+
     copied.compared =
         compare_topics(mirror, &response.topics, &copied.problems, in_scope, comparison);
     compare_configs(mirror, &copied, in_scope, comparison);
@@ -118,12 +122,14 @@ fn compare_topics(
             image.mirrors().topic(topic.id).filter(|it| it.mirror_id == mirror.record.id)?,
         ))
     };
+
     for problem in problems {
         if let Some(name) = problem.topic.as_ref().filter(|name| in_scope(name.as_str())) {
             let kind = if own(name).is_some() { "config" } else { "topic" };
             comparison.block(format!("{kind}:{name}"), problem.clone());
         }
     }
+
     let (mut excluded, mut less_replicated) = (BTreeSet::new(), BTreeSet::new());
     for topic in source.iter().filter(|topic| !topic.is_internal) {
         let Some(name) = topic.name.as_ref().filter(|name| in_scope(name.as_str())) else {
@@ -150,6 +156,7 @@ fn compare_topics(
             }
         }
     }
+
     comparison.count(Kind::Topics, 0, excluded.len());
     comparison.exclude(Kind::Topics, &excluded);
     let selects_any =
@@ -163,6 +170,7 @@ fn compare_topics(
             "it is one regular expression for the whole name: correct it with `ottla mirror alter NAME --topics REGEX`",
         ));
     }
+
     if let Some(names) = listed(less_replicated) {
         comparison.warn(
             "replication-factor",

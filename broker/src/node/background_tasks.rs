@@ -44,6 +44,7 @@ pub(super) fn start(
 ) -> Vec<JoinHandle<()>> {
     let config = &broker.config;
     storage::limit_idle_buffers(config.memory.bytes(Share::ReadBuffers));
+
     let sync_interval = config.log_flush_scheduler_interval.unwrap_or(SYNC_CHECK_INTERVAL);
     let reporter = Arc::clone(&publisher);
     let reopen = move |_| {
@@ -56,6 +57,7 @@ pub(super) fn start(
         every(broker, BUFFER_RELEASE_INTERVAL, blocking(|_| storage::release_idle_buffers())),
         every(broker, config.producer_id_expiration_check_interval, blocking(expire_producers)),
     ];
+
     let Broker { env, dynamic_config, metrics, shutdown, .. } = &**broker;
     tasks.extend(broker.replicas.start(env, dynamic_config, metrics, &shutdown.draining));
     tasks.push(super::dynamic_config::start_resolver(broker));
@@ -66,6 +68,7 @@ pub(super) fn start(
         let search = ControllerSearch { cluster, net, controllers: config.controllers() };
         tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
     }
+
     let offers = GenerationOffers {
         cluster: Arc::clone(&broker.cluster),
         controller: broker.controller.clone(),
@@ -79,27 +82,33 @@ pub(super) fn start(
     tasks.push(
         supervisor.spawn("disk usage report", move || usage_reporter::run(Arc::clone(&measured))),
     );
+
     tasks.extend(super::group_offsets_uploader::start(broker, supervisor));
     if let Some(remote) = broker.replicas.remote.clone() {
         let (beating, store) = (Arc::clone(broker), Arc::clone(&remote));
         let heartbeat =
             move || super::store_heartbeat::run(Arc::clone(&beating), Arc::clone(&store));
         tasks.push(supervisor.spawn("object store heartbeat", heartbeat));
+
         let (uploading, store) = (Arc::clone(broker), Arc::clone(&remote));
         let uploader =
             move || super::schemas_uploader::run(Arc::clone(&uploading), Arc::clone(&store));
         tasks.push(supervisor.spawn("schemas upload", uploader));
+
         let (listing, store) = (Arc::clone(broker), Arc::clone(&remote));
         let lister = move || super::topics_uploader::run(Arc::clone(&listing), Arc::clone(&store));
         tasks.push(supervisor.spawn("topic list upload", lister));
+
         let (marking, store) = (Arc::clone(broker), Arc::clone(&remote));
         let marker = move || super::deletion_markers::run(Arc::clone(&marking), Arc::clone(&store));
         tasks.push(supervisor.spawn("deletion markers", marker));
+
         let purging = Arc::clone(broker);
         let purger =
             move || super::remote_log_purger::run(Arc::clone(&purging), Arc::clone(&remote));
         tasks.push(supervisor.spawn("remote log purger", purger));
     }
+
     let schemas = Arc::clone(&broker.schemas);
     tasks.push(supervisor.spawn("schema registry", move || Arc::clone(&schemas).run()));
     let mirrors = Arc::clone(&broker.mirrors);
@@ -107,6 +116,7 @@ pub(super) fn start(
     let creating = Arc::clone(broker);
     let creator = move || create_topics_for_mirrors(Arc::clone(&creating));
     tasks.push(supervisor.spawn("offsets topic creation", creator));
+
     let (ending, aborting) = (Arc::clone(broker), Arc::clone(broker));
     let writer = move || super::restored_transactions::write_outcomes(Arc::clone(&ending));
     tasks.push(supervisor.spawn("restored transaction markers", writer));
@@ -117,6 +127,7 @@ pub(super) fn start(
         let broker = Arc::clone(&watched);
         async move { Box::pin(hanging_transactions::watch(&broker)).await }
     }));
+
     for dir in broker.replicas.log_dirs.all() {
         tasks.push(tokio::spawn(Arc::clone(dir).sync_loop(broker.shutdown.closing.clone())));
         tasks.push(tokio::spawn(Arc::clone(dir).run_journal(

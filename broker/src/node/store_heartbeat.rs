@@ -23,6 +23,7 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
         }
         heartbeat
     };
+
     loop {
         let index = broker.cluster.metadata.index();
         let Some(identity) = broker.cluster.store_identity() else {
@@ -35,6 +36,7 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
             .iter()
             .filter(|it| it.is_active() && it.id < broker.id())
             .count();
+
         let mut result = remote.check_store(Some(identity)).await;
         if result.is_ok() && preceding < WRITERS_MAX && broker.image().may_write_store() {
             result = remote.bucket.put(&identity.heartbeat_key(), vec![seal(&heartbeat())]).await;

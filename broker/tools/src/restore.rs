@@ -157,6 +157,7 @@ impl RestoreFlags {
         if target.is_some_and(|it| it.needs_upgrade) {
             context.warn("run `ottla cluster upgrade`: a broker of 0.2.0 can show a restored transaction in part");
         }
+
         let mut report = Report::new(old_cluster_id, self.dry_run, self.own_objects);
         report.absent = AbsentTopics::of(&plan);
         let mut failures = Vec::new();
@@ -170,6 +171,7 @@ impl RestoreFlags {
             }
             None => {}
         }
+
         let restored = self.restore_topics(&plan, target, &mut report, &mut failures).await;
         let missing = self.missing_topics(&plan, report.schemas.is_some(), old_cluster_id);
         for damaged in &plan.damaged {
@@ -183,6 +185,7 @@ impl RestoreFlags {
             }
         }
         failures.extend(missing);
+
         self.restore_groups(&plan, &restored, target, &mut report, &mut failures).await;
         let unread = |error| Error::Cluster(format!("some groups are not restored: {error}"));
         failures.extend(unread_uploads.into_iter().map(unread));
@@ -194,6 +197,7 @@ impl RestoreFlags {
                 failures.extend(result.err());
             }
         }
+
         let printed = self.output.print_text(&mut *context.output, &report, ToString::to_string);
         ignore_broken_pipe(printed)?;
         report.warnings().for_each(|warning| context.warn(warning));
@@ -207,6 +211,7 @@ impl RestoreFlags {
                 "{prefix} has segments but no manifest, and is not restored"
             )));
         }
+
         context.report_failures(failures).map_err(explain)
     }
 

@@ -70,6 +70,7 @@ impl Topic {
         if !matches!(self.action, Action::List(_) | Action::Describe(_) | Action::Explain(_)) {
             connect.announce(&mut context);
         }
+
         // `reassign --wait` and `undelete` may outlast the default limit, and bound their own steps.
         let bounds_itself = matches!(self.action, Action::Reassign(_) | Action::Undelete(_));
         let command = async {
@@ -87,6 +88,7 @@ impl Topic {
                 Action::Reassign(reassign) => Box::pin(reassign.run(context)).await,
             }
         };
+
         let command = Box::pin(command);
         ignore_broken_pipe(if bounds_itself {
             command.await

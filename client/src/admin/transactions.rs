@@ -214,6 +214,7 @@ async fn list(
         transactional_id_pattern: filter.pattern.clone(),
         ..ListTransactionsRequest::default()
     };
+
     // An older version would silently omit the filter.
     let first = match filter {
         TransactionFilter { pattern: Some(_), .. } => PATTERN_FROM,
@@ -223,12 +224,14 @@ async fn list(
     let connection = pool.connection(coordinator).await?;
     let versions = first..=*ListTransactionsRequest::VERSIONS.end();
     let version = connection.version_within::<ListTransactionsRequest>(versions)?;
+
     let response = connection.call_at(&request, version).await?;
     Error::check(response.error_code, format!("ListTransactions from broker {coordinator}"), None)?;
     if let Some(state) = response.unknown_state_filters.first() {
         let reason = format!("{state} is not a transaction state");
         return Err(Error::InvalidOption { name: "states", reason });
     }
+
     let listed = response.transaction_states.into_iter().map(|state| TransactionListing {
         transactional_id: state.transactional_id,
         producer_id: state.producer_id,

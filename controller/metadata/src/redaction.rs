@@ -20,6 +20,7 @@ impl ClusterImage {
         }
         records.extend(self.life().cloned().map(MetadataRecord::from));
         records.extend(self.brokers().iter().map(|broker| broker.to_record().into()));
+
         let own_key =
             |name: &str| GROUP_KEYS.iter().chain(CLIENT_METRICS_KEYS).find(|def| def.name == name);
         for resource in self.configs().resources() {
@@ -33,6 +34,7 @@ impl ClusterImage {
                 }
             }
         }
+
         records.extend(self.redacted_scram_records());
         records.extend(self.acl_records());
         records.extend(self.client_quotas().to_records().map(MetadataRecord::from));

@@ -84,6 +84,7 @@ impl Controller {
                 Ok(())
             }
         };
+
         let (image, mut response) = (self.image(), ManageRecoveryResponse::default());
         if let Err(Refusal { error, message }) = result {
             (response.error_code, response.error_message) = (error, Some(message));

@@ -57,10 +57,12 @@ impl Controller {
             damaged_logs,
             remote_logs,
         } = request;
+
         let image = self.image();
         if image.brokers().get(id).is_none_or(|broker| broker.epoch != epoch) {
             return Err(ErrorCode::StaleBrokerEpoch);
         }
+
         let full = self.sessions.lock().full_log_dirs().clone();
         // The damage comes first, because elections take it into account.
         if !image.record_damage(id, epoch, &damaged_logs, &full, &self.settings).records.is_empty()
@@ -70,6 +72,7 @@ impl Controller {
             })
             .await?;
         }
+
         // These come first, because the logs may complete the reports that an election awaits.
         self.log_reports.lock().insert_remote_logs(id, remote_logs);
         self.log_reports.lock().insert(id, epoch, logs);
@@ -79,6 +82,7 @@ impl Controller {
             self.decide(move |image, context| image.apply_log_reports(&reports, context.settings))
                 .await?;
         }
+
         self.elect_from_reports(term, reports).await
     }
 

@@ -52,6 +52,7 @@ impl Controller {
                 return Err(Error::Superseded { by });
             }
             let is_automatic = crate::format::is_automatic(&*store)?;
+
             let (published, events) = (Arc::<Published>::default(), Arc::<EventLog>::default());
             let clock_votes = Arc::<Mutex<ClockVotes>>::default();
             let parts = QuorumParts {
@@ -63,11 +64,13 @@ impl Controller {
                 clock_votes: clock_votes.clone(),
             };
             let quorum = Arc::new(Quorum::start(quorum_config(&config, &format), parts).await?);
+
             // A quorum that was formatted without voters discovers them. A newcomer skips this, because
             // its quorum already exists.
             let discovers_voters = format.voters.is_empty()
                 && !config.listed_voters.is_empty()
                 && !quorum.is_catching_up();
+
             let (cluster_id, key): (Arc<str>, _) = (format.cluster_id.into(), format.key);
             let (proposer, requests) = queue();
             let (disconnects, disconnected) =
@@ -117,6 +120,7 @@ impl Controller {
                 balancing: Arc::default(),
                 tasks: Mutex::default(),
             };
+
             let quorum_loop = QuorumLoop {
                 quorum: controller.quorum.clone(),
                 published: controller.published.clone(),
@@ -132,6 +136,7 @@ impl Controller {
                 history_term: None,
             };
             controller.spawn(quorum_loop.run(requests));
+
             controller.spawn_failure_detection(&config, &env, disconnected);
             controller.spawn_quorum_tasks(&config, &env, &store);
             controller.spawn_maintenance(&config);
@@ -239,10 +244,12 @@ impl Controller {
             shared: self.balancing.clone(),
         };
         self.spawn(auto_balancer.run());
+
         if let Some(interval) = config.leader_balance_interval {
             let (quorum, proposer, sessions) = (quorum.clone(), proposer.clone(), sessions.clone());
             self.spawn(PreferredElection { quorum, proposer, sessions, interval }.run());
         }
+
         let token_expiry = TokenExpiry {
             quorum: quorum.clone(),
             published: published.clone(),
@@ -251,6 +258,7 @@ impl Controller {
             interval: config.token_expiry_check_interval,
         };
         self.spawn(token_expiry.run());
+
         let trash_expiry = TrashExpiry {
             quorum: quorum.clone(),
             published: published.clone(),

@@ -79,6 +79,7 @@ impl Registration {
         let (started_at, mut hints, mut logged) = (Instant::now(), Vec::new(), None);
         let mut superseded = (BTreeSet::new(), started_at);
         let mut endpoint_checked = None;
+
         loop {
             let result = if let Some(term) = changes.quorum.leading_term() {
                 self.joins = false;
@@ -103,6 +104,7 @@ impl Registration {
             } else {
                 self.join().await
             };
+
             let problem = result.err();
             if let Some(reason) = problem.as_ref().filter(|_| problem != logged) {
                 tracing::warn!(reason, "controller cannot join the quorum; retrying");

@@ -31,6 +31,7 @@ pub(super) fn allows(
         // A dedicated controller holds no records, but must not lose synced data.
         return fault.impact() < Impact::SyncedLoss;
     }
+
     let is_free = flush == Flush::BeforeAcknowledging;
     let costs =
         fault.impact() == Impact::SyncedLoss || fault.impact() == Impact::UnsyncedLoss && !is_free;
@@ -42,6 +43,7 @@ pub(super) fn allows(
     let is_undisturbed = |machine: &Machine| {
         hold.is_some() && machine.id() == target.id() || machine.try_reserve().is_some()
     };
+
     let mut loss = world.pending_loss();
     if loss.is_some_and(|lossy_broker| {
         is_undisturbed(world.machine(lossy_broker)) && is_fully_replicated(world)
@@ -51,6 +53,7 @@ pub(super) fn allows(
     if is_wide {
         return false;
     }
+
     // A fault in progress may take effect long after it was allowed.
     let is_first =
         loss.is_none() && is_fully_replicated(world) && world.brokers().all(is_undisturbed);

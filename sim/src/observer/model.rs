@@ -308,6 +308,7 @@ impl Model {
             }
             return Ok(());
         }
+
         if let Event::Opened { log_end_offset: Offset(0), .. } = event
             && let Some(partition) = self.partitions.get_mut(&partition_id)
         {
@@ -329,6 +330,7 @@ impl Model {
         if self.is_compacted(partition_id) {
             found = found.map(|found| DiskLog { log: found.log.map(Log::compacted), ..found });
         }
+
         let defaults = (Partition::default(), Replica::default());
         let partition = self.partitions.get(&partition_id).unwrap_or(&defaults.0);
         let replica = partition.replicas.get(&id.broker).unwrap_or(&defaults.1);
@@ -345,6 +347,7 @@ impl Model {
         for property in invariant::EVENT_CHECKS {
             property(&context).map_err(|finding| self.violation(finding, Some(partition_id)))?;
         }
+
         let committed_end = partition.true_high_watermark();
         self.track_copies(partition_id, id.broker, event);
         self.apply_event(partition_id, id.broker, event, found);
@@ -598,6 +601,7 @@ impl Model {
                 is_purged: false,
                 mirror: None,
             });
+
             known.name.clone_from(&topic.name);
             known.mirror = image.mirrors().topic(topic.id).cloned();
             known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
@@ -645,6 +649,7 @@ impl Model {
         let PartitionTransition { partition_id, before, after, .. } = step;
         let partition = self.partitions.entry(*partition_id).or_default();
         partition.decided.clone_from(after);
+
         let Some(after) = after else {
             let is_down = partition
                 .replicas
@@ -657,6 +662,7 @@ impl Model {
             self.topic_deleted(partition_id.topic);
             return;
         };
+
         partition.replicas_decided(before.as_ref(), after);
         partition.elected.insert(after.leader_epoch, after.leader);
         self.coverage.reach_if(after.leader.is_none(), point::LEADERLESS);
@@ -665,6 +671,7 @@ impl Model {
         self.coverage.reach_if(is < was, point::ISR_SHRUNK);
         self.coverage.reach_if(is < was && is == 1, point::ISR_SHRUNK_TO_ONE);
         self.coverage.reach_if(is > was, point::ISR_EXPANDED);
+
         if after.leader_epoch == before.leader_epoch {
             let joined = after.isr.iter().filter(|broker| !before.isr.contains(broker));
             joined.for_each(|broker| partition.losses.rejoined_isr(*broker, is));
@@ -700,6 +707,7 @@ impl Model {
             Event::Appended { header, .. } => Some(self.batch_info(partition_id, header)),
             _ => None,
         };
+
         let coverage = &mut self.coverage;
         let partition = self.partitions.entry(partition_id).or_default();
         let decided_epoch = partition.leader_epoch();
@@ -804,6 +812,7 @@ impl Model {
         partition.learned_of(id, assignment.leader_epoch);
         let decided_epoch = partition.leader_epoch();
         let replica = partition.replicas.entry(id).or_default();
+
         let (led, lags) = (replica.leading().is_some(), replica.high_watermark < replica.log.end());
         replica.assign(id, assignment);
         let leads = replica.leading().is_some();
@@ -812,6 +821,7 @@ impl Model {
             .extend(replica.leading().map(|it| (it.leader_epoch, it.epoch_start)));
         coverage.reach_if(led && !leads && lags, point::LEADER_DEPOSED_WITH_UNCOMMITTED);
         coverage.reach_if(!led && leads && lags, point::NEW_LEADER_LAGS_HIGH_WATERMARK);
+
         if leads && assignment.leader_epoch >= decided_epoch {
             let is_unsafe = partition.losses.is_election_pending();
             let may_adopt = is_unsafe || partition.committed.end() < partition.tiered_end_max;

@@ -259,11 +259,13 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
     faults.faults.retain(|it| {
         *it == Fault::Wipe || it.impact() < Impact::SyncedLoss && *it != Fault::FullDisk
     });
+
     convergence::wait_for_replication(world.clone()).await?;
     let given_up = world.observer.ignores_fault_budget().then(|| world.any_broker());
     let reservation = given_up.as_ref().and_then(Machine::try_reserve);
     let missed = (is_stale && given_up.is_none()).then_some(&faults);
     lose_quorum_and_recover(world, missed, given_up.as_ref()).await?;
+
     let disturbed = async {
         faults.run(world, FAULT_TIME).await?;
         drop(reservation);
@@ -273,6 +275,7 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
     if given_up.is_some() {
         Box::pin(give_up_lost_replicas(world, faults.flush)).await?;
     }
+
     // The brokers may have missed a topic's deletion. Its kept logs then block its name.
     for kept in wait_for_reports(world)
         .await?
@@ -283,6 +286,7 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
         let discard = Some(kept.topic_id.to_string());
         manage(world, &ManageRecoveryRequest { discard, ..Default::default() }).await?;
     }
+
     grow_quorum(world).await?;
     manage(world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await.map(drop)
 }

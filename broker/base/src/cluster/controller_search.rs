@@ -60,6 +60,7 @@ impl ControllerSearch {
         };
         let opening = Connection::open(&*self.net, &address.0, address.1, &options);
         let Ok(connection) = opening.await else { return };
+
         let request = MetadataPollRequest {
             cluster_id: self.cluster.cluster_id.clone(),
             broker_id: self.cluster.node_id,
@@ -78,6 +79,7 @@ impl ControllerSearch {
             {
                 return;
             }
+
             if response.error_code.is_none() && response.is_active {
                 if active.leader() != Some(response.active_controller) {
                     active.confirm(address);

@@ -99,6 +99,7 @@ impl MetadataFollower {
             if generation.supersedes(self.image.generation()) {
                 (self.image, self.index) = (ClusterImage::default(), -1);
             }
+
             let sent_at = Instant::now();
             let polled = tokio::select! {
                 biased;
@@ -119,6 +120,7 @@ impl MetadataFollower {
                     continue;
                 }
             };
+
             self.cluster.clock.follow_poll(&response);
             if response.generation != generation {
                 // The generation has changed since the request was built, or since the controller
@@ -134,6 +136,7 @@ impl MetadataFollower {
             if !generation.is_recovered() {
                 self.known_voters.remember(&response.voters).await;
             }
+
             self.known_voters.addresses.update(&response, &self.cluster.active_controller).await;
             self.cluster.active_controller.refused_voters().set_count(
                 match response.current_voters.len() {
@@ -141,6 +144,7 @@ impl MetadataFollower {
                     changed => changed,
                 },
             );
+
             let (is_active, latest) = (response.is_active, response.controller_index);
             // An older build does not check the position. Its index shows the loss until it has outgrown it.
             let position = self.cluster.position.get(generation);
@@ -152,6 +156,7 @@ impl MetadataFollower {
                 sleep(if is_active { POLL_WAIT_MAX } else { RETRY_BACKOFF }).await;
                 continue;
             }
+
             let has_changes = response.index != self.index;
             if has_changes {
                 self.apply(response, publisher).await.map_err(Error::UnreadableMetadata)?;
@@ -161,6 +166,7 @@ impl MetadataFollower {
             if is_active && self.cluster.metadata.index() >= latest {
                 self.cluster.active_controller.mark_caught_up(sent_at);
             }
+
             // A controller with too many pending polls responds at once, so back off.
             if !has_changes && sent_at.elapsed() < POLL_WAIT_MAX {
                 sleep(RETRY_BACKOFF).await;

@@ -25,6 +25,7 @@ impl Groups {
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
         effects.mark_divisible();
+
         let mut response = DeleteGroupsResponse::default();
         let mut group_tombstones = Vec::new();
         for group_id in group_ids {
@@ -66,6 +67,7 @@ impl Groups {
                 error_message: None,
             });
         }
+
         // Group tombstones go last, so that a partially written deletion can be retried.
         group_tombstones.into_iter().for_each(|record| effects.append(record));
         effects.respond_when_committed(request_id, Response::DeleteGroups(response));

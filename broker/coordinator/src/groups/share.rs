@@ -144,6 +144,7 @@ impl Groups {
             }
             (group, _) => group?,
         };
+
         let (topics, sequence) = (&*self.topics, self.log_end_offset.0);
         match step {
             ShareStateStep::List => {}
@@ -169,6 +170,7 @@ impl Groups {
             }
             ShareStateStep::Complete(changes) => group.complete_state_changes(changes, effects),
         }
+
         Ok(ShareStateChanges {
             epoch: group.epoch(),
             changes: group.state_changes().collect(),

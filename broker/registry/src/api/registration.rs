@@ -248,6 +248,7 @@ impl<'a> Call<'a> {
         offered.parsed.validate(&self.budget).map_err(invalid)?;
         // Printing may have made the text longer than its readers allow.
         self.registry.parse(&offered.schema, context, &self.budget).map_err(invalid)?;
+
         for it in &offered.schema.references {
             let is_live = self
                 .registry
@@ -261,12 +262,14 @@ impl<'a> Call<'a> {
                 it.subject
             );
         }
+
         self.check_compatibility(subject, &offered, None)?;
         let known = self
             .registry
             .by_text
             .in_context(digest(&offered.schema.text), context)
             .find(|it| it.schema == offered.schema);
+
         let Some(id) =
             known.map(|it| it.id).or_else(|| self.registry.last_taken_id(context).checked_add(1))
         else {

@@ -103,6 +103,7 @@ impl LogManager {
                 by_key.insert(key, target);
             }
         }
+
         let mut request = |name: &TopicPartition, path| {
             let key = key_of(image, name).ok_or(MoveRefusal::UnknownPartition)?;
             let index = self.index_of_path(path)?;
@@ -134,6 +135,7 @@ impl LogManager {
             self.moves.set(key, name, Some(index));
             Ok(())
         };
+
         let decide = |(name, path)| {
             let result = request(&name, path);
             (name, result)

@@ -319,6 +319,7 @@ impl Partition {
                 return Err(Refusal::MustKeep);
             }
         }
+
         let prepare = move |state: &mut StateGuard<'_>| {
             let (begun, partition) = (state.drop_records(&reason), &state.partition.name);
             if let Err(Refusal::UnknownDivergence) = begun {
@@ -333,6 +334,7 @@ impl Partition {
             };
             Ok(job)
         };
+
         let truncated = self.job(
             Operation::Truncate,
             prepare,

@@ -89,6 +89,7 @@ impl PartitionState {
         replica.set_features(&config);
         replica.damage_mut().set_undecided(log.undecided_from().is_some());
         observer.emit_opened(&replica);
+
         Self {
             observed_high_watermark: replica.high_watermark(),
             observed_last_stable_offset: replica.last_stable_offset(),

@@ -171,11 +171,13 @@ impl Leader {
             let is_commit_due = self.commit_at.is_some_and(|at| at <= Instant::now());
             has_copied = !is_commit_due && self.attempt(Step::Copy, Self::copy).await;
         }
+
         let must_commit = self.commit_at.is_some_and(|at| !has_copied || at <= Instant::now());
         let has_committed = must_commit && self.attempt(Step::Commit, Self::commit).await;
         if !self.is_confirmed {
             self.context.lead_on_full_store();
         }
+
         let has_expired =
             self.is_store_full() && self.attempt(Step::Expire, Self::expire_without_manifest).await;
         if self.is_confirmed && !self.lost_markers.is_empty() {
@@ -187,6 +189,7 @@ impl Leader {
         if self.context.has_failed_write.swap(false, Ordering::Relaxed) {
             self.sweeper.expect_orphans();
         }
+
         let has_swept = self.commit_at.is_none() && self.attempt(Step::Sweep, Self::sweep).await;
         self.report();
         has_copied || has_committed || has_expired || has_swept
@@ -324,6 +327,7 @@ impl Leader {
         let expiry_time = self.context.manager.cluster.clock.expiry_time();
         let LocalState { segments, last_stable_offset, requested_start, config } =
             partition.local_state(term).await?;
+
         let retention = match config.cleanup_policy.delete && self.expiry_at <= Instant::now() {
             true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
             false => Retention::default(),
@@ -339,11 +343,13 @@ impl Leader {
         if start > self.manifest.start_offset.max(self.manifest.end_offset) {
             self.expiry_at = Instant::now() + self.context.storage().config.task_interval;
         }
+
         let start = start.max(requested_start);
         if start > self.manifest.start_offset {
             self.manifest.advance_start(start, partition.epoch_before(start));
             self.commit_at = Some(Instant::now());
         }
+
         let local = Retention {
             ms: config.remote.local_retention_ms,
             bytes: config.remote.local_retention_bytes,
@@ -352,6 +358,7 @@ impl Leader {
             let local_start = local_start(&self.published, &segments, local, expiry_time);
             partition.advance_local_start(term, local_start)?;
         }
+
         let check_interval = self.context.manager.config.log_retention_check_interval;
         let check_interval_ms = i64::try_from(check_interval.as_millis()).unwrap_or(i64::MAX);
         let active =

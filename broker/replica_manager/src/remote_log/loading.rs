@@ -176,6 +176,7 @@ impl Context {
         let (log, bucket) = (&self.term.log, &self.storage().bucket);
         let prefix = log.prefix(&self.manager.cluster.cluster_id);
         let directory = Directory { prefix: &prefix, partition: self.partition.name().partition };
+
         self.writer()?;
         if let Some(manifest) = bucket.latest_manifest(directory).await? {
             return Ok(manifest);
@@ -183,6 +184,7 @@ impl Context {
         if self.recorded_start().is_some() {
             return Err(no_manifest(directory));
         }
+
         let (local, standing) = self.partition.local_log(&self.term, Offset(0))?;
         let is_unclean = matches!(standing, Standing::Unclean { .. });
         let recorded = log
@@ -190,6 +192,7 @@ impl Context {
             .iter()
             .flatten()
             .find(|it| it.source_index == directory.partition);
+
         // Without that record: a partition that was added after the restore starts as an ordinary leader.
         let is_restored = recorded.is_some() || (log.source_partitions.is_none() && is_unclean);
         let source = log
@@ -205,6 +208,7 @@ impl Context {
                 None => self.check_is_new(source, has_deleted || recorded.is_some()).await?,
             }
         }
+
         if local.offsets.start > Offset(0) && self.has_unidentified_store() {
             return Err(no_store_id(self.partition.name()));
         }

@@ -132,12 +132,14 @@ impl Sweeper {
         {
             return Ok(false);
         }
+
         let first_kept = next.segment_from(start).await?.map_or(start, |it| it.start_offset);
         let is_expired = |key: ObjectKey<'_>| {
             key.start_offset < first_kept
                 && (key.id.writer() <= stored.writer() || key.id.writer() == own)
                 && !next.manifest.is_in_other_history(&key)
         };
+
         let _slot = context.manager.sweepers.acquire(storage.settings().expiration_threads).await;
         for prefix in
             Vec::from_iter(next.manifest.owned_directories().map(|it| it.of_kind(Kind::Data)))
@@ -149,6 +151,7 @@ impl Sweeper {
                 return Ok(true);
             }
         }
+
         self.expired_until = start;
         Ok(false)
     }

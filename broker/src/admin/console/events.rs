@@ -48,6 +48,7 @@ pub(super) async fn list(
             (response.events, response.left_out)
         }
     };
+
     events.retain(|event| event.named_topic().is_none_or(|it| source.viewer.sees_topic(&it)));
     events.retain(|event| {
         let is_of_partition = event.topic.is_some()
@@ -58,6 +59,7 @@ pub(super) async fn list(
         is_shown
             && [&event.headline(), &partition, because].iter().any(|text| listing.matches(text))
     });
+
     let mut body = json!(listing.page(fold(&events), |_, _| Ordering::Equal));
     body["left_out"] = json!(left_out);
     Ok(body)

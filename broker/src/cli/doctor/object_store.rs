@@ -182,11 +182,13 @@ impl Probe {
     fn failed(&self, operation: Operation, error: &StoreError) -> Finding {
         let is = |cause: &str| error.message.starts_with(cause);
         let problem = format!("cannot {} objects: {error}", operation.verb());
+
         if is(failure::PERMISSION_DENIED) {
             let permission = operation.permission(self.kind);
             let remedy = format!("grant {permission} to the broker");
             return self.about.failure(format!("{problem}; it needs {permission}"), remedy);
         }
+
         // These causes are the same for every operation.
         let remedy = if is(failure::NO_BUCKET) {
             format!("create the bucket, or correct {URL_KEY}")

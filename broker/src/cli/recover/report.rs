@@ -92,11 +92,13 @@ impl Report {
             uncommitted_entries: source.backup.index.saturating_sub(source.backup.committed_index),
             topics: source.backup.image.topics().len(),
         };
+
         let unreachable = plan.unreachable.iter().map(|node| UnreachableView {
             address: node.address.clone(),
             role: if node.is_controller { "controller" } else { "broker" },
             reason: node.reason.clone(),
         });
+
         let awaited = image.awaited_brokers(&Default::default());
         let (chosen, newest) = (&plan.sources[plan.chosen].backup, &plan.sources[0].backup);
         Self {
@@ -146,6 +148,7 @@ fn warnings(plan: &Plan) -> Vec<String> {
     if chosen.image.metadata_version() < image.metadata_version() {
         warnings.push(format!("metadata.version rises to {} for good.", image.metadata_version()));
     }
+
     let lost = &image.recovery().lost_brokers;
     let is_silent = |id: &protocol::BrokerId| {
         plan.unreachable.iter().any(|node| node.broker == Some(*id))
@@ -163,6 +166,7 @@ fn warnings(plan: &Plan) -> Vec<String> {
             list(&silent)
         ));
     }
+
     if !lost.is_empty() {
         let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
         let lost_replicas =
@@ -225,6 +229,7 @@ impl fmt::Display for Report {
             format!("Copies of the metadata of cluster {original}, the newest first:"),
             "  USE  GENERATION  TERM        INDEX         UNCOMMITTED  TOPICS  SOURCE".to_owned(),
         ];
+
         for it in &self.sources {
             let mark = if it.chosen { "yes" } else { "-" };
             let term = it.term.map_or_else(|| "-".to_owned(), |term| term.to_string());
@@ -236,6 +241,7 @@ impl fmt::Display for Report {
         for UnreachableView { address, role, reason } in &self.unreachable {
             lines.push(format!("No copy from the {role} at {address}: {reason}"));
         }
+
         lines.push(String::new());
         for (names, change) in [
             (&dropped.created_topics, "the creation of these topics, whose logs are kept"),
@@ -248,6 +254,7 @@ impl fmt::Display for Report {
             }
         }
         lines.extend(self.warnings.iter().map(|warning| format!("Warning: {warning}")));
+
         lines.push(String::new());
         lines.push(format!(
             "Controller {node_id} {} the only voter of quorum generation {generation}.",
@@ -261,6 +268,7 @@ impl fmt::Display for Report {
                 false => "This drill would be a separate cluster, with a new id.".to_owned(),
             });
         }
+
         let awaited = list(&self.awaited_brokers);
         lines.push(format!(
             "Brokers that must report their logs before leaders are elected: {awaited}."
@@ -270,6 +278,7 @@ impl fmt::Display for Report {
                 .iter()
                 .map(|path| format!("The previous store is in {}.", path.display())),
         );
+
         lines.push(match self.executed {
             true => "Start this node, and then run `ottla cluster recovery`.".to_owned(),
             false => "This was a dry run. Add --execute to recover.".to_owned(),

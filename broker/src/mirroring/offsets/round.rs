@@ -109,11 +109,13 @@ impl<'a> Round<'a> {
         if !is_current(mirror, &self.image) {
             return Err(local("the mirror has changed or is paused"));
         }
+
         self.topics = read_only_topics(mirror, &self.image, promoted);
         if !self.topics.is_empty() && self.image.topics().get(OFFSETS_TOPIC).is_none() {
             create_topic(mirror, OFFSETS_TOPIC, "offsets.topic").await?;
             self.image = context.cluster.metadata.owned_image();
         }
+
         for shard in context.groups.shards() {
             self.shards.extend(shard.term().map(|term| (term.partition, (shard, term))));
         }
@@ -122,6 +124,7 @@ impl<'a> Round<'a> {
         if self.topics.is_empty() || self.shards.is_empty() {
             return Ok(());
         }
+
         let read_at = context.cluster.clock.stamp_time();
         let listing = self.list_groups(seen).await?;
         let mut groups = Vec::new();
@@ -140,6 +143,7 @@ impl<'a> Round<'a> {
                 self.leave_out(&group, problem.clone());
             }
         }
+
         let copies = if groups.is_empty() { Vec::new() } else { self.cap(groups).await? };
         if self.is_final || !copies.is_empty() {
             self.catch_up().await?;

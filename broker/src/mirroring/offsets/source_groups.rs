@@ -273,12 +273,14 @@ impl Reader<'_> {
         if groups.is_empty() {
             return Ok(results);
         }
+
         // Members come first: one that left after the read of the offsets may have committed again.
         let in_doubt = groups
             .iter()
             .filter(|it| self.is_final && self.listing[*it].has_members != Some(false));
         let mut consumed =
             members::consumed_topics(&connection, in_doubt.cloned().collect()).await?;
+
         for fetched in self.fetch(&connection, &groups).await.map_err(|error| failed(&error))? {
             let group = fetched.group_id.clone();
             let mut result = SourceGroup::from_response(fetched, self.topics);

@@ -34,6 +34,7 @@ impl GroupCopy {
         read_at: Timestamp,
     ) -> Result<Option<CopyConflict>, ErrorCode> {
         let (group, states, mut conflict) = (&self.group, &mirror.context.groups.share_state, None);
+
         for part in self.offsets.chunks(WRITE_OFFSETS_MAX.get()) {
             let mut starts = Vec::new();
             for copy in part.iter().filter(|_| self.is_share) {
@@ -54,6 +55,7 @@ impl GroupCopy {
                 });
             conflict = conflict.max(writing.await?);
         }
+
         if self.is_share && conflict != Some(CopyConflict::OtherType) {
             states.apply(shard, group, ShareStateStep::List).await?;
         }

@@ -99,6 +99,7 @@ fn check_unused(
     let refuse = |reason| Err(Error::ForeignDirectory { path: path.to_owned(), reason });
     let entries = env.disk.list(path);
     let entries = entries.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?;
+
     for entry in entries.iter().filter(|entry| entry.is_dir) {
         let child = path.join(&entry.name);
         if paths(config).iter().any(|configured| configured.starts_with(&child)) {
@@ -111,6 +112,7 @@ fn check_unused(
                  directory"
             ));
         }
+
         if entry.name == STORE_DIRECTORY
             && let Some(found) = format::formatted(&*env.stores, &child)?
             && (found.format.cluster_id != cluster_id || found.format.key.node_id != config.node_id)

@@ -32,6 +32,7 @@ impl BrokerMetadataPublisher {
         // A short timeout, because elections wait for the report, and an idle connection may be dead.
         let channel = cluster.channels.open(self.broker.config.broker_session_timeout / 2);
         let (mut remind_at, mut was_empty) = (Instant::now(), true);
+
         loop {
             let (index, image) = (cluster.metadata.index(), cluster.metadata.owned_image());
             if image.recovery().is_open && Instant::now() >= remind_at {
@@ -40,6 +41,7 @@ impl BrokerMetadataPublisher {
                     "retention and compaction are suspended until `ottla cluster recovery finish`"
                 );
             }
+
             let Some(request) = self.log_report(search).await else {
                 sleep(INTERVAL_MIN).await;
                 continue;
@@ -62,6 +64,7 @@ impl BrokerMetadataPublisher {
                     }
                 }
             }
+
             sleep(INTERVAL_MIN).await;
             let changed = async {
                 tokio::select! {

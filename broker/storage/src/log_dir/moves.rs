@@ -291,6 +291,7 @@ impl FoundLogs {
                 }
             }
         }
+
         // A directory that failed during an earlier switch may hold an older copy of the same log.
         copies.sort_by_key(|(at, log)| Reverse(dirs[*at].high_watermark(log)));
         for (at, partition) in copies {
@@ -305,6 +306,7 @@ impl FoundLogs {
                 found.in_doubt.insert(move_dir.key());
             }
         }
+
         Ok(found)
     }
 

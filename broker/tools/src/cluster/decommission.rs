@@ -87,9 +87,11 @@ impl Decommission {
             ))
             .with_tip("`ottla cluster status` lists the brokers"));
         }
+
         if self.undo {
             return Box::pin(flags.connect.within(self.undo(&mut context, &survey))).await;
         }
+
         let planned = self.plan(&mut survey)?;
         let mut report = Report::of(&survey.layout, &planned, self.moving(&survey).len());
         flags.show(&mut context, &report)?;
@@ -100,11 +102,13 @@ impl Decommission {
             let view = Decommissioned { broker: self.id, outcome: "planned", report: &report };
             return flags.print(&mut context, &view, "dry run: nothing changed\n");
         }
+
         flags.confirm(&mut context, &survey).await?;
         self.cordon(&mut context, &survey, ConfigChange::set(CORDONED_LOG_DIRS, "*")).await?;
         let cluster = survey.cluster.clone();
         let rounds = Box::pin(self.empty(&mut context, survey, planned, &mut report));
         let survey = flags.throttled(&cluster, rounds).await?;
+
         report.executed = true;
         let (outcome, text) = Box::pin(self.retire(&mut context, &survey)).await?;
         let text = format!("{}\n{text}\n", report.outcome_text());

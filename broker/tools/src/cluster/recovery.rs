@@ -342,6 +342,7 @@ impl RecoveryView {
         let recovery = &response.recovery;
         let is_recovered = recovery.generation.is_recovered();
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect();
+
         let kept = |kept: &KeptTopic| KeptView {
             topic: kept.name.to_string(),
             topic_id: kept.topic_id.to_string(),
@@ -360,6 +361,7 @@ impl RecoveryView {
             partition: waiting.partition.0,
             reason: waiting.reason.clone(),
         });
+
         Self {
             generation: recovery.generation.number,
             generation_id: is_recovered.then(|| recovery.generation.id.to_string()),
@@ -395,6 +397,7 @@ impl RecoveryView {
             ids_cell(&self.lost_brokers),
             self.waiting_partition_count
         );
+
         if !self.waiting_partitions.is_empty() && self.awaited_brokers.is_empty() {
             let mut table = Table::new(["PARTITION", "REASON"]);
             for WaitingView { topic, partition, reason } in &self.waiting_partitions {
@@ -402,6 +405,7 @@ impl RecoveryView {
             }
             text += &format!("\n{table}");
         }
+
         if !self.kept_topics.is_empty() {
             let mut table = Table::new([
                 "KEPT LOGS OF",
@@ -423,6 +427,7 @@ impl RecoveryView {
             }
             text += &format!("\n{table}");
         }
+
         let is_listed = |name: &&String| self.kept_topics.iter().any(|kept| kept.topic == **name);
         for name in self.reserved_names.iter().filter(|name| !is_listed(name)) {
             text += &format!(

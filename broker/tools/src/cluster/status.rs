@@ -433,6 +433,7 @@ impl StatusView {
                  metadata\n",
             );
         }
+
         text.push_str(&format!(
             "{}, {}: {} under-replicated, {} under min.insync.replicas, {} offline\n\n",
             counted(self.topics, "topic"),
@@ -445,6 +446,7 @@ impl StatusView {
         if let Some(table) = self.controllers_table() {
             text.push_str(&format!("\n{table}"));
         }
+
         if let Some(count) = self.reassigning_partitions {
             let partitions = counted(count.get(), "partition");
             text.push_str(&format!(
@@ -454,6 +456,7 @@ impl StatusView {
         if self.mixed_versions {
             text.push_str("\nmixed versions: the nodes do not all run the same build\n");
         }
+
         if !self.worst.is_empty() {
             text.push_str(&format!("\n{}", health::table(&self.worst)));
         }
@@ -467,6 +470,7 @@ impl StatusView {
         if let more @ 1.. = self.damage.len().saturating_sub(limit) {
             text.push_str(&format!("and {more} more: raise --limit to see them\n"));
         }
+
         if !self.trash.is_empty() {
             text.push_str(&format!("\n{}", summary::text(&self.trash, limit)));
         }

@@ -98,6 +98,7 @@ impl Unregister {
             Ok(Err(error)) => error.to_string(),
             Err(_elapsed) => "the broker did not describe the metadata in time".to_owned(),
         };
+
         context.warn(format!("can't check for partitions without another replica: {failure}"));
     }
 }

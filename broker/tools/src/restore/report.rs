@@ -227,6 +227,7 @@ impl TopicView {
             let listed: Vec<_> = listed.map(|it| it.partition.to_string()).collect();
             (!listed.is_empty()).then(|| listed.join(","))
         };
+
         let warnings = [
             self.is_expired.then(|| EXPIRED.to_owned()),
             self.replication_warning(),

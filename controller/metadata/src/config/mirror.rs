@@ -142,6 +142,7 @@ impl MirrorConfig {
             let parsed = set.and_then(|(_, text)| def.parse(text).ok());
             parsed.or_else(|| def.default_value()).expect("these keys have a default")
         };
+
         let pattern = |name: &str| NamePattern::new(value(name).text()).unwrap_or_default();
         let time = |name: &str| Duration::from_millis(value(name).number().unsigned_abs());
         let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
@@ -149,6 +150,7 @@ impl MirrorConfig {
             .filter(|(key, _)| *key != BOOTSTRAP_SERVERS && is_mirror_connection_key(key));
         let topic_configs = values(entries)
             .filter_map(|(key, value)| Some((key.strip_prefix(TOPIC_CONFIG_PREFIX)?, value)));
+
         Self {
             bootstrap_servers: value(BOOTSTRAP_SERVERS).text().to_owned(),
             security: security.map(owned).collect(),

@@ -21,6 +21,7 @@ impl ClusterImage {
         let by_name = request.topic_names.iter().map(|name| (Some(name), TopicId::ZERO));
         let by_either = request.topics.iter().map(|topic| (topic.name.as_ref(), topic.topic_id));
         let named = by_name.chain(by_either);
+
         let mut requested: BTreeMap<_, usize> = BTreeMap::new();
         for topic in named.clone() {
             *requested.entry(topic).or_default() += 1;
@@ -31,6 +32,7 @@ impl ClusterImage {
                 *found.entry(topic.id).or_default() += 1;
             }
         }
+
         let mut decision = Decision::unchanged(DeleteTopicsResponse::default());
         for (name, id) in named {
             // A topic that is listed twice, even once by name and once by id, gets a single error

@@ -125,6 +125,7 @@ impl ClusterImage {
             Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message))
         };
         let current = self.features().level(name);
+
         if *level < 0 {
             return invalid("A feature version cannot be less than 0.");
         }
@@ -137,6 +138,7 @@ impl ClusterImage {
         if *level > current && *upgrade_type != UpgradeType::Upgrade {
             return invalid("Can't upgrade the version of this feature by a downgrade.");
         }
+
         if *name == MetadataVersion::FEATURE
             && let Some(reason) = self.reassignment_downgrade_blocker(*level)
         {
@@ -195,6 +197,7 @@ impl ClusterImage {
                  read the transactions in the logs.",
             );
         }
+
         match Feature::by_name(name) {
             // The check of the brokers below is not enough: there may be none yet, and a finalised
             // unknown feature would block every later registration.
@@ -208,6 +211,7 @@ impl ClusterImage {
             }
             _ => {}
         }
+
         for broker in self.brokers().iter() {
             let id = broker.id;
             match broker.features.iter().find(|feature| feature.name == *name) {

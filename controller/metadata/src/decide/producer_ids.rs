@@ -46,7 +46,7 @@ impl ClusterImage {
         let unallocated = self.next_producer_id();
         let gap = if bug!(ClustersShareProducerIds) { 0 } else { below(BLOCK_GAP_MAX, random) };
         let start = new_range(unallocated, ProducerId(0), random)
-            .unwrap_or(ProducerId(unallocated.0.saturating_add(gap)));
+            .unwrap_or_else(|| ProducerId(unallocated.0.saturating_add(gap)));
         let Some(next) = start.0.checked_add(i64::from(BLOCK_LENGTH)) else {
             return reject(ErrorCode::UnknownServerError);
         };

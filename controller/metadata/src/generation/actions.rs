@@ -149,6 +149,7 @@ impl ClusterImage {
                 Ok(vec![RecoveryRecord { is_open: false, ..self.recovery().clone() }.into()])
             }
         };
+
         match records {
             Ok(records) => Decision { records, response: Ok(()) },
             Err(refusal) => Decision::unchanged(Err(refusal)),
@@ -190,6 +191,7 @@ impl ClusterImage {
         }
         let survey = Survey::new(self, reports);
         let (id, name) = find_kept(&survey, topic)?.ok_or_else(|| no_kept_logs(topic))?;
+
         let mut records = Vec::new();
         match self.topics().get(name.as_str()) {
             Some(existing) if existing.id == id => {
@@ -210,6 +212,7 @@ impl ClusterImage {
             }
             None => {}
         }
+
         let mut image = self.clone();
         records.iter().for_each(|record| image.replay(record));
         let adoption = image.adoption(&survey, id, name)?;

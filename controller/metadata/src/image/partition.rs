@@ -229,6 +229,7 @@ impl Partition {
         if let Some(empty) = &record.empty_replicas {
             self.empty_replicas.clone_from(empty);
         }
+
         self.empty_replicas.retain(|id| !self.isr.contains(id));
         if let Some(state) = record.leader_recovery_state {
             self.leader_recovery_state = state;
@@ -245,10 +246,12 @@ impl Partition {
         if let Some(damage) = &record.damage {
             self.damage.clone_from(damage);
         }
+
         self.former_elr.retain(|id| self.replicas.contains(id));
         self.damage.retain(|damage| self.replicas.contains(&damage.broker));
         self.manifest = record.manifest.map(Box::new).or_else(|| self.manifest.take());
         self.lossy_epoch = record.lossy_epoch.unwrap_or(self.lossy_epoch);
+
         if let Some(leader) = record.leader {
             self.leader = some_broker(leader);
             self.leader_epoch = LeaderEpoch(self.leader_epoch.0 + 1);
@@ -257,6 +260,7 @@ impl Partition {
         if is_lossy && self.is_protected() {
             self.protected_from = self.leader_epoch;
         }
+
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
         self.check();
     }

@@ -98,11 +98,13 @@ fn check_partition(
             "{unknown:?} in the {name} is not a replica: {decided:?}"
         );
     }
+
     // A broker that an operator unregisters stays a replica, also across an undelete.
     let added = replicas.iter().filter(|id| !assigned_before.contains(id));
     let unknown =
         added.chain(isr).chain(elr).find(|broker| image.brokers().get(**broker).is_none());
     demand!(unknown.is_none(), ISR_RULES, "{unknown:?} isn't registered: {decided:?}");
+
     let both = elr.iter().find(|broker| isr.contains(broker));
     demand!(both.is_none(), ISR_RULES, "{both:?} is in the ISR and in the ELR: {decided:?}");
     demand!(
@@ -110,6 +112,7 @@ fn check_partition(
         ISR_RULES,
         "the leader isn't in the ISR: {decided:?}"
     );
+
     if isr.len() > 1 {
         let inactive = isr.iter().find(|broker| !image.brokers().is_active(**broker));
         demand!(

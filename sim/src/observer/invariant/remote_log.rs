@@ -96,6 +96,7 @@ fn check_committed(model: &Model, id: PartitionId, entry: &Entry, segment: &Segm
         REMOTE_LOG_COMMITTED,
         "{entry:?} is tiered, but a transaction is open from {unstable:?}"
     );
+
     for batch in segment.batches.iter().filter(|batch| batch.end > partition.committed.start()) {
         demand!(
             partition.committed.has(batch),

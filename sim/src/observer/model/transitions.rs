@@ -132,6 +132,7 @@ impl Model {
                 steps.push(step.with_comparison(comparison));
             }
         }
+
         let is_gone = |partition_id: &&PartitionId| {
             image.topics().partition(partition_id.topic, partition_id.partition).is_none()
         };

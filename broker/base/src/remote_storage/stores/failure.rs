@@ -59,6 +59,7 @@ pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> S
     let is_missing = matches!(error, object_store::Error::NotFound { .. });
     let has_any =
         |parts: &[&str]| code.is_some_and(|code| parts.iter().any(|part| code.contains(part)));
+
     let (kind, summary) = match (status, code) {
         _ if text.contains("token request") || text.contains(" http://169.254.") => {
             (Unavailable, NO_CREDENTIALS)
@@ -93,6 +94,7 @@ pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> S
         }
         _ => (Unavailable, "the request failed"),
     };
+
     let details = match (status, code) {
         (None, None) => excerpt(&innermost_cause(error), options),
         (None, Some(code)) => redact(code, options),

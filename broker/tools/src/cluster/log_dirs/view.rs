@@ -110,6 +110,7 @@ impl BrokerDirs {
             dir.replicas.sort_by(|a, b| a.partition.cmp(&b.partition));
             view.log_dirs.push(dir);
         }
+
         for moving in &mut view.moves {
             if let Some((dir, replica)) = find(&view.log_dirs, &moving.partition) {
                 (moving.from, moving.total_bytes) = (Some(dir.path.clone()), replica.bytes);
@@ -157,6 +158,7 @@ pub(super) fn text(brokers: &[BrokerDirs], trash: &[Entry], with_replicas: bool)
     let mut replicas = Table::new(["BROKER", "PARTITION", "DIRECTORY", "SIZE"]);
     let mut set_aside = None;
     let size = |bytes: u64| BinaryBytes(bytes).to_string();
+
     for broker in brokers {
         let id = || broker.broker.to_string();
         for dir in &broker.log_dirs {
@@ -198,6 +200,7 @@ pub(super) fn text(brokers: &[BrokerDirs], trash: &[Entry], with_replicas: bool)
             ]);
         }
     }
+
     let has_moves = brokers.iter().any(|broker| !broker.moves.is_empty());
     let tables = [
         Some(dirs.to_string()),

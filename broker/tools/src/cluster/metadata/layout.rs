@@ -31,6 +31,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let mut quotas: BTreeMap<String, Vec<(String, Node)>> = BTreeMap::new();
     let mut users: BTreeMap<String, Vec<(&str, Node)>> = BTreeMap::new();
     let (mut remote_logs, mut own_life) = (Vec::new(), None);
+
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
@@ -65,6 +66,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
             _ => {}
         }
     }
+
     let cluster_configs = broker_configs.remove("");
     let topics = names.iter().map(|(name, id)| {
         let own = partitions.remove(id).unwrap_or_default();
@@ -82,6 +84,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ("client_metrics", by_resource(&subscriptions)),
     ]);
     let remote_logs = (!remote_logs.is_empty()).then(|| ("remote_logs", Node::list(remote_logs)));
+
     let fields = [
         ("source", source),
         ("features", Node::list(features)),

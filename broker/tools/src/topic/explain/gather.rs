@@ -190,12 +190,14 @@ async fn from_metadata(
         partitions: partitions.collect(),
         ..Facts::default()
     };
+
     // A broker counts as unreachable until it has responded.
     let unlisted = Broker {
         state: BrokerState::Fenced(FenceReason::Unknown),
         unreachable: Some("the cluster lists no address for it on this listener".to_owned()),
         ..Broker::default()
     };
+
     if connection.version_of::<DescribeClusterRequest>()? < FENCED_BROKERS_FROM {
         let replicas = topic.partitions.iter().flat_map(|partition| &partition.replica_nodes);
         facts.brokers.extend(replicas.map(|id| (*id, unlisted.clone())));
@@ -204,6 +206,7 @@ async fn from_metadata(
         let state = if listed.is_fenced { unlisted.state } else { BrokerState::Active };
         facts.brokers.insert(listed.broker_id, Broker { state, ..unlisted.clone() });
     }
+
     // Only Ottla's own API has the fence reasons, controlled shutdowns, empty replicas and damage.
     let described = source.describe_metadata(Some(Vec::from_iter(topic.name.clone()))).await;
     for record in described.map(|described| described.records).unwrap_or_default() {

@@ -49,6 +49,7 @@ pub(super) fn remedies(
                 .to_owned(),
         ));
     }
+
     // Only these can end an outage without an unclean election.
     let compares_logs =
         facts.compares_logs && problem.causes.iter().all(|it| it.role == Role::OutOfSync);
@@ -60,12 +61,14 @@ pub(super) fn remedies(
         causes.sort_by_key(|cause| !cause.last_known_leader);
     }
     remedies.extend(causes.iter().filter_map(|cause| for_cause(facts, commands, cause)));
+
     if problem.condition == Condition::Offline {
         remedies.extend(match compares_logs {
             true => Some(log_comparison(&problem.causes)),
             false => clean_election(facts, &problem.causes),
         });
     }
+
     if !facts.has_controller && facts.is_ottla {
         remedies.push(Remedy {
             risk: Risk::LosesRecords,
@@ -76,6 +79,7 @@ pub(super) fn remedies(
             command: None,
         });
     }
+
     // Only the abort of a transaction needs no controller.
     match problem.condition {
         Condition::HangingTransaction => {

@@ -87,6 +87,7 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
     let advancing = advancing_brokers(facts);
     let mut groups: BTreeMap<(Condition, Vec<Cause>), Vec<PartitionReport>> = BTreeMap::new();
     let (mut healthy_partitions, mut not_preferred_leaders) = (0, 0);
+
     for (index, partition) in &facts.partitions {
         let of_replica = |id: &BrokerId| cause(facts, partition, *id, advancing.contains(id));
         let mut causes: Vec<_> = partition.replicas.keys().filter_map(of_replica).collect();
@@ -110,6 +111,7 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
             }
         }
     }
+
     let problems = groups.into_iter().map(|((condition, causes), partitions)| {
         let mut problem = Problem { condition, causes, remedies: Vec::new(), partitions };
         problem.remedies = remedies(facts, commands, &problem, shown);
@@ -117,6 +119,7 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
     });
     let mut problems: Vec<_> = problems.collect();
     problems.sort_by_key(|it| (it.condition, std::cmp::Reverse(it.partitions.len())));
+
     Report {
         topic: commands.topic.clone(),
         partitions: facts.partitions.len(),

@@ -118,12 +118,14 @@ fn write_problem(text: &mut String, problem: &Problem, limit: usize) {
     let name = condition.name().to_uppercase();
     _ = writeln!(text, "\n{name}: {noun} {}", list.abbreviated(RANGES_LISTED_MAX));
     wrap(text, "  ", condition.effect());
+
     if !causes.is_empty() {
         text.push_str("\n  Why:\n");
     }
     for cause in causes {
         wrap(text, "  - ", &cause_line(cause));
     }
+
     let shown = &partitions[..limit.min(partitions.len())];
     text.push('\n');
     indent(text, "  ", &states(shown));
@@ -131,6 +133,7 @@ fn write_problem(text: &mut String, problem: &Problem, limit: usize) {
         let more = partitions.len() - shown.len();
         _ = writeln!(text, "  ({more} more; --limit or --partition shows them)");
     }
+
     let elections =
         shown.iter().filter_map(|it| Some((it.partition, it.unclean_election.as_ref()?)));
     let elections: Vec<_> = elections.collect();
@@ -138,6 +141,7 @@ fn write_problem(text: &mut String, problem: &Problem, limit: usize) {
         text.push_str("\n  An unclean election:\n");
         write_elections(text, "  ", &elections, limit);
     }
+
     if !remedies.is_empty() {
         text.push_str("\n  Repair, safest first:\n");
     }

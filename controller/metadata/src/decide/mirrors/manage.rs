@@ -80,6 +80,7 @@ impl ClusterImage {
             let range = self.own_producer_id_range(mirror.id).map(MetadataRecord::from);
             return Ok((range.into_iter().chain([mirror.into()]).collect(), Vec::new()));
         }
+
         let mirror = self.mirrors().get(name).ok_or_else(|| {
             Refusal::new(ErrorCode::ResourceNotFound, format!("Mirror '{name}' does not exist."))
         })?;
@@ -105,6 +106,7 @@ impl ClusterImage {
             }
             _ => changed.promotion = None,
         }
+
         let record = (changed != **mirror).then(|| next_epoch(changed).into());
         Ok((record.into_iter().collect(), Vec::new()))
     }
@@ -158,6 +160,7 @@ impl ClusterImage {
             configs: self.altered_configs(mirror, request, context.settings)?,
             ..mirror.clone()
         };
+
         let (before, after) = (mirror.config(), changed.config());
         let mut deselected = self.mirror_topics(mirror.id, false);
         deselected.retain(|it| {
@@ -174,6 +177,7 @@ impl ClusterImage {
                 mirror.name
             )));
         }
+
         let mut records = self.dismiss_findings(mirror, &request.accepted)?;
         records.extend(self.removals(&deselected, context)?);
         records.extend((changed != *mirror).then(|| next_epoch(changed).into()));

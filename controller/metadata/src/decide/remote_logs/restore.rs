@@ -95,6 +95,7 @@ impl ClusterImage {
         if self.records_manifests() && !topic.partitions().all(is_restored) {
             return Err(format!("The restore of topic {} is not complete.", topic.name));
         }
+
         let owned = Vec::from_iter(BTreeSet::from_iter(prefixes.iter().chain(&log.owned).cloned()));
         let mut others = self.clone();
         // The deleted topic of an earlier attempt needs none of the objects, unless a topic was restored from it.
@@ -108,6 +109,7 @@ impl ClusterImage {
             .filter(|it| it.source == log.source && it.owned.is_empty() && !is_source(it));
         attempts.chain([log]).for_each(|it| others.replay(&super::deleted(it).into()));
         check_owned(&owned, &PrefixUses::of(&others, cluster_id), self, cluster_id)?;
+
         Ok(vec![RemoteLogRecord { owned, ..RemoteLogRecord::clone(log) }.into()])
     }
 }

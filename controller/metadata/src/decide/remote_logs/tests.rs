@@ -468,9 +468,9 @@ fn only_the_current_leader_gets_an_epoch_above_the_buckets() {
         let report = ManifestReport {
             topic_id,
             partition_index: protocol::PartitionIndex(0),
-            leader_epoch: protocol::LeaderEpoch(epoch),
-            log_start_offset: protocol::Offset(0),
-            leader_epoch_min: protocol::LeaderEpoch(epoch_min),
+            leader_epoch: LeaderEpoch(epoch),
+            log_start_offset: Offset(0),
+            leader_epoch_min: LeaderEpoch(epoch_min),
             ..ManifestReport::default()
         };
         let request = ReportManifestsRequest {

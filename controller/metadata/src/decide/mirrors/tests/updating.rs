@@ -152,7 +152,7 @@ fn stored_differences_keep_the_epoch_outlast_a_failover_and_end_with_the_mirror(
     assert_eq!(stored(&cluster), None);
     assert_eq!((store(&mut cluster, 0), stored(&cluster)), (ErrorCode::None, Some(0)));
     assert_eq!((store(&mut cluster, 1), stored(&cluster)), (ErrorCode::None, Some(1)));
-    assert_eq!(store(&mut cluster, 501), ErrorCode::InvalidRequest);
+    assert_eq!(store(&mut cluster, 501), InvalidRequest);
     assert_eq!(cluster.mirror().epoch, epoch);
 
     cluster.succeed(&action(FAIL_OVER, None));
