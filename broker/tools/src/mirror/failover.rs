@@ -171,7 +171,7 @@ impl Report {
                     },
                     problem: failure
                         .map(str::to_owned)
-                        .or(then.problem.map(|problem| problem.cause)),
+                        .or_else(|| then.problem.map(|problem| problem.cause)),
                 });
             }
         }

@@ -469,7 +469,7 @@ fn only_the_current_leader_gets_an_epoch_above_the_buckets() {
             topic_id,
             partition_index: protocol::PartitionIndex(0),
             leader_epoch: LeaderEpoch(epoch),
-            log_start_offset: Offset(0),
+            log_start_offset: protocol::Offset(0),
             leader_epoch_min: LeaderEpoch(epoch_min),
             ..ManifestReport::default()
         };
