@@ -3,6 +3,7 @@
 //! Only the `tcp` module uses sockets. The simulator supplies its own streams, with resets, stalls
 //! and delays.
 
+mod resolver;
 mod secure;
 #[cfg(target_os = "linux")]
 mod sendfile;
@@ -19,9 +20,10 @@ use std::{
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use resolver::Resolver;
 pub use secure::Login;
 pub(crate) use secure::{CredentialError, NoTls, SecureNet};
-pub use tcp::Tcp;
+pub use tcp::{Tcp, TcpWithFallback};
 
 /// A network on which to listen and connect.
 pub trait Net: Send + Sync + fmt::Debug + 'static {
@@ -36,6 +38,11 @@ pub trait Net: Send + Sync + fmt::Debug + 'static {
     /// after [`Net::connect`]. [`Env::with_security`](crate::Env::with_security) supplies one, and a
     /// network that wraps another must pass it on.
     fn login(&self, _host: &str, _port: u16) -> Option<Login> {
+        None
+    }
+
+    /// The resolver of a network that remembers the addresses of host names.
+    fn resolver(&self) -> Option<&Resolver> {
         None
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
     time::Duration,
 };
 
@@ -11,7 +12,7 @@ use socket2::SockRef;
 use system_tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use super::{Listener, Net, Stream};
+use super::{Listener, Net, Resolver, Stream};
 use crate::env::{Entropy as _, SystemEntropy};
 
 /// The production network.
@@ -44,8 +45,58 @@ impl Net for Tcp {
     }
 }
 
+/// Like [`Tcp`], but a lookup that fails or hangs falls back on the host's last known addresses.
+///
+/// Another machine may have such an address by now. Use this network only for connections on which
+/// the peer proves its identity, as those between nodes.
+#[derive(Clone, Debug)]
+pub struct TcpWithFallback {
+    resolver: Resolver,
+}
+
+impl Default for TcpWithFallback {
+    fn default() -> Self {
+        Self { resolver: Resolver::new(Arc::new(look_up)) }
+    }
+}
+
+impl Net for TcpWithFallback {
+    fn listen(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+        Tcp.listen(host, port)
+    }
+
+    fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
+        let (resolver, host) = (self.resolver.clone(), host.to_owned());
+        async move { resolver.connect(&host, port, open_with_address).await }.boxed()
+    }
+
+    fn resolver(&self) -> Option<&Resolver> {
+        Some(&self.resolver)
+    }
+}
+
+fn look_up(host: String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
+    async move { Ok(lookup_host((host.as_str(), 0)).await?.collect()) }.boxed()
+}
+
+fn open_with_address(
+    addresses: Vec<SocketAddr>,
+) -> BoxFuture<'static, io::Result<(Stream, SocketAddr)>> {
+    async move {
+        let stream = open(addresses).await?;
+        // Only a connection that was reset has no peer address.
+        let address = stream.peer_addr().map_err(|_| io::ErrorKind::ConnectionReset)?;
+        Ok((Box::new(stream) as Stream, address))
+    }
+    .boxed()
+}
+
 async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     let addresses = lookup_host((host, port)).await?.collect();
+    open(addresses).await
+}
+
+async fn open(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let stream = connect_to_any(rotated(addresses, SystemEntropy.number())).await?;
     configure(&stream)?;
     Ok(stream)
@@ -263,6 +314,18 @@ mod tests {
                     .unwrap(),
             );
         }
+    }
+
+    #[tokio::test]
+    async fn network_with_fallback_connects_by_name_and_reports_a_refusal() {
+        let net = TcpWithFallback::default();
+        let listener = net.listen("127.0.0.1", 0).await.unwrap();
+        let port = listener.local_addr().port();
+        net.connect("localhost", port).await.unwrap();
+
+        drop(listener);
+        let error = net.connect("127.0.0.1", port).await.map(|_| ()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[tokio::test]

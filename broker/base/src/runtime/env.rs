@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use client::{
     env::{Clock, Entropy, SystemClock, SystemEntropy},
-    net::{Net, Tcp},
+    net::{Net, TcpWithFallback},
 };
 use storage::disk::{CachedDisk, Disk, OsDisk};
 use store::{RocksStores, Stores};
@@ -44,7 +44,7 @@ impl Env {
     #[must_use]
     pub fn production(quorum_runtime: Handle) -> Self {
         Self {
-            net: Arc::new(Tcp),
+            net: Arc::new(TcpWithFallback::default()),
             connections_max: descriptors::connections_max(),
             disk: Arc::new(CachedDisk::new(Arc::new(OsDisk), descriptors::log_files_max())),
             stores: Arc::new(RocksStores::default()),
