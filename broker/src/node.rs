@@ -14,6 +14,7 @@ mod initial_controllers;
 mod lifecycle;
 mod listeners;
 mod metadata_publisher;
+mod name_refresh;
 pub mod recover;
 mod remote_log_purger;
 mod restored_transactions;
@@ -273,6 +274,7 @@ impl Node {
             let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
             node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
             node.background_tasks.extend(tls.start(&supervisor));
+            node.background_tasks.extend(name_refresh::start(&node.broker, &supervisor));
 
             // The controller listeners come first: the quorum forms over them, and a broker cannot
             // register before it has.

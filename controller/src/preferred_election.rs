@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use metadata::ELECTIONS_PER_ROUND_MAX;
+use metadata::{ClusterImage, ELECTIONS_PER_ROUND_MAX, FullLogDirs};
 use protocol::sync::Mutex;
 use tokio::time::sleep;
 
@@ -33,10 +33,11 @@ impl PreferredElection {
             if self.quorum.leading_term().is_none() {
                 continue;
             }
-            let full = self.sessions.lock().full_log_dirs().clone();
-            let balanced = self
-                .proposer
-                .submit(move |image, context| image.balance_leaders(context.settings, &full));
+            let sessions = Arc::clone(&self.sessions);
+            let balanced = self.proposer.submit(move |image, context| {
+                let candidates = candidates(&sessions.lock(), image);
+                image.balance_leaders(context.settings, &candidates)
+            });
             match balanced.await {
                 Ok(0) => {}
                 Ok(partitions) => {
@@ -50,4 +51,14 @@ impl PreferredElection {
             }
         }
     }
+}
+
+/// The brokers that may get leadership back, with their full log directories. A broker is left out
+/// until the others have tried to connect to it.
+fn candidates(sessions: &Sessions, image: &ClusterImage) -> FullLogDirs {
+    let mut candidates = sessions.full_log_dirs().clone();
+    candidates.retain(|id, _| {
+        image.brokers().get(*id).is_some_and(|broker| !sessions.awaits_reachability(broker, image))
+    });
+    candidates
 }

@@ -1,6 +1,6 @@
 //! The struct that holds all components of a node. Only `api`, `admin` and `node` see it.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use arc_swap::Guard;
 use base::{
@@ -75,6 +75,23 @@ impl Broker {
     /// The current cluster image.
     pub(crate) fn image(&self) -> Guard<Arc<ClusterImage>> {
         self.cluster.metadata.image()
+    }
+
+    /// The hosts of the other voters and of the other unfenced brokers.
+    pub(crate) fn peer_hosts(&self) -> BTreeSet<String> {
+        let (image, mut hosts): (_, BTreeSet<String>) = if let Some(controller) = &self.controller {
+            let voters = controller.quorum().voters.into_iter();
+            let others = voters.filter(|(key, _)| key.node_id != self.id());
+            (controller.image(), others.map(|(_, voter)| voter.endpoint.host).collect())
+        } else {
+            let voters = self.cluster.active_controller.voters().into_iter();
+            (self.cluster.metadata.owned_image(), voters.map(|(host, _)| host).collect())
+        };
+
+        let brokers = image.brokers().unfenced().filter(|broker| broker.id != self.id());
+        let listener = &self.config.inter_broker_listener_name;
+        hosts.extend(brokers.filter_map(|broker| Some(broker.endpoint(listener)?.host.clone())));
+        hosts
     }
 
     /// The controller in this process, whether or not it is active.

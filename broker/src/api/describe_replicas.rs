@@ -11,7 +11,7 @@ use base::{
     security::{Operation, Resource},
 };
 use protocol::{
-    ErrorCode, Offset, TopicName, TopicPartition,
+    BrokerId, ErrorCode, Offset, TopicName, TopicPartition,
     api::describe_replicas::{
         DescribeReplicasRequest, DescribeReplicasResponse, DescribedRemoteLog, DescribedReplica,
         PARTITIONS_MAX,
@@ -41,7 +41,12 @@ pub(super) async fn handle(
         }
         let tiering_problems = tiering_problems(&broker, &context).await;
         let clock_skew_ms = broker.cluster.clock.lasting_skew_ms();
-        return DescribeReplicasResponse { tiering_problems, clock_skew_ms, ..Default::default() };
+        return DescribeReplicasResponse {
+            tiering_problems,
+            clock_skew_ms,
+            network_problems: network_problems(&broker),
+            ..Default::default()
+        };
     }
     let image = broker.cluster.metadata.owned_image();
     let Some(topic) = image.topics().by_id(request.topic_id) else {
@@ -85,6 +90,34 @@ fn remote_log(partition: &Partition, shows_cause: bool) -> Option<DescribedRemot
         lag_segments: signed(status.lag_segments),
         problem: status.problem.map(|it| if shows_cause { it } else { HIDDEN_PROBLEM.to_owned() }),
     })
+}
+
+/// One line for the names that do not resolve, and one for the brokers that are unreachable.
+fn network_problems(broker: &Broker) -> Vec<String> {
+    let resolver = broker.env.net.resolver();
+    let failed_lookup = |host: String| resolver?.failure(&host).map(|cause| (host, cause));
+    let lookups: Vec<_> = broker.peer_hosts().into_iter().filter_map(failed_lookup).collect();
+    describe_network_problems(&lookups, &broker.cluster.reachability.failures())
+}
+
+fn describe_network_problems(
+    lookups: &[(String, String)],
+    peers: &[(BrokerId, String)],
+) -> Vec<String> {
+    let others =
+        |count: usize| if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
+
+    let lookups = lookups.first().map(|(host, cause)| {
+        format!("cannot resolve {host}{}: {cause}; check DNS on that node", others(lookups.len()))
+    });
+    let peers = peers.first().map(|(id, cause)| {
+        format!(
+            "cannot connect to broker {id}{}: {cause}; check the advertised address, its DNS record \
+             and firewalls",
+            others(peers.len())
+        )
+    });
+    lookups.into_iter().chain(peers).collect()
 }
 
 async fn tiering_problems(broker: &Broker, context: &RequestContext) -> Vec<String> {
@@ -138,6 +171,16 @@ mod tests {
     use protocol::PartitionIndex;
 
     use super::*;
+
+    #[test]
+    fn network_problems_name_the_first_node_and_count_the_others() {
+        assert!(describe_network_problems(&[], &[]).is_empty());
+
+        let lookups = ["a", "b"].map(|host| (host.to_owned(), "no such name".to_owned()));
+        let lines = describe_network_problems(&lookups, &[(BrokerId(3), "refused".to_owned())]);
+        assert!(lines[0].starts_with("cannot resolve a and 1 more: no such name;"), "{lines:#?}");
+        assert!(lines[1].starts_with("cannot connect to broker 3: refused;"), "{lines:#?}");
+    }
 
     #[test]
     fn problems_are_grouped_by_topic_and_limited() {

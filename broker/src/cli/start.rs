@@ -1,12 +1,13 @@
 //! `ottla start`: loads the configuration, and runs one node until it stops.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::net::SocketAddr;
 
 use base::{
     config::{Address, BrokerConfig, Loaded, SecurityProtocol, is_container},
     runtime::{Env, build_info},
 };
 use clap::Args;
+use client::net::Tcp;
 use tracing::{info, warn};
 
 use crate::{Node, node::advertised_check};
@@ -85,7 +86,6 @@ impl Start {
 
         systemd.starting();
         let env = Env::production(process.quorum_runtime.clone());
-        let net = Arc::clone(&env.net);
         let explain = |error| unwritable::explain(error, &config, &process.environment);
         let node = tokio::select! {
             biased;
@@ -120,7 +120,7 @@ impl Start {
         let _ = process.output.flush();
         // The check of `advertised.listeners` runs in the background, and delays nothing.
         let check = async {
-            advertised_check::run(&config, &node, &*net).await;
+            advertised_check::run(&config, &node, &Tcp).await;
             std::future::pending().await
         };
         let failed = tokio::select! {

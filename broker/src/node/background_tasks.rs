@@ -7,7 +7,7 @@ use base::config::Share;
 use std::{sync::Arc, time::Duration};
 
 use base::{
-    cluster::{ControllerSearch, GenerationOffers},
+    cluster::{ControllerSearch, GenerationOffers, PeerChecker},
     runtime::{Supervisor, blocking},
 };
 use futures_util::future::BoxFuture;
@@ -66,6 +66,12 @@ pub(super) fn start(
         let search = ControllerSearch { cluster, net, controllers: config.controllers() };
         tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
     }
+    let checker = PeerChecker {
+        config: Arc::clone(config),
+        cluster: Arc::clone(&broker.cluster),
+        net: Arc::clone(&broker.peers.brokers),
+    };
+    tasks.push(supervisor.spawn("peer checker", move || checker.clone().run()));
     let offers = GenerationOffers {
         cluster: Arc::clone(&broker.cluster),
         controller: broker.controller.clone(),

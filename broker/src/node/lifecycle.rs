@@ -327,6 +327,10 @@ impl Lifecycle {
             && !self.was_unfenced
             && self.log_dirs.signals.has_unreported_loss();
         let purged_remote_logs = self.cluster.purged_remote_logs.lock().clone();
+        let unconfirmed_peers = self
+            .cluster
+            .reachability
+            .unconfirmed(&self.cluster.metadata.image(), self.cluster.node_id);
         let request = BrokerHeartbeatRequest {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),
@@ -339,6 +343,7 @@ impl Lifecycle {
             log_dir_latencies: self.log_dirs.latencies(),
             loading_partitions: self.log_dirs.signals.loading_views(),
             purged_remote_logs,
+            unconfirmed_peers,
         };
         let result = self.channel.call(&request, |response| response.error_code).await;
         let response = match result {

@@ -34,6 +34,7 @@ mod hung_log_dirs;
 mod mirrors;
 mod new_partitions;
 mod producer_ids;
+mod reachability;
 mod reassignments;
 mod registration;
 mod remote_logs;

@@ -64,6 +64,8 @@ impl MetadataVersion {
     pub const TRASH: Self = Self(7);
     /// The first level at which a cluster records its life, and names it in the object store.
     pub const LIVES: Self = Self(7);
+    /// The first level at which a registration lists the brokers that cannot connect to it.
+    pub const REACHABILITY: Self = Self(7);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

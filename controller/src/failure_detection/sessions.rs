@@ -5,8 +5,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use metadata::{ClusterImage, FullLogDirs, record::FenceReason};
-use protocol::{BrokerEpoch, BrokerId, DirectoryId};
+use metadata::{BrokerRegistration, ClusterImage, FullLogDirs, record::FenceReason};
+use protocol::{BrokerEpoch, BrokerId, DirectoryId, api::broker_heartbeat::UnconfirmedPeer};
 use tokio::time::Instant;
 
 use super::{Liveness, METADATA_LAG_MAX, SlowDisks};
@@ -29,6 +29,8 @@ pub(crate) struct Sessions {
     by_broker: BTreeMap<BrokerId, Session>,
     /// The full log directories from each broker's last heartbeat.
     full_log_dirs: FullLogDirs,
+    /// The peers whose check had no result yet at each broker's last heartbeat.
+    unchecked_peers: BTreeMap<BrokerId, Vec<BrokerId>>,
     pub liveness: Liveness,
     pub slow_disks: SlowDisks,
 }
@@ -71,6 +73,7 @@ impl Sessions {
             listening_since: None,
             by_broker: BTreeMap::new(),
             full_log_dirs: FullLogDirs::new(),
+            unchecked_peers: BTreeMap::new(),
             liveness: Liveness::default(),
             slow_disks: SlowDisks::default(),
         }
@@ -103,6 +106,7 @@ impl Sessions {
         self.term = Some(term);
         self.by_broker.clear();
         self.full_log_dirs.clear();
+        self.unchecked_peers.clear();
         self.start_grace_sessions(image, now);
     }
 
@@ -159,6 +163,26 @@ impl Sessions {
     /// The full log directories of every broker that has sent a heartbeat in this term.
     pub(crate) fn full_log_dirs(&self) -> &FullLogDirs {
         &self.full_log_dirs
+    }
+
+    /// Records the peers that a broker has not connected to. The image has those that it has failed
+    /// to reach.
+    pub(crate) fn set_unconfirmed_peers(&mut self, id: BrokerId, peers: &[UnconfirmedPeer]) {
+        let unchecked = peers.iter().filter(|peer| !peer.has_failed).map(|peer| peer.broker_id);
+        self.unchecked_peers.insert(id, unchecked.collect());
+    }
+
+    /// Whether an active broker has yet to report if it can connect to `target`.
+    pub(crate) fn awaits_reachability(
+        &self,
+        target: &BrokerRegistration,
+        image: &ClusterImage,
+    ) -> bool {
+        self.heartbeats().any(|(id, _, progress)| {
+            let is_unchecked = progress.applied_index <= target.registered_after
+                || self.unchecked_peers.get(&id).is_some_and(|peers| peers.contains(&target.id));
+            is_unchecked && id != target.id && image.brokers().is_active(id)
+        })
     }
 
     /// The brokers that have sent a heartbeat, each with its time and the broker's progress.
@@ -322,6 +346,28 @@ mod tests {
             sessions.expire(&image(false), late).is_empty(),
             "an unfenced broker gets a new session"
         );
+    }
+
+    #[test]
+    fn reachability_is_awaited_until_each_active_broker_has_checked() {
+        let (mut sessions, image) = (Sessions::new(TIMEOUT), image(false));
+        let record = RegisterBrokerRecord {
+            broker_id: BrokerId(2),
+            registered_after: 10,
+            ..Default::default()
+        };
+        let target = BrokerRegistration::from(&record);
+        let mut is_awaited_after = |applied_index, peers: &[UnconfirmedPeer]| {
+            sessions.touch(BROKER, EPOCH, Instant::now());
+            sessions.record_progress(BROKER, applied_index, applied_index);
+            sessions.set_unconfirmed_peers(BROKER, peers);
+            sessions.awaits_reachability(&target, &image)
+        };
+
+        assert!(is_awaited_after(10, &[]), "the broker does not know the registration yet");
+        let unchecked = UnconfirmedPeer { broker_id: target.id, ..Default::default() };
+        assert!(is_awaited_after(11, &[unchecked]));
+        assert!(!is_awaited_after(11, &[]));
     }
 
     #[test]

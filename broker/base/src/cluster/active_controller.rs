@@ -49,7 +49,7 @@ impl ActiveController {
     }
 
     /// The addresses of the voters, if they may differ from the configured ones.
-    pub(crate) fn voters(&self) -> Vec<Address> {
+    pub fn voters(&self) -> Vec<Address> {
         self.state.lock().voters.clone()
     }
 

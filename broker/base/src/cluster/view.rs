@@ -18,7 +18,7 @@ use tiering::StoreIdentity;
 
 use super::{
     ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
-    applied_position::AppliedPosition,
+    PeerReachability, applied_position::AppliedPosition,
 };
 use crate::config::BrokerConfig;
 
@@ -36,6 +36,8 @@ pub struct ClusterView {
     pub clock: Arc<ClusterClock>,
     /// The remote logs that this broker has purged. Heartbeats report them.
     pub purged_remote_logs: Mutex<Vec<PurgedRemoteLog>>,
+    /// Whether this broker can connect to the others. Heartbeats report it.
+    pub reachability: PeerReachability,
     /// Opens a dedicated channel, for requests that may wait long.
     pub channels: ControllerChannels,
     /// The shared channel, for requests that get a prompt response.
@@ -63,6 +65,7 @@ impl ClusterView {
             position: Arc::default(),
             clock,
             purged_remote_logs: Mutex::default(),
+            reachability: PeerReachability::default(),
             channel: channels.open(config.request_timeout),
             channels,
         }

@@ -34,6 +34,9 @@ crate::api! {
         loading_partitions: Vec<LoadingPartition> { 1.., tag 10410 },
         /// Ottla's extension: the remote logs whose objects this broker has finished deleting.
         purged_remote_logs: Vec<PurgedRemoteLog> { 1.., tag 10452 },
+        /// Ottla's extension: the registered brokers that this broker has not connected to. The
+        /// controller keeps leadership off those that their followers cannot reach.
+        unconfirmed_peers: Vec<UnconfirmedPeer> { 1.., tag 10900 },
     }
 
     /// The broker's state at the controller.
@@ -50,6 +53,14 @@ crate::api! {
     struct LoadingPartition {
         topic_id: TopicId { 0.. },
         partition_index: PartitionIndex { 0.. },
+    }
+
+    /// Another broker that the sender has not connected to.
+    struct UnconfirmedPeer {
+        broker_id: BrokerId { 0.. },
+        broker_epoch: BrokerEpoch { 0.. },
+        /// Whether the attempts have failed. Otherwise there is no result yet.
+        has_failed: bool { 0.. },
     }
 
     /// A remote log of tiered storage.

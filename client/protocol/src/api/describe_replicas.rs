@@ -17,8 +17,8 @@ crate::api! {
         topic_id: TopicId { 0.. },
         partitions: Vec<PartitionIndex> { 0.. },
         include_epochs: bool { 0.. },
-        /// Requests only `tiering_problems`, for all topics, and `clock_skew_ms`. An older broker
-        /// ignores it, and responds with UNKNOWN_TOPIC_ID.
+        /// Requests only `tiering_problems`, for all topics, `clock_skew_ms` and `network_problems`.
+        /// An older broker ignores it, and responds with UNKNOWN_TOPIC_ID.
         lists_tiering_problems: bool { 0.., tag 0 },
     }
 
@@ -32,6 +32,9 @@ crate::api! {
         /// How far the broker's clock is ahead of the majority's; negative if it is behind. 0 unless
         /// the skew is large and lasts.
         clock_skew_ms: i64 { 0.., tag 10560 },
+        /// The nodes that the broker cannot resolve or connect to, with cause and advice. Each is
+        /// worded to follow "broker N".
+        network_problems: Vec<String> { 0.., tag 10900 },
     }
 
     struct DescribedReplica {

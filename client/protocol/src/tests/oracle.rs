@@ -168,6 +168,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "stalled_partitions",
     "loading_partitions",
     "purged_remote_logs",
+    "unconfirmed_peers",
     "log_dir_latencies",
     "is_full",
     "set_aside",

@@ -115,6 +115,7 @@ impl ClusterImage {
         if partition.leader == Some(id)
             && let Some(successor) = self.less_impaired(&reevaluate, partition, id)
             && has_free_space(partition, successor, full)
+            && self.is_reachable(partition, successor)
         {
             return vec![PartitionChangeRecord { leader: Some(successor), ..change }];
         }

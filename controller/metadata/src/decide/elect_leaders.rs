@@ -106,7 +106,7 @@ impl ClusterImage {
             topic.partitions().map(move |(index, partition)| (topic, index, partition))
         });
 
-        // The election itself refuses a preferred replica that is slow or outside the ISR.
+        // The election itself refuses a preferred replica that is slow, unreachable or outside the ISR.
         let records: Vec<MetadataRecord> = partitions
             .filter(|(.., partition)| {
                 !partition.has_preferred_leader() && preferred_has_space(partition)
@@ -185,6 +185,15 @@ impl ClusterImage {
         partition: &Partition,
         config: &TopicConfig,
     ) -> Result<Option<PartitionChangeRecord>, Refusal> {
+        if let Some(&preferred) = partition.replicas.first()
+            && partition.isr.contains(&preferred)
+            && !self.is_reachable(partition, preferred)
+        {
+            let message = "Another in-sync replica cannot connect to the preferred leader. \
+                           `ottla cluster status` shows the cause.";
+            return Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message));
+        }
+
         let trigger = ElectionTrigger::Reevaluate;
         if let Some(&preferred) = partition.replicas.first()
             && self.is_passed_over(&trigger, key, partition, preferred)

@@ -106,7 +106,11 @@ impl ClusterImage {
         }
         let mut after = self.clone();
         after.replay(&FeatureLevelRecord { name, level }.into());
-        after.brokers() != self.brokers() || after.configs() != self.configs()
+
+        // Heartbeats report the reachability again, so dropping it is no loss.
+        let mut brokers = self.brokers().clone();
+        brokers.forget_reachability();
+        *after.brokers() != brokers || after.configs() != self.configs()
     }
 
     /// Every reason why the security state prevents a downgrade of `metadata.version` to `level`, so

@@ -46,7 +46,8 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// The first ISR member, in replica order, that may lead and can accept produce requests.
+    /// The first ISR member, in replica order, that may lead, is reachable and can accept produce
+    /// requests.
     fn leader_with_free_space(
         &self,
         partition: &Partition,
@@ -56,6 +57,7 @@ impl ClusterImage {
             partition.isr.contains(id)
                 && ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, *id)
                 && has_free_space(partition, *id, full)
+                && self.is_reachable(partition, *id)
                 && !partition.has_damage(*id, crate::record::DamageKind::Unwritable)
         })
     }

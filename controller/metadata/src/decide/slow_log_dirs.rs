@@ -69,6 +69,7 @@ impl ClusterImage {
                 let leader = before.replicas.iter().copied().find(|id| {
                     self.is_fast_candidate(&ElectionTrigger::Reevaluate, before, *id)
                         && has_free_space(before, *id, full)
+                        && self.is_reachable(before, *id)
                 })?;
                 let change = PartitionChangeRecord {
                     topic_id,
@@ -85,10 +86,12 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// Whether an election passes over replica `id` for a better ISR member, because its directory
-    /// is slow, its broker lags, or its log is impaired. The current leader is never passed over:
-    /// it leaves a slow directory only through [`Self::move_leaders_off_slow_dirs`], which also
-    /// knows the full directories.
+    /// Whether an election passes over replica `id` for a better ISR member. The reasons rank in this
+    /// order, so that one member always remains: its log is impaired; followers cannot connect to it;
+    /// its directory is slow or its broker lags.
+    ///
+    /// The current leader is never passed over: it leaves a slow directory only through
+    /// [`Self::move_leaders_off_slow_dirs`], which also knows the full directories.
     pub(crate) fn is_passed_over(
         &self,
         trigger: &ElectionTrigger,
@@ -100,8 +103,19 @@ impl ClusterImage {
             return false;
         }
 
+        let cut_off = |id| self.cut_off_followers(trigger, partition, id);
+        let is_better_reached = |other: &BrokerId| {
+            cut_off(*other) < cut_off(id)
+                && trigger.may_lead(self.brokers(), partition, *other)
+                && partition.impairment(*other) <= partition.impairment(id)
+        };
+        if cut_off(id) > 0 && partition.isr.iter().any(is_better_reached) {
+            return true;
+        }
+
         let is_better = |other: &BrokerId| {
             self.is_fast_candidate(trigger, partition, *other)
+                && cut_off(*other) <= cut_off(id)
                 && !self.lags(*other, key)
                 && partition.impairment(*other) <= partition.impairment(id)
         };

@@ -80,6 +80,7 @@ impl ClusterImage {
                     broker.fence_reason = FenceReason::Starting;
                     broker.in_controlled_shutdown = false;
                     broker.slow_log_dirs.clear();
+                    broker.unreachable_from.clear();
                 }
                 MetadataRecord::LastBrokerEpoch(last) => {
                     let epoch = last.broker_epoch.0;

@@ -52,6 +52,8 @@ pub struct BrokerRegistration {
     pub slow_log_dirs: Vec<DirectoryId>,
     /// The work that would delay the broker as a new leader.
     pub lag: BrokerLag,
+    /// The brokers that cannot connect to this one, sorted by id.
+    pub unreachable_from: Vec<BrokerId>,
 }
 
 impl BrokerRegistration {
@@ -90,6 +92,7 @@ impl BrokerRegistration {
             cordoned_log_dirs: self.cordoned_log_dirs.clone(),
             slow_log_dirs: self.slow_log_dirs.clone(),
             lag: self.lag.clone(),
+            unreachable_from: self.unreachable_from.clone(),
         }
     }
 }
@@ -111,6 +114,7 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
             cordoned_log_dirs: record.cordoned_log_dirs.clone(),
             slow_log_dirs: record.slow_log_dirs.clone(),
             lag: record.lag.clone(),
+            unreachable_from: record.unreachable_from.clone(),
         }
     }
 }
@@ -212,6 +216,9 @@ impl Brokers {
         if let Some(lag) = &record.lag {
             broker.lag.clone_from(lag);
         }
+        if let Some(unreachable_from) = &record.unreachable_from {
+            broker.unreachable_from.clone_from(unreachable_from);
+        }
     }
 
     /// Clears the fields that `level` cannot encode, after a downgrade.
@@ -235,6 +242,16 @@ impl Brokers {
             if level < MetadataVersion::REPLICA_REPAIR && broker.lag != BrokerLag::default() {
                 Arc::make_mut(broker).lag = BrokerLag::default();
             }
+        }
+        if level < MetadataVersion::REACHABILITY {
+            self.forget_reachability();
+        }
+    }
+
+    /// Clears every broker's `unreachable_from`.
+    pub(crate) fn forget_reachability(&mut self) {
+        for broker in self.by_id.values_mut().filter(|broker| !broker.unreachable_from.is_empty()) {
+            Arc::make_mut(broker).unreachable_from.clear();
         }
     }
 

@@ -34,6 +34,9 @@ protocol::stored! {
         /// The log directories whose device is too slow for a leader, in ascending order of id.
         slow_log_dirs: Vec<DirectoryId> { 2.., tag 2 },
         lag: BrokerLag { 3.., tag 3 },
+        /// The brokers that cannot connect to this one, in ascending order. Only from
+        /// `metadata.version` 7.
+        unreachable_from: Vec<BrokerId> { 3.., tag 4 },
     }
 
     /// Permanently removes a broker.
@@ -57,6 +60,7 @@ protocol::stored! {
         cordoned_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 4 },
         slow_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 5 },
         lag: Option<BrokerLag> { 3.., tag 6 },
+        unreachable_from: Option<Vec<BrokerId>> { 3.., tag 7 },
     }
 
     /// The highest broker epoch assigned so far, so that the epoch of an unregistered broker is

@@ -76,6 +76,7 @@ fn samples() -> Vec<MetadataRecord> {
         cordoned_log_dirs: vec![ID],
         slow_log_dirs: vec![ID],
         lag: lag.clone(),
+        unreachable_from: vec![BrokerId(2)],
     };
     let broker_change = BrokerRegistrationChangeRecord {
         broker_id: BrokerId(1),
@@ -86,6 +87,7 @@ fn samples() -> Vec<MetadataRecord> {
         cordoned_log_dirs: Some(vec![ID]),
         slow_log_dirs: Some(Vec::new()),
         lag: Some(lag),
+        unreachable_from: Some(vec![BrokerId(2)]),
         fence_reason: FenceReason::ShutDown,
     };
     let config = ConfigRecord {

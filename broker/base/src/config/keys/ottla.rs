@@ -87,7 +87,8 @@ metadata::config_keys! {
     /// With `https`, the registry's certificate must name its host. An empty value skips that check.
     "ottla.console.schema.registry.ssl.endpoint.identification.algorithm": String = "https", low;
     /// Whether the active controller fences a broker that responds to neither it nor other brokers,
-    /// without waiting for `broker.session.timeout.ms`.
+    /// without waiting for `broker.session.timeout.ms`, and keeps leadership off a broker that its
+    /// followers cannot connect to.
     "ottla.unresponsive.broker.detection.enable": Boolean = "true", cluster_wide;
     /// The time that a broker with an overdue metadata poll has to respond to the probes of the
     /// controller and other brokers, in milliseconds.

@@ -1,4 +1,5 @@
-//! Checks each broker directly: whether it responds, and the state of its log directories, its tiering and its clock.
+//! Checks each broker directly: whether it responds, and the state of its log directories, its tiering, its clock
+//! and its connections to other nodes.
 
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ pub(super) enum Probe {
         log_dirs: Vec<LogDir>,
         tiering_problems: Vec<String>,
         clock_skew_ms: i64,
+        network_problems: Vec<String>,
     },
 }
 
@@ -63,9 +65,9 @@ impl Probe {
         match timeout(left(), log_dirs(&cluster)).await {
             Ok(Ok(log_dirs)) => {
                 let problems = timeout(left(), describe_problems(&cluster)).await;
-                let DescribeReplicasResponse { tiering_problems, clock_skew_ms, .. } =
+                let DescribeReplicasResponse { tiering_problems, clock_skew_ms, network_problems, .. } =
                     problems.ok().and_then(Result::ok).unwrap_or_default();
-                Self::Described { log_dirs, tiering_problems, clock_skew_ms }
+                Self::Described { log_dirs, tiering_problems, clock_skew_ms, network_problems }
             }
             Ok(Err(error)) if error.is_authorization_failure() => Self::LogDirsHidden,
             Ok(Err(error)) => Self::LogDirsUnknown(error.to_string()),
@@ -81,10 +83,11 @@ impl Probe {
                 vec![format!("did not describe its log directories: {cause}")]
             }
             Self::LogDirsHidden => Vec::new(),
-            Self::Described { log_dirs, tiering_problems, clock_skew_ms } => {
-                let tiering = tiering_problems.iter().map(|problem| printable(problem));
+            Self::Described { log_dirs, tiering_problems, clock_skew_ms, network_problems } => {
+                let reported = tiering_problems.iter().chain(network_problems);
+                let reported = reported.map(|problem| printable(problem));
                 let clock = clock_problem(*clock_skew_ms);
-                log_dirs.iter().filter_map(LogDir::problem).chain(tiering).chain(clock).collect()
+                log_dirs.iter().filter_map(LogDir::problem).chain(reported).chain(clock).collect()
             }
         }
     }
@@ -164,7 +167,7 @@ mod tests {
             dir("/c", ErrorCode::None, 0),
             dir("/d", ErrorCode::KafkaStorageError, -1),
         ];
-        let probe = Probe::Described { log_dirs, tiering_problems: Vec::new(), clock_skew_ms: 0 };
+        let probe = Probe::Described { log_dirs, tiering_problems: Vec::new(), clock_skew_ms: 0, network_problems: Vec::new() };
         let expected =
             ["has a full log directory: /c (0 bytes free)", "has a failed log directory: /d"];
         assert_eq!(probe.problems(), expected);
@@ -173,7 +176,7 @@ mod tests {
     #[test]
     fn skewed_clock_is_a_problem() {
         let problems = |clock_skew_ms| {
-            Probe::Described { log_dirs: Vec::new(), tiering_problems: Vec::new(), clock_skew_ms }
+            Probe::Described { log_dirs: Vec::new(), tiering_problems: Vec::new(), clock_skew_ms, network_problems: Vec::new() }
                 .problems()
         };
 
