@@ -3,7 +3,10 @@
 //! Kafka averages a throttle over eleven seconds, and so sends in bursts of megabytes. This bucket
 //! admits small, evenly spaced fetches instead, which keeps the queues of a link short.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use protocol::BrokerId;
 
@@ -13,8 +16,13 @@ const FETCH_INTERVAL: Duration = Duration::from_millis(10);
 /// The smallest size limit of a fetch, so that a low rate does not cost a request per record.
 const FETCH_BYTES_MIN: u64 = 4 << 10;
 
-/// The unused time that the bucket stores. It lets a link with a round trip this long reach the rate.
-const BURST_MAX: Duration = Duration::from_millis(50);
+/// The bounds of the unused time that the bucket stores. A peer reaches the rate only if that covers
+/// its round trip.
+const BURST_MIN: Duration = Duration::from_millis(50);
+const BURST_MAX: Duration = Duration::from_millis(500);
+
+/// A peer that returns after this long was idle. A measured round trip also expires at this age.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
 /// How long a burst of in-sync traffic may block the throttled replicas. About Kafka's window.
 const DEBT_MAX: Duration = Duration::from_secs(10);
@@ -60,13 +68,18 @@ pub(super) struct TokenBucket {
     queue: VecDeque<BrokerId>,
     /// Since when tokens are kept for the first peer in the queue.
     turn_since: Option<Duration>,
+    /// When each peer was admitted, until it returns.
+    admitted_at: BTreeMap<BrokerId, Duration>,
+    /// The longest recent time from a peer's admission to its return.
+    round_trip: Duration,
+    round_trip_measured_at: Duration,
 }
 
 impl TokenBucket {
     /// A full bucket.
     pub(super) fn new(rate: u64, now: Duration) -> Self {
         let mut bucket = Self { rate, refilled_at: now, ..Self::default() };
-        bucket.tokens = bucket.tokens_in(BURST_MAX);
+        bucket.tokens = bucket.tokens_in(BURST_MIN);
         bucket
     }
 
@@ -79,7 +92,7 @@ impl TokenBucket {
         if rate != self.rate {
             self.refill(now);
             self.rate = rate;
-            self.tokens = self.tokens.clamp(-self.tokens_in(DEBT_MAX), self.tokens_in(BURST_MAX));
+            self.tokens = self.tokens.clamp(-self.tokens_in(DEBT_MAX), self.capacity());
         }
     }
 
@@ -88,6 +101,7 @@ impl TokenBucket {
     /// # Errors
     /// The time after which the peer should try again. It keeps its place in the queue.
     pub(super) fn admit(&mut self, peer: BrokerId, now: Duration) -> Result<Admission, Duration> {
+        self.measure_round_trip(peer, now);
         self.refill(now);
         let ahead = self.queue.iter().position(|queued| *queued == peer).unwrap_or_else(|| {
             self.queue.push_back(peer);
@@ -103,6 +117,7 @@ impl TokenBucket {
         }
         self.queue.drain(..=ahead);
         self.turn_since = None;
+        self.admitted_at.insert(peer, now);
         let reserved =
             to_bytes(self.tokens.max(self.tokens_in(FETCH_INTERVAL))).max(FETCH_BYTES_MIN);
         self.tokens -= to_tokens(reserved);
@@ -138,9 +153,27 @@ impl TokenBucket {
         self.credited_at = now;
     }
 
+    fn measure_round_trip(&mut self, peer: BrokerId, now: Duration) {
+        if now.saturating_sub(self.round_trip_measured_at) >= ROUND_TRIP_MAX {
+            self.round_trip = Duration::ZERO;
+        }
+        let Some(admitted_at) = self.admitted_at.remove(&peer) else { return };
+
+        let round_trip = now.saturating_sub(admitted_at);
+        if (self.round_trip..ROUND_TRIP_MAX).contains(&round_trip) {
+            self.round_trip = round_trip;
+            self.round_trip_measured_at = now;
+        }
+    }
+
+    /// The most tokens that the bucket stores. The margin over the round trip is for jitter.
+    fn capacity(&self) -> i128 {
+        self.tokens_in((self.round_trip * 3 / 2).clamp(BURST_MIN, BURST_MAX))
+    }
+
     fn refill(&mut self, now: Duration) {
         let earned = self.tokens_in(now.saturating_sub(self.refilled_at));
-        self.tokens = self.tokens.saturating_add(earned).min(self.tokens_in(BURST_MAX));
+        self.tokens = self.tokens.saturating_add(earned).min(self.capacity());
         self.refilled_at = self.refilled_at.max(now);
         if now.saturating_sub(self.credited_at) > CREDIT_AGE_MAX {
             self.credit = 0;

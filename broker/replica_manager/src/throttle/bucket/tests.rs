@@ -52,9 +52,27 @@ fn assert_near(actual: u64, expected: u64) {
 
 #[test]
 fn rate_holds_for_any_batch_size_and_round_trip() {
-    for (batch, round_trip) in [(100, 1), (7_000, 1), (300_000, 1), (1_000, 40)] {
+    for (batch, round_trip) in
+        [(100, 1), (7_000, 1), (300_000, 1), (1_000, 40), (1_000, 70), (1_000, 150)]
+    {
         assert_near(run(1_000_000, 0, &[(batch, round_trip)], 10)[0].bytes, 10_000_000);
     }
+}
+
+/// A leader holds an admission only while it reads, and the follower returns a round trip later.
+#[test]
+fn leader_reaches_the_rate_with_a_distant_follower() {
+    let (mut bucket, mut sent) = (TokenBucket::new(2_000_000, at(0)), 0);
+    for now in (0..10_000).step_by(70).map(at) {
+        let admission = bucket.admit(PEER, now).unwrap();
+        bucket.charge(admission.bytes_max, now);
+        bucket.release(admission, now);
+        sent += admission.bytes_max;
+    }
+    assert_near(sent, 20_000_000);
+
+    let after_a_pause = bucket.admit(PEER, at(20_000)).unwrap();
+    assert_eq!(after_a_pause.bytes_max, 100_000);
 }
 
 #[test]
