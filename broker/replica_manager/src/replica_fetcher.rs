@@ -4,6 +4,7 @@
 mod fetcher;
 mod fetcher_partitions;
 mod lane;
+mod leader_connection;
 mod pending_writes;
 pub(crate) mod session;
 
@@ -101,10 +102,9 @@ impl ReplicaFetcherManager {
         }
 
         // The lane of a kept partition depends on its ISR membership and on its throttle.
-        if !delta.configs.is_empty() {
-            // The throttle of any partition may have changed.
-            kept = state.leaders.iter().map(|(key, followed)| (*key, followed.leader)).collect();
-        }
+        let reconfigured = self.context.throttles.reconfigured_partitions(image, delta);
+        let with_leader = |key: Key| Some((key, state.leaders.get(&key)?.leader));
+        kept.extend(reconfigured.into_iter().filter_map(with_leader));
         for (key, leader) in kept {
             let policy = self.prepare_lanes(&mut state, key, leader, image);
             state.partitions_of(leader).set_policy(key, policy);

@@ -141,6 +141,25 @@ impl Throttles {
         }
     }
 
+    /// The partitions whose throttle the configuration changes in `delta` may have changed.
+    pub(crate) fn reconfigured_partitions(&self, image: &ClusterImage, delta: &Delta) -> Vec<Key> {
+        let mut keys = Vec::new();
+        for resource in delta.configs.keys().filter(|resource| resource.kind == ResourceType::Topic)
+        {
+            if let Some(topic) = image.topics().get(&resource.name) {
+                keys.extend(topic.partitions().map(|(index, _)| (topic.id, index)));
+            }
+        }
+
+        // A rate applies only to the partitions that have a policy.
+        if delta.configs.keys().any(|resource| resource.kind == ResourceType::Broker) {
+            for (topic, partitions) in self.policies().iter() {
+                keys.extend(partitions.keys().map(|index| (*topic, *index)));
+            }
+        }
+        keys
+    }
+
     fn update_policies(&self, image: &ClusterImage, topics: BTreeSet<TopicId>) {
         let mut policies = Policies::clone(&self.policies.load());
         for id in topics {

@@ -3,9 +3,10 @@
 //!
 //! A fetch offset is an acknowledgement, so a fetch is sent only after the previous response was
 //! appended, and synced if the topic requires it. The leader holds a fetch until it has records or
-//! a higher high watermark. When a partition is added meanwhile, the fetcher cancels the fetch and
-//! closes its connection. It never cancels two in a row, or the existing partitions would starve
-//! while many topics are created. The fetch after a cancelled one therefore does not wait.
+//! a higher high watermark. When a partition is added meanwhile, the fetcher cancels the fetch by
+//! replacing its connection. If no new one opens, the partition waits for the next fetch. The fetcher
+//! never cancels two in a row, or the existing partitions would starve while many topics are created.
+//! The fetch after a cancelled one therefore does not wait.
 //!
 //! Before each request, the fetcher checks only the partitions that were in the last response, that
 //! have reported a change, or that wait for a retry.
@@ -16,6 +17,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    future::pending,
     sync::Arc,
     time::Duration,
 };
@@ -24,10 +26,10 @@ use base::runtime::{
     YieldBudget,
     log::{debug, trace, warn},
 };
-use client::{Connection, ConnectionOptions, backoff::Backoff, warnings::Warnings};
+use client::{backoff::Backoff, warnings::Warnings};
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Message as _, Offset, Timestamp,
-    api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::fetch::{FetchRequest, PartitionData, ReplicaState, StalledPartition},
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -35,6 +37,7 @@ use super::{
     FetcherContext, Key,
     fetcher_partitions::{FetcherPartitions, ResponseSummary},
     lane::Lane,
+    leader_connection::LeaderConnection,
     pending_writes::PendingWrites,
     session::{FetchSessionHandler, PartitionResponse},
 };
@@ -50,10 +53,6 @@ const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// its election just after its followers do.
 const LEADER_ERROR_BACKOFF_MIN: Duration = Duration::from_millis(2);
 
-/// The first Fetch version that has both topic ids and the follower's broker epoch (KIP-903). At an
-/// older version, the leader would treat the request as a consumer's.
-const FETCH_VERSION_MIN: i16 = 15;
-
 /// The interval of probes: fetches without records, sent while the reassignment throttle admits no
 /// fetch. Their responses report the bytes produced meanwhile, which the throttle allows on top of
 /// its rate.
@@ -64,7 +63,7 @@ pub(super) struct ReplicaFetcher {
     context: FetcherContext,
     leader: BrokerId,
     partitions: Arc<FetcherPartitions>,
-    connection: Option<Connection>,
+    connection: LeaderConnection,
     session: FetchSessionHandler,
     /// The partitions in the session.
     fetchable: BTreeMap<Key, Arc<Partition>>,
@@ -127,13 +126,13 @@ impl ReplicaFetcher {
         partitions: Arc<FetcherPartitions>,
     ) -> Self {
         Self {
+            connection: LeaderConnection::new(context.clone(), leader),
             context,
             leader,
             fetchable: BTreeMap::new(),
             // Check all partitions: after a panic, the previous fetcher has consumed their changes.
             to_check: partitions.keys(),
             partitions,
-            connection: None,
             session: FetchSessionHandler::default(),
             was_cancelled: false,
             throttled_fetch_at: None,
@@ -273,17 +272,16 @@ impl ReplicaFetcher {
         let request = self.build_request(next_retry, bytes_max);
 
         // Never cancel two fetches in a row, or the existing partitions could starve.
-        let partitions = Arc::clone(&self.partitions);
         let may_cancel = !std::mem::take(&mut self.was_cancelled);
-        let result = tokio::select! {
-            biased;
-            result = self.call(&request) => result,
-            () = partitions.wait_for_added(), if may_cancel => {
-                // Cancel the fetch, so that the added partition need not wait for its response.
-                self.disconnect();
-                self.was_cancelled = true;
-                return;
-            }
+        let partitions = &self.partitions;
+        let is_outdated = async move {
+            if may_cancel { partitions.wait_for_added().await } else { pending().await }
+        };
+        let Some(result) = self.connection.call(&request, is_outdated).await else {
+            // The fetch was cancelled, so that the added partition need not wait for its response.
+            self.session.reset();
+            self.was_cancelled = true;
+            return;
         };
 
         let responses = match result {
@@ -292,6 +290,10 @@ impl ReplicaFetcher {
             }
             Err(error) => {
                 self.disconnect();
+                // The other lanes may fail to connect while the ISR members still fetch.
+                if self.partitions.lane() == Lane::InSync {
+                    self.context.cluster.reachability.suspect(self.leader);
+                }
                 Err(error)
             }
         };
@@ -350,54 +352,9 @@ impl ReplicaFetcher {
         request
     }
 
-    /// Sends a request, over a new connection if the previous one has ended.
-    async fn call(&mut self, request: &FetchRequest) -> Result<FetchResponse, String> {
-        let connection = match self.connection.clone().filter(|open| open.ended().is_none()) {
-            Some(connection) => connection,
-            None => {
-                let connection = self.connect().await?;
-                self.connection = Some(connection.clone());
-                connection
-            }
-        };
-
-        let versions = FETCH_VERSION_MIN..=*FetchRequest::VERSIONS.end();
-        let response = async {
-            let version = connection.version_within::<FetchRequest>(versions)?;
-            connection.call_at(request, version).await
-        };
-        response.await.map_err(|error: client::Error| error.to_string())
-    }
-
-    async fn connect(&self) -> Result<Connection, String> {
-        let image = self.context.cluster.metadata.owned_image();
-        let config = &self.context.config;
-        let options = ConnectionOptions {
-            client_id: Some(format!("broker-{}-fetcher", self.context.cluster.node_id)),
-            connect_timeout: config.connection_setup_timeout,
-            request_timeout: config.replica_socket_timeout,
-            in_flight_max: 1,
-            ..ConnectionOptions::default()
-        };
-
-        let registration = image.brokers().get(self.leader);
-        let endpoint =
-            registration.and_then(|leader| leader.endpoint(&config.inter_broker_listener_name));
-        let endpoint = endpoint.ok_or(
-            "the leader is not registered, or has no inter-broker listener, in this broker's \
-             metadata",
-        )?;
-
-        let net = &*self.context.net;
-        let address = (endpoint.host.as_str(), endpoint.port);
-        let opened =
-            self.context.cluster.connect_to_broker(net, self.leader, address, &options).await;
-        opened.map_err(|error| error.to_string())
-    }
-
-    /// Closes the connection and resets the session, after a failed or cancelled fetch.
+    /// Closes the connection and resets the session, after a failed fetch or the last partition.
     fn disconnect(&mut self) {
-        self.connection = None;
+        self.connection.close();
         self.session.reset();
     }
 
