@@ -32,6 +32,7 @@ mod min_isr;
 mod mirror_checks;
 mod mirror_sources;
 mod mirror_transactions;
+mod names;
 mod new_topics;
 mod offsets_log;
 mod owners;
@@ -125,6 +126,11 @@ scenarios! {
         failure_detection::early_fencing_needs_metadata_version_3,
         failure_detection::coordinator_lease_ends_before_early_fencing,
         failure_detection::stalled_disk_loses_its_leaders_within_10_s,
+    }
+    NAMES on (names::three_brokers) {
+        names::new_topic_needs_no_new_connection,
+        names::unreachable_preferred_replica_does_not_lead,
+        names::leader_that_no_follower_reaches_is_replaced,
     }
     IDLE_FOLLOWERS on (idle_followers::three_brokers_with_long_lag) {
         idle_followers::idle_followers_stay_in_sync_and_confirm_their_leader,

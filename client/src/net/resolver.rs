@@ -112,9 +112,9 @@ impl Resolver {
 
         let (connection, address) = match first {
             Either::Left(Ok(addresses)) => connect_to_any(with_port(addresses, port)).await?,
-            Either::Left(Err(failure)) => {
-                fall_back().await.map_err(|_| io::Error::new(failure.kind(), failure.to_string()))?
-            }
+            Either::Left(Err(failure)) => fall_back()
+                .await
+                .map_err(|_| io::Error::new(failure.kind(), failure.to_string()))?,
             Either::Right(connected) => connected,
         };
         if let Some(name) = self.names.lock().get_mut(host) {
