@@ -4,10 +4,7 @@
 //! created, when the leader's assignment arrives, when a static member gets a new member id, and
 //! when the last member leaves.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::OnceLock, time::Duration};
 
 use bytes::Bytes;
 use protocol::{
@@ -16,7 +13,11 @@ use protocol::{
     sometimes,
 };
 
-use crate::{effects::EffectsBuilder, offset_expiry::OffsetExpiry};
+use crate::{
+    effects::EffectsBuilder,
+    member_table::{IndexEntry, Indexed, MemberTable},
+    offset_expiry::OffsetExpiry,
+};
 
 mod describe;
 mod join;
@@ -34,7 +35,7 @@ mod tests;
 pub use join::ClientContext;
 use member::Member;
 pub(crate) use member::{join_error, sync_error};
-pub(crate) use protocols::PROTOCOLS_MAX;
+pub(crate) use protocols::{PROTOCOLS_MAX, ProtocolCounts};
 pub(crate) use rebalance::PendingChange;
 use rebalance::State;
 
@@ -52,6 +53,16 @@ struct PendingMember {
     blocks_rebalance_until: Option<Duration>,
 }
 
+impl Indexed for PendingMember {
+    fn index_entry(&self) -> IndexEntry {
+        IndexEntry {
+            deadline: self.blocks_rebalance_until.unwrap_or(self.expires_at),
+            is_joining: self.blocks_rebalance_until.is_some(),
+            ..IndexEntry::default()
+        }
+    }
+}
+
 /// A group of the classic protocol.
 #[derive(Clone, Debug)]
 pub(crate) struct ClassicGroup {
@@ -66,9 +77,14 @@ pub(crate) struct ClassicGroup {
     protocol_name: Option<String>,
     /// The member that computes the assignment. `None` in an empty or just downgraded group.
     leader: Option<MemberId>,
-    members: BTreeMap<MemberId, Member>,
+    /// Members are added and removed, and their protocols changed, only by [`Self::insert_member`] and
+    /// [`Self::take_member`].
+    members: MemberTable<Member>,
+    protocols: ProtocolCounts,
+    /// The result of [`Self::subscribed_topics`], until a member or the selected protocol changes.
+    parsed_topics: OnceLock<Option<BTreeSet<TopicName>>>,
     /// Clients that received a member id and haven't joined with it yet (KIP-394).
-    pending_members: BTreeMap<MemberId, PendingMember>,
+    pending_members: MemberTable<PendingMember>,
     /// The deadline for the members of this generation to send SyncGroup.
     sync_deadline: Option<Duration>,
 }
@@ -83,8 +99,10 @@ impl ClassicGroup {
             protocol_type: None,
             protocol_name: None,
             leader: None,
-            members: BTreeMap::new(),
-            pending_members: BTreeMap::new(),
+            members: MemberTable::default(),
+            protocols: ProtocolCounts::default(),
+            parsed_topics: OnceLock::new(),
+            pending_members: MemberTable::default(),
             sync_deadline: None,
         }
     }
@@ -107,10 +125,19 @@ impl ClassicGroup {
         self.leader.as_ref() == Some(member_id)
     }
 
-    /// The member id of a static member.
-    fn static_member(&self, instance: &GroupInstanceId) -> Option<&MemberId> {
-        let has_instance = |member: &Member| member.group_instance_id.as_ref() == Some(instance);
-        self.members.iter().find(|(_, member)| has_instance(member)).map(|(member_id, _)| member_id)
+    /// Adds or replaces a member.
+    fn insert_member(&mut self, member_id: MemberId, member: Member) {
+        self.take_member(&member_id);
+        self.protocols.add(member.protocol_names());
+        self.parsed_topics.take();
+        self.members.insert(member_id, member);
+    }
+
+    fn take_member(&mut self, member_id: &MemberId) -> Option<Member> {
+        let member = self.members.remove(member_id)?;
+        self.protocols.remove(member.protocol_names());
+        self.parsed_topics.take();
+        Some(member)
     }
 
     /// Checks that a member exists and hasn't been fenced by another with the same
@@ -121,7 +148,7 @@ impl ClassicGroup {
         instance: Option<&GroupInstanceId>,
     ) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
-            match self.static_member(instance) {
+            match self.members.static_member(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
                 Some(current) if current != member_id => return Err(ErrorCode::FencedInstanceId),
                 Some(_) => {}
@@ -186,11 +213,15 @@ impl ClassicGroup {
         if self.protocol_type.as_deref() != Some("consumer") {
             return None;
         }
-        let mut topics = BTreeSet::new();
-        for member in self.members.values() {
-            topics.extend(self.topics_of(member)?);
-        }
-        Some(topics)
+
+        let parse = || {
+            let mut topics = BTreeSet::new();
+            for member in self.members.values() {
+                topics.extend(self.topics_of(member)?);
+            }
+            Some(topics)
+        };
+        self.parsed_topics.get_or_init(parse).clone()
     }
 
     /// The topics that one member subscribes to, if its subscription can be parsed.
@@ -217,15 +248,14 @@ impl ClassicGroup {
 
     /// The group's earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Duration> {
-        let sessions = self.members.values().map(|member| member.session_deadline);
-        let pending = self.pending_members.values();
-        let pending =
-            pending.map(|pending| pending.blocks_rebalance_until.unwrap_or(pending.expires_at));
         let rebalance = match self.state {
             State::PreparingRebalance { deadline, .. } => Some(deadline),
             _ => self.sync_deadline,
         };
-        sessions.chain(pending).chain(rebalance).min()
+        [self.members.deadline(), self.pending_members.deadline(), rebalance]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Fails every pending JoinGroup and SyncGroup with `error`.
@@ -239,9 +269,9 @@ impl ClassicGroup {
             matches!(self.state, State::CompletingRebalance { .. })
         );
         sometimes!("a coordinator resigns with a group in Stable", self.state == State::Stable);
-        for (member_id, member) in &mut self.members {
+        self.members.update_all(|member_id, member| {
             member.fail_pending_request(member_id.clone(), error, effects);
-        }
+        });
     }
 }
 

@@ -21,7 +21,14 @@ use protocol::{
     group_record::ConsumerGroupMemberMetadataValue,
 };
 
-use crate::{classic_group::ClassicGroup, membership::Members, offset_expiry::OffsetExpiry};
+use crate::{
+    assignment_interval::GroupSize,
+    classic_group::{ClassicGroup, ProtocolCounts},
+    membership::Members,
+    offset_expiry::OffsetExpiry,
+    subscriptions::{Subscriptions, SubscriptionsView},
+    topics::{Topics, metadata_hash},
+};
 
 pub(crate) mod assignment;
 mod assignor;
@@ -53,6 +60,13 @@ pub(crate) use record::consumer_group_of;
 use regular_expressions::RegularExpressions;
 pub(crate) use rejection::Rejection;
 
+/// The hash of the subscribed topics' metadata in one version of the topics.
+#[derive(Clone, Copy, Debug)]
+struct KnownHash {
+    topics_version: i64,
+    hash: i64,
+}
+
 /// A group of the consumer protocol.
 #[derive(Clone, Debug)]
 pub(crate) struct ConsumerGroup {
@@ -60,13 +74,16 @@ pub(crate) struct ConsumerGroup {
     epoch: GroupEpoch,
     /// The hash of the subscribed topics' metadata at the start of the epoch.
     metadata_hash: i64,
-    /// The latest topics version known to match `metadata_hash`.
-    known_topics_version: Option<i64>,
+    /// The hash for the present subscriptions. `None` after a change of their topics.
+    known_hash: Option<KnownHash>,
     /// The group epoch of the current target assignment.
     assignment_epoch: GroupEpoch,
     /// When this coordinator computed the target assignment. `None` if an earlier one did.
     assigned_at: Option<Duration>,
     members: Members<ConsumerGroupMemberMetadataValue>,
+    subscriptions: Subscriptions,
+    /// The protocols of the members that use the classic protocol.
+    classic_protocols: ProtocolCounts,
     /// The member that holds each partition, as assigned or pending revocation.
     owners: BTreeMap<Partition, MemberId>,
     regular_expressions: RegularExpressions,
@@ -78,10 +95,12 @@ impl ConsumerGroup {
             id,
             epoch: GroupEpoch(0),
             metadata_hash: 0,
-            known_topics_version: None,
+            known_hash: None,
             assignment_epoch: GroupEpoch(0),
             assigned_at: None,
             members: Members::default(),
+            subscriptions: Subscriptions::default(),
+            classic_protocols: ProtocolCounts::default(),
             owners: BTreeMap::new(),
             regular_expressions: RegularExpressions::default(),
         }
@@ -99,6 +118,34 @@ impl ConsumerGroup {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
+    }
+
+    fn size(&self) -> GroupSize {
+        GroupSize {
+            members: self.members.len(),
+            partitions: self.members.target_size(),
+            subscribed_names: self.subscriptions.size(),
+        }
+    }
+
+    /// The hash of the metadata of the topics in `subscriptions`.
+    fn hash_of(&self, subscriptions: &SubscriptionsView<'_>, topics: &dyn Topics) -> i64 {
+        if let Some(known) = self.known_hash
+            && known.topics_version == topics.version()
+            && !subscriptions.is_changed()
+        {
+            return known.hash;
+        }
+
+        let names = subscriptions.topics(|pattern| self.regular_expressions.matching(pattern));
+        metadata_hash(&names, topics)
+    }
+
+    /// Returns the hash for the present subscriptions, and keeps it for the next requests.
+    fn refresh_hash(&mut self, topics: &dyn Topics) -> i64 {
+        let hash = self.hash_of(&self.subscriptions.view(), topics);
+        self.known_hash = Some(KnownHash { topics_version: topics.version(), hash });
+        hash
     }
 
     fn member(
@@ -134,9 +181,9 @@ impl ConsumerGroup {
 
     /// The topics that the members subscribe to, by name or by regular expression.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<TopicName> {
-        let topics =
-            self.members.values().flat_map(|member| self.regular_expressions.topics_of(member));
-        topics.cloned().collect()
+        let subscriptions = self.subscriptions.view();
+        let topics = subscriptions.topics(|pattern| self.regular_expressions.matching(pattern));
+        topics.into_iter().cloned().collect()
     }
 
     /// The group's offset expiration rule.

@@ -1,13 +1,16 @@
 #![doc = include_str!("../README.md")]
 
+mod assignment_interval;
 mod classic_group;
 mod committed_offsets;
 mod config;
 mod consumer_group;
+mod counts;
 mod effects;
 mod events;
 mod group;
 mod groups;
+mod member_table;
 mod membership;
 mod now;
 mod offset_expiry;
@@ -19,6 +22,7 @@ mod scenario;
 pub mod share;
 mod share_group;
 mod streams_group;
+mod subscriptions;
 mod topics;
 pub mod transaction;
 

@@ -7,16 +7,11 @@ mod commits;
 mod current_assignment;
 mod session;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Debug,
-    ops::{Deref, DerefMut},
-    time::Duration,
-};
+use std::{collections::BTreeSet, fmt::Debug, time::Duration};
 
 use protocol::{ErrorCode, GroupId, GroupInstanceId, MemberEpoch, MemberId};
 
-use crate::{GroupConfig, consumer_group::Rejection};
+use crate::{GroupConfig, consumer_group::Rejection, member_table::MemberTable};
 pub(crate) use current_assignment::{CurrentAssignment, State};
 pub(crate) use session::removal_events;
 
@@ -72,30 +67,9 @@ pub(crate) struct Sender<M: MemberMetadata> {
 }
 
 /// The members of a group.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Members<M: MemberMetadata>(BTreeMap<MemberId, Member<M>>);
-
-impl<M: MemberMetadata> Deref for Members<M> {
-    type Target = BTreeMap<MemberId, Member<M>>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl<M: MemberMetadata> DerefMut for Members<M> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.0
-    }
-}
+pub(crate) type Members<M> = MemberTable<Member<M>>;
 
 impl<M: MemberMetadata> Members<M> {
-    /// The member id of a static member.
-    pub(crate) fn static_member(&self, instance: &GroupInstanceId) -> Option<&MemberId> {
-        let has_instance = |member: &Member<M>| member.metadata.instance_id() == Some(instance);
-        self.iter().find(|(_, member)| has_instance(member)).map(|(member_id, _)| member_id)
-    }
-
     /// Looks up a member, and checks that no other member has taken over its `group.instance.id`.
     pub(crate) fn member(
         &self,

@@ -12,10 +12,7 @@ mod state_partitions;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use protocol::{
     GroupEpoch, GroupId, MemberEpoch, MemberId,
@@ -28,8 +25,11 @@ use protocol::{
 
 use crate::{
     Cause, GroupEvent, Topics,
+    assignment_interval::GroupSize,
     consumer_group::assignment::{Assignment, by_topic},
     effects::EffectsBuilder,
+    member_table::{IndexEntry, Indexed, MemberTable},
+    subscriptions::{Subscription, Subscriptions},
 };
 pub(crate) use heartbeat::check_heartbeat;
 pub(crate) use record::share_group_of;
@@ -48,15 +48,25 @@ pub(crate) struct ShareGroup {
     epoch: GroupEpoch,
     /// The hash of the assignable partitions at the start of the epoch.
     metadata_hash: i64,
-    /// The topics version for which `metadata_hash` and `partitions` are known to be complete.
-    known_topics_version: Option<i64>,
+    /// Set while the subscribed topics and `partitions` are unchanged, and no partition lacks an entry.
+    assignable: Option<Assignable>,
     assignment_epoch: GroupEpoch,
     /// When this coordinator computed the target assignment.
     assigned_at: Option<Duration>,
-    members: BTreeMap<MemberId, Member>,
+    members: MemberTable<Member>,
+    subscriptions: Subscriptions,
     partitions: StatePartitions,
     /// When to check whether the share coordinator must be called.
     state_check_at: Option<Duration>,
+}
+
+/// A summary of the subscribed partitions that can be assigned, in one version of the topics.
+#[derive(Clone, Copy, Debug)]
+struct Assignable {
+    topics_version: i64,
+    hash: i64,
+    /// Whether any partition waits for the share coordinator.
+    is_initializing: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -70,16 +80,31 @@ struct Member {
     session_deadline: Duration,
 }
 
+impl Indexed for Member {
+    fn index_entry(&self) -> IndexEntry {
+        IndexEntry {
+            deadline: self.session_deadline,
+            target_size: self.target.len(),
+            ..IndexEntry::default()
+        }
+    }
+}
+
+fn subscription_of(metadata: &ShareGroupMemberMetadataValue) -> Subscription {
+    Subscription { names: metadata.subscribed_topic_names.clone(), pattern: None }
+}
+
 impl ShareGroup {
     pub(crate) fn new(id: GroupId) -> Self {
         Self {
             id,
             epoch: GroupEpoch(0),
             metadata_hash: 0,
-            known_topics_version: None,
+            assignable: None,
             assignment_epoch: GroupEpoch(0),
             assigned_at: None,
-            members: BTreeMap::new(),
+            members: MemberTable::default(),
+            subscriptions: Subscriptions::default(),
             partitions: StatePartitions::default(),
             state_check_at: None,
         }
@@ -89,21 +114,28 @@ impl ShareGroup {
         self.members.is_empty()
     }
 
+    fn size(&self) -> GroupSize {
+        GroupSize {
+            members: self.members.len(),
+            partitions: self.members.target_size(),
+            subscribed_names: self.subscriptions.size(),
+        }
+    }
+
     /// Starts all sessions (KAFKA-18931), and resumes the changes of the previous coordinator.
     pub(crate) fn on_loaded(&mut self, effects: &EffectsBuilder) {
         let now = effects.now.elapsed;
         (self.assigned_at, self.state_check_at) = (None, Some(now));
-        for member in self.members.values_mut() {
+        self.members.update_all(|_, member| {
             member.session_deadline = match bug!(LoadedShareMemberNeverExpires) {
                 true => now + Duration::from_hours(24),
                 false => now + effects.config.share.session_timeout,
             };
-        }
+        });
     }
 
     pub(crate) fn deadline(&self) -> Option<Duration> {
-        let sessions = self.members.values().map(|member| member.session_deadline);
-        sessions.chain(self.state_check_at).min()
+        self.members.deadline().into_iter().chain(self.state_check_at).min()
     }
 
     /// Schedules the deletion of the state of deleted topics, once the metadata lacks them.
@@ -120,13 +152,12 @@ impl ShareGroup {
             self.state_check_at = is_due.then_some(now + RETRY_BACKOFF);
             effects.share_state_due = is_due.then(|| self.id.clone());
         }
-        let members = self.members.iter_mut();
-        let expired = members.filter(|(_, member)| member.session_deadline <= now);
-        let expired = expired.take(REMOVED_AT_ONCE_MAX.get()).map(|(member_id, member)| {
-            member.session_deadline = now + RETRY_BACKOFF;
-            member_id.clone()
-        });
-        let expired = expired.collect();
+
+        let due = self.members.due(now).take(REMOVED_AT_ONCE_MAX.get());
+        let expired: BTreeSet<MemberId> = due.cloned().collect();
+        for member_id in &expired {
+            self.members.update(member_id, |member| member.session_deadline = now + RETRY_BACKOFF);
+        }
         self.remove(&expired, Cause::SESSION_EXPIRED, effects);
     }
 

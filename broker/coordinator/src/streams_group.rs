@@ -44,6 +44,7 @@ use protocol::{
 
 use crate::{
     GroupConfig,
+    assignment_interval::GroupSize,
     effects::EffectsBuilder,
     membership::{self, MemberMetadata, Members, removal_events},
 };
@@ -52,7 +53,7 @@ pub use heartbeat::StreamsHeartbeat;
 pub(crate) use record::streams_group_of;
 pub(crate) use report::Report;
 use report::TaskOffsets;
-use tasks::{Role, Task};
+use tasks::{Role, Task, TaskId};
 pub use topic_creation::TOPIC_CREATION_TIME_MAX;
 use topic_creation::TopicCreation;
 use topology::Topology;
@@ -87,6 +88,10 @@ pub(crate) struct StreamsGroup {
     /// The group epoch of the current target assignment.
     assignment_epoch: GroupEpoch,
     members: Members<StreamsGroupMemberMetadataValue>,
+    /// The members that hold each task in any role, as assigned or pending revocation.
+    holders: BTreeMap<TaskId, BTreeSet<MemberId>>,
+    /// The members that have an endpoint.
+    with_endpoint: BTreeSet<MemberId>,
     /// Kept while the group is empty.
     topology: Option<Arc<Topology>>,
     description: Option<Arc<TopologyDescription>>,
@@ -120,6 +125,11 @@ impl StreamsGroup {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
+    }
+
+    fn size(&self) -> GroupSize {
+        let partitions = self.members.target_size();
+        GroupSize { members: self.members.len(), partitions, subscribed_names: 0 }
     }
 
     /// Starts all sessions after the group was loaded.

@@ -97,8 +97,7 @@ impl ClassicGroup {
         match self.state {
             State::Empty => true,
             State::PreparingRebalance { .. } => {
-                let joining = self.members.values().filter(|member| member.is_joining()).count();
-                member.is_some_and(Member::is_joining) || joining < max_size
+                member.is_some_and(Member::is_joining) || self.members.joining() < max_size
             }
             _ => member.is_some() || self.members.len() < max_size,
         }
@@ -115,7 +114,7 @@ impl ClassicGroup {
         let name = instance.map_or(context.client_id.as_str(), |instance| instance.as_str());
         let member_id = MemberId::from(format!("{name}-{}", context.random));
         if let Some(old_member_id) =
-            instance.and_then(|instance| self.static_member(instance)).cloned()
+            instance.and_then(|instance| self.members.static_member(instance)).cloned()
         {
             self.replace_static_member(
                 old_member_id,
@@ -171,7 +170,7 @@ impl ClassicGroup {
             pending_request: Some(PendingRequest::Join(request_id)),
         };
         self.pending_members.remove(&member_id);
-        self.members.insert(member_id, member);
+        self.insert_member(member_id, member);
         self.rebalance(cause, effects);
     }
 
@@ -184,7 +183,7 @@ impl ClassicGroup {
     ) {
         let member_id = request.member_id.clone();
         let is_leader = self.is_leader(&member_id);
-        let member = self.members.get_mut(&member_id).expect("the member was validated");
+        let member = self.members.get(&member_id).expect("the member was validated");
         let changes_nothing = match self.state {
             // The member may have missed the response to its last JoinGroup.
             State::CompletingRebalance { .. } => member.protocols == request.protocols,
@@ -201,8 +200,11 @@ impl ClassicGroup {
                 false => "a member rejoined with a new subscription, or without revoked partitions",
             };
             let cause = Cause::of(&member_id, reason).with_client_reason(request.reason.as_deref());
+
+            let mut member = self.take_member(&member_id).expect("the member was validated");
             member.update(request);
             member.park_request(PendingRequest::Join(request_id), effects);
+            self.insert_member(member_id, member);
             self.rebalance(cause, effects);
         }
     }

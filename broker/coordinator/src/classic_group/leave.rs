@@ -41,7 +41,7 @@ impl ClassicGroup {
         let MemberIdentity { member_id, group_instance_id, .. } = member;
         if member_id.as_str().is_empty() {
             let instance = group_instance_id.as_ref();
-            let current = instance.and_then(|instance| self.static_member(instance));
+            let current = instance.and_then(|instance| self.members.static_member(instance));
             return current.cloned().ok_or(ErrorCode::UnknownMemberId);
         }
         if !self.pending_members.contains_key(member_id) {
@@ -58,7 +58,7 @@ impl ClassicGroup {
         effects: &mut EffectsBuilder,
     ) {
         self.pending_members.remove(member_id);
-        if let Some(mut member) = self.members.remove(member_id) {
+        if let Some(mut member) = self.take_member(member_id) {
             member.fail_pending_request(MemberId::default(), ErrorCode::UnknownMemberId, effects);
             effects
                 .events
@@ -78,7 +78,17 @@ impl ClassicGroup {
     ) -> Option<Cause> {
         let members = self.members.iter().filter(|(_, member)| predicate(member));
         let member_ids: Vec<MemberId> = members.map(|(member_id, _)| member_id.clone()).collect();
-        for member_id in &member_ids {
+        self.remove_members(&member_ids, reason, effects)
+    }
+
+    /// Removes members, and returns the cause for the first.
+    pub(super) fn remove_members(
+        &mut self,
+        member_ids: &[MemberId],
+        reason: &'static str,
+        effects: &mut EffectsBuilder,
+    ) -> Option<Cause> {
+        for member_id in member_ids {
             self.remove(member_id, &Cause::of(member_id, reason), effects);
         }
         member_ids.first().map(|member_id| Cause::of(member_id, reason))

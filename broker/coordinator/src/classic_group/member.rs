@@ -9,7 +9,11 @@ use protocol::{
     api::sync_group::SyncGroupResponse,
 };
 
-use crate::{RequestId, Response, effects::EffectsBuilder};
+use crate::{
+    RequestId, Response,
+    effects::EffectsBuilder,
+    member_table::{IndexEntry, Indexed},
+};
 
 /// A member's request whose response waits for other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +48,17 @@ pub(super) fn timeout(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
+impl Indexed for Member {
+    fn index_entry(&self) -> IndexEntry {
+        IndexEntry {
+            deadline: self.session_deadline,
+            instance: self.group_instance_id.clone(),
+            is_joining: self.is_joining(),
+            target_size: 0,
+        }
+    }
+}
+
 impl Member {
     /// Updates the timeouts and protocols from a JoinGroup.
     pub(super) fn update(&mut self, request: JoinGroupRequest) {
@@ -60,8 +75,8 @@ impl Member {
         matches!(self.pending_request, Some(PendingRequest::Join(_)))
     }
 
-    pub(super) fn supports_protocol(&self, protocol_name: &str) -> bool {
-        self.protocols.iter().any(|protocol| protocol.name == protocol_name)
+    pub(super) fn protocol_names(&self) -> impl Iterator<Item = &str> {
+        self.protocols.iter().map(|protocol| protocol.name.as_str())
     }
 
     /// The member's metadata for a protocol, which the leader receives.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use protocol::{ErrorCode, GenerationId, MemberId, sometimes};
 
 use super::{
-    ClassicGroup, Member, PendingMember,
+    ClassicGroup, Member,
     member::{PendingRequest, timeout},
     static_member::StaticMemberReplacement,
 };
@@ -104,9 +104,8 @@ impl ClassicGroup {
     pub(super) fn maybe_complete_join(&mut self, effects: &mut EffectsBuilder) {
         let is_initial =
             !matches!(self.state, State::PreparingRebalance { initial_deadline_max: None, .. });
-        let have_all_joined = self.members.values().all(Member::is_joining);
-        let blocks_rebalance = |pending: &PendingMember| pending.blocks_rebalance_until.is_some();
-        if !is_initial && have_all_joined && !self.pending_members.values().any(blocks_rebalance) {
+        let have_all_joined = self.members.joining() == self.members.len();
+        if !is_initial && have_all_joined && self.pending_members.joining() == 0 {
             self.complete_join(effects);
         }
     }
@@ -135,6 +134,7 @@ impl ClassicGroup {
         }
         self.generation_id = GenerationId(self.generation_id.0 + 1);
         self.protocol_name = self.select_protocol();
+        self.parsed_topics.take();
         effects.events.push(GroupEvent::GenerationStarted {
             group: self.id.clone(),
             generation: self.generation_id.0,
@@ -155,16 +155,17 @@ impl ClassicGroup {
         let member_ids: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in member_ids {
             let response = self.join_response(&member_id);
-            let member = self.members.get_mut(&member_id).expect("the member exists");
-            if let Some(PendingRequest::Join(request_id)) = member.pending_request.take() {
-                // The member's JoinGroup reported its owned partitions, and the new generation has
-                // no assignment yet.
-                member.assignment = Bytes::new();
-                effects.respond(request_id, response);
-            }
-            member.is_new = false;
-            member.has_synced = false;
-            member.renew_session(effects.now.elapsed);
+            self.members.update(&member_id, |member| {
+                if let Some(PendingRequest::Join(request_id)) = member.pending_request.take() {
+                    // The member's JoinGroup reported its owned partitions, and the new generation has
+                    // no assignment yet.
+                    member.assignment = Bytes::new();
+                    effects.respond(request_id, response);
+                }
+                member.is_new = false;
+                member.has_synced = false;
+                member.renew_session(effects.now.elapsed);
+            });
         }
     }
 

@@ -1,6 +1,6 @@
 //! Conversion between a classic group and Kafka's GroupMetadata record.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::{
@@ -54,8 +54,11 @@ impl ClassicGroup {
         };
         let mut group = Self { protocol_name, ..self.clone() };
         // A rejoining member's subscription lists the partitions that it still owns.
-        let joining = group.members.values_mut().filter(|member| member.is_joining());
-        joining.for_each(|member| member.assignment = Bytes::new());
+        group.members.update_all(|_, member| {
+            if member.is_joining() {
+                member.assignment = Bytes::new();
+            }
+        });
         Some(group.to_value())
     }
 
@@ -100,15 +103,18 @@ impl ClassicGroup {
             };
             (metadata.member_id.clone(), member)
         };
-        let members: BTreeMap<MemberId, Member> = value.members.iter().map(to_member).collect();
-        Self {
-            state: if members.is_empty() { State::Empty } else { State::Stable },
+
+        let mut group = Self {
+            state: if value.members.is_empty() { State::Empty } else { State::Stable },
             generation_id: value.generation,
             protocol_type: Some(value.protocol_type.clone()).filter(|name| !name.is_empty()),
             protocol_name: value.protocol.clone(),
             leader: value.leader.clone(),
-            members,
             ..Self::new(id, value.current_state_timestamp)
+        };
+        for (member_id, member) in value.members.iter().map(to_member) {
+            group.insert_member(member_id, member);
         }
+        group
     }
 }

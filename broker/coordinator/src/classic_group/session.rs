@@ -2,7 +2,7 @@
 
 use protocol::{ErrorCode, MemberId, api::heartbeat::HeartbeatRequest};
 
-use super::{ClassicGroup, Member, rebalance::State};
+use super::{ClassicGroup, rebalance::State};
 use crate::{Cause, effects::EffectsBuilder};
 
 impl ClassicGroup {
@@ -23,9 +23,7 @@ impl ClassicGroup {
 
     /// Restarts a member's session timeout.
     pub(crate) fn renew_session(&mut self, member_id: &MemberId, effects: &EffectsBuilder) {
-        if let Some(member) = self.members.get_mut(member_id) {
-            member.renew_session(effects.now.elapsed);
-        }
+        self.members.update(member_id, |member| member.renew_session(effects.now.elapsed));
     }
 
     /// Starts all sessions after the group was loaded.
@@ -45,31 +43,35 @@ impl ClassicGroup {
     /// Restarts the session timeouts of the members.
     pub(crate) fn reset_sessions(&mut self, effects: &EffectsBuilder) {
         // A new member can't heartbeat yet, and has the longer join timeout instead.
-        for member in self.members.values_mut().filter(|member| !member.is_new) {
-            member.renew_session(effects.now.elapsed);
-        }
+        self.members.update_all(|_, member| {
+            if !member.is_new {
+                member.renew_session(effects.now.elapsed);
+            }
+        });
     }
 
     /// Removes expired members, and advances a rebalance whose deadline has passed.
     pub(crate) fn process_timeouts(&mut self, effects: &mut EffectsBuilder) {
         let now = effects.now.elapsed;
-        for member in self.members.values_mut() {
+        self.members.update_due(now, |member| {
             // A member with a pending request can't heartbeat. New members still expire, since the
             // client may have given up.
-            if member.session_deadline <= now && member.pending_request.is_some() && !member.is_new
-            {
+            if member.pending_request.is_some() && !member.is_new {
                 member.renew_session(now);
             }
-        }
-        let has_expired = |member: &Member| member.session_deadline <= now;
-        if let Some(cause) = self.remove_members_if(has_expired, Cause::SESSION_EXPIRED, effects) {
+        });
+        let expired: Vec<MemberId> = self.members.due(now).cloned().collect();
+        if let Some(cause) = self.remove_members(&expired, Cause::SESSION_EXPIRED, effects) {
             self.rebalance(cause, effects);
         }
-        self.pending_members.retain(|_, pending| pending.expires_at > now);
-        for pending in self.pending_members.values_mut() {
-            pending.blocks_rebalance_until =
-                pending.blocks_rebalance_until.filter(|deadline| *deadline > now);
+
+        // A pending member first stops blocking the rebalance. It is still due if its id has expired.
+        self.pending_members.update_due(now, |pending| pending.blocks_rebalance_until = None);
+        let expired: Vec<MemberId> = self.pending_members.due(now).cloned().collect();
+        for member_id in &expired {
+            self.pending_members.remove(member_id);
         }
+
         if let State::PreparingRebalance { .. } = self.state {
             self.maybe_complete_join(effects);
         }

@@ -40,7 +40,7 @@ impl ClassicGroup {
     ) {
         // KAFKA-8500: the old process is fenced from here on, in every group state.
         let member_id = if bug!(StaticMemberNotFenced) { old_member_id.clone() } else { member_id };
-        let mut old_member = self.members.remove(&old_member_id).expect("the static member exists");
+        let mut old_member = self.take_member(&old_member_id).expect("the static member exists");
         old_member.fail_pending_request(
             old_member_id.clone(),
             ErrorCode::FencedInstanceId,
@@ -56,7 +56,7 @@ impl ClassicGroup {
         member.pending_request = Some(PendingRequest::Join(request_id));
         member.renew_session(effects.now.elapsed);
         let subscription_changed = self.subscription_changed(&member, &old_member);
-        self.members.insert(member_id.clone(), member);
+        self.insert_member(member_id.clone(), member);
 
         match self.state {
             State::Stable
@@ -113,8 +113,11 @@ impl ClassicGroup {
     ) {
         let Some(member) = self.rejoining_member(replacement) else { return };
         let Some(PendingRequest::Join(request_id)) = member.pending_request else { return };
-        member.pending_request = None;
-        member.renew_session(effects.now.elapsed);
+        self.members.update(&replacement.member_id, |member| {
+            member.pending_request = None;
+            member.renew_session(effects.now.elapsed);
+        });
+
         let mut response = self.join_response(&replacement.member_id);
         if let Response::JoinGroup(response) = &mut response {
             let is_leader = self.is_leader(&replacement.member_id);
@@ -137,19 +140,17 @@ impl ClassicGroup {
         error: ErrorCode,
         effects: &mut EffectsBuilder,
     ) {
-        if let Some(member) = self.rejoining_member(replacement) {
-            member.fail_pending_request(MemberId::default(), error, effects);
+        if self.rejoining_member(replacement).is_some() {
+            self.members.update(&replacement.member_id, |member| {
+                member.fail_pending_request(MemberId::default(), error, effects);
+            });
         }
     }
 
     /// The new member, unless a rebalance has started since; the rebalance then responds to its
     /// JoinGroup.
-    fn rejoining_member(&mut self, replacement: &StaticMemberReplacement) -> Option<&mut Member> {
-        if self.state == State::Stable {
-            self.members.get_mut(&replacement.member_id)
-        } else {
-            None
-        }
+    fn rejoining_member(&self, replacement: &StaticMemberReplacement) -> Option<&Member> {
+        if self.state == State::Stable { self.members.get(&replacement.member_id) } else { None }
     }
 
     /// Restores the old member, because the new member id could not be appended.
@@ -159,10 +160,10 @@ impl ClassicGroup {
         error: ErrorCode,
         effects: &mut EffectsBuilder,
     ) {
-        if let Some(mut member) = self.members.remove(&replacement.member_id) {
+        if let Some(mut member) = self.take_member(&replacement.member_id) {
             member.fail_pending_request(MemberId::default(), error, effects);
         }
-        self.members.insert(replacement.old_member_id, replacement.old_member);
+        self.insert_member(replacement.old_member_id, replacement.old_member);
         self.leader = replacement.old_leader;
     }
 }

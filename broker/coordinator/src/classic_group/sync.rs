@@ -26,15 +26,16 @@ impl ClassicGroup {
         if let Err(error) = self.check_sync(&request) {
             return effects.respond(request_id, sync_error(error));
         }
-        let member = self.members.get_mut(&request.member_id).expect("the member was validated");
         match self.state {
             State::Stable => {
-                member.has_synced = true;
+                self.members.update(&request.member_id, |member| member.has_synced = true);
                 effects.respond(request_id, self.sync_response(&self.members[&request.member_id]));
             }
             State::CompletingRebalance { assigned_by } => {
-                member.has_synced = true;
-                member.park_request(PendingRequest::Sync(request_id), effects);
+                self.members.update(&request.member_id, |member| {
+                    member.has_synced = true;
+                    member.park_request(PendingRequest::Sync(request_id), effects);
+                });
                 // A generation has one assignment, so ignore a second one from a retrying leader.
                 if self.is_leader(&request.member_id) && assigned_by.is_none() {
                     self.append_assignment(request_id, request, effects);
@@ -73,11 +74,11 @@ impl ClassicGroup {
             .into_iter()
             .map(|entry| (entry.member_id, entry.assignment))
             .collect();
-        for (member_id, member) in &mut self.members {
+        self.members.update_all(|member_id, member| {
             // Copy the assignment, so that it doesn't keep the whole request buffer alive.
             let assignment = assignments.remove(member_id).unwrap_or_default();
             member.assignment = Bytes::copy_from_slice(&assignment);
-        }
+        });
         self.state = State::CompletingRebalance { assigned_by: Some(request_id) };
         effects.append_with_change(
             PendingChange::Assignment { request_id },
@@ -109,21 +110,21 @@ impl ClassicGroup {
 
     /// Discards the generation's assignment and fails the pending SyncGroup requests.
     pub(super) fn reset_assignment(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
-        for member in self.members.values_mut() {
+        self.members.update_all(|_, member| {
             member.assignment = Bytes::new();
             if let Some(PendingRequest::Sync(request_id)) = member.pending_request {
                 effects.respond(request_id, sync_error(error));
             }
-        }
+        });
         self.clear_pending_syncs(effects);
     }
 
     fn clear_pending_syncs(&mut self, effects: &EffectsBuilder) {
-        for member in self.members.values_mut() {
+        self.members.update_all(|_, member| {
             if let Some(PendingRequest::Sync(_)) = member.pending_request {
                 member.pending_request = None;
                 member.renew_session(effects.now.elapsed);
             }
-        }
+        });
     }
 }

@@ -1,8 +1,10 @@
 //! Server-side assignors, which compute the target assignment.
+//!
+//! They see each distinct subscription once, by its number, so their cost is not members × topics.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use protocol::{GroupInstanceId, MemberId, TopicId};
+use protocol::{GroupInstanceId, TopicId};
 
 use super::{assignment::Assignment, range_assignor, uniform_assignor};
 
@@ -28,12 +30,13 @@ impl Assignor {
         }
     }
 
-    /// Assigns all partitions of the subscribed topics.
+    /// Assigns all partitions of the subscribed topics. The result is in the order of `subscribers`, which
+    /// also breaks ties.
     pub(super) fn assign(
         self,
-        subscribers: &BTreeMap<&MemberId, Subscriber<'_>>,
-        topics: &TopicSizes,
-    ) -> BTreeMap<MemberId, Assignment> {
+        subscribers: &[Subscriber<'_>],
+        topics: &SubscribedTopics,
+    ) -> Vec<Assignment> {
         match self {
             Self::Uniform => uniform_assignor::assign(subscribers, topics),
             Self::Range => range_assignor::assign(subscribers, topics),
@@ -41,15 +44,28 @@ impl Assignor {
     }
 }
 
-/// The partition count of each topic.
-pub(super) type TopicSizes = BTreeMap<TopicId, i32>;
+/// The topics that exist and have a subscriber.
+pub(super) type SubscribedTopics = BTreeMap<TopicId, SubscribedTopic>;
+
+/// An assignor's view of a topic.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SubscribedTopic {
+    pub(super) partitions: i32,
+    /// The subscriptions that include the topic, in ascending order. Each has a subscriber.
+    pub(super) subscriptions: Vec<usize>,
+}
 
 /// An assignor's view of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Subscriber<'a> {
     pub(super) instance: Option<&'a GroupInstanceId>,
-    /// The subscribed topics that exist.
-    pub(super) topics: BTreeSet<TopicId>,
+    /// The number of the member's subscription.
+    pub(super) subscription: usize,
     /// The previous target assignment.
     pub(super) target: &'a Assignment,
+}
+
+/// One more than the highest number of a subscription.
+pub(super) fn subscription_count(subscribers: &[Subscriber<'_>]) -> usize {
+    subscribers.iter().map(|subscriber| subscriber.subscription + 1).max().unwrap_or(0)
 }

@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     Cause, ClientContext, GroupConfig, GroupEvent, Now, Topics, classic_group::PROTOCOLS_MAX,
-    consumer_group::Rejection, membership::State, topics::metadata_hash,
+    consumer_group::Rejection, membership::State,
 };
 
 /// The protocol type that classic members must use.
@@ -76,6 +76,7 @@ impl ConsumerGroup {
 
         let metadata = metadata(&sender.member.metadata, context, request, &subscription);
         let owned = resolve_topic_ids(&subscription.owned_partitions, topics);
+        self.refresh_hash(topics);
         let mut update = Update::new(self, topics, sender);
         update
             .update_member_metadata(metadata, context.topic_access.as_deref(), now)
@@ -89,10 +90,10 @@ impl ConsumerGroup {
             records.extend(downgrade);
         }
 
-        if let Some(known) = self.members.get_mut(&member_id) {
+        self.members.update(&member_id, |known| {
             known.renew_session(now.elapsed, config);
             known.rebalance_deadline = Some(now.elapsed + member.rebalance_timeout());
-        }
+        });
         let response = JoinGroupResponse {
             generation_id: GenerationId(member.current.epoch.0),
             protocol_type: Some(PROTOCOL_TYPE.to_owned()),
@@ -109,8 +110,7 @@ impl ConsumerGroup {
         &self,
         request: &JoinGroupRequest,
     ) -> Result<ConsumerProtocolSubscription, ErrorCode> {
-        let others = || self.members.values().filter_map(Member::classic);
-        let is_common = |name: &str| others().all(|other| supports_protocol(other, name));
+        let is_common = |name: &str| self.classic_protocols.is_common(name);
         let first = request.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
         if request.protocol_type != PROTOCOL_TYPE
             || request.protocols.len() > PROTOCOLS_MAX
@@ -164,13 +164,15 @@ impl ConsumerGroup {
         let has_to_join = self.epoch.0 > member.current.epoch.0
             && member.current.state != State::UnrevokedPartitions;
         let assignment = classic_assignment(member, &member.current.assigned, topics);
-        let member = self.members.get_mut(&request.member_id).expect("the member was validated");
         if has_to_join {
-            member.schedule_join_timeout(now);
+            self.members.update(&request.member_id, |member| member.schedule_join_timeout(now));
             return Err(ErrorCode::RebalanceInProgress);
         }
-        member.rebalance_deadline = None;
-        member.renew_session(now.elapsed, config);
+
+        self.members.update(&request.member_id, |member| {
+            member.rebalance_deadline = None;
+            member.renew_session(now.elapsed, config);
+        });
         Ok(SyncGroupResponse {
             protocol_type: request.protocol_type.clone(),
             protocol_name: request.protocol_name.clone(),
@@ -189,7 +191,7 @@ impl ConsumerGroup {
     ) -> Result<(), ErrorCode> {
         // There is no leader to detect new partitions, and possibly no consumer protocol member
         // either.
-        let have_topics_changed = self.have_topics_changed(topics);
+        let have_topics_changed = self.refresh_hash(topics) != self.metadata_hash;
         let (member_id, instance) = (&request.member_id, request.group_instance_id.as_ref());
         let member = self.classic_member(member_id, instance, request.generation_id)?;
         let has_to_join = match member.current.state {
@@ -201,27 +203,13 @@ impl ConsumerGroup {
                 missing.all(|partition| !self.owners.contains_key(partition))
             }
         };
-        let member = self.members.get_mut(member_id).expect("the member was validated");
-        member.renew_session(now.elapsed, config);
+
+        self.members.update(member_id, |member| member.renew_session(now.elapsed, config));
         if has_to_join {
-            member.schedule_join_timeout(now);
+            self.members.update(member_id, |member| member.schedule_join_timeout(now));
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
-    }
-
-    /// Whether the subscribed topics' metadata has changed since the start of the epoch.
-    fn have_topics_changed(&mut self, topics: &dyn Topics) -> bool {
-        if self.known_topics_version == Some(topics.version()) {
-            return false;
-        }
-        let expressions = &self.regular_expressions;
-        let names = self.members.values().flat_map(|member| expressions.topics_of(member));
-        if metadata_hash(&names.collect(), topics) != self.metadata_hash {
-            return true;
-        }
-        self.known_topics_version = Some(topics.version());
-        false
     }
 
     /// LeaveGroup. Admin clients may remove members of either protocol.

@@ -1,6 +1,8 @@
 //! ConsumerGroupHeartbeat: a member reports its subscription and owned partitions, and receives its
 //! assignment.
 
+use std::time::Duration;
+
 use protocol::{
     ErrorCode, GroupInstanceId, MemberId,
     api::consumer_group_heartbeat::{
@@ -19,11 +21,15 @@ use super::{
 use crate::{
     Cause, ClientContext, GroupConfig, GroupEvent, Now,
     membership::{
-        JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, NAME_BYTES_MAX, check_ids,
+        JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, NAME_BYTES_MAX, State, check_ids,
         check_leave_epoch,
     },
     topics::Topics,
 };
+
+/// The longest heartbeat interval of a large group's member that waits for its assignment, or for other
+/// members' partitions. With the usual interval, each of those steps would take 5 s.
+const WAITING_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Validates a heartbeat request, independently of any group state.
 pub(crate) fn check_heartbeat(
@@ -89,6 +95,7 @@ impl ConsumerGroup {
         now: Now,
         events: &mut Vec<GroupEvent>,
     ) -> Outcome {
+        self.refresh_hash(topics);
         if request.member_epoch < JOIN_GROUP_MEMBER_EPOCH {
             return self.leave(request, topics, config, now, events);
         }
@@ -109,20 +116,20 @@ impl ConsumerGroup {
         }
         let Update { records, member, member_id, epoch, .. } = update;
 
-        if epoch == self.epoch {
-            self.known_topics_version = Some(topics.version());
-        }
-        if let Some(member) = self.members.get_mut(&member_id) {
-            member.renew_session(now.elapsed, config);
-        }
+        self.members.update(&member_id, |member| member.renew_session(now.elapsed, config));
+
         let current = &member.current;
+        let is_waiting = current.epoch.0 < epoch.0 || current.state != State::Stable;
+        let interval = match is_waiting && self.size().is_large() {
+            true => config.consumer_heartbeat_interval.min(WAITING_HEARTBEAT_INTERVAL),
+            false => config.consumer_heartbeat_interval,
+        };
         let sends_assignment =
             current.assigned != previous_assignment || is_retry || is_full_request(request);
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(member_id),
             member_epoch: current.epoch,
-            heartbeat_interval_ms: i32::try_from(config.consumer_heartbeat_interval.as_millis())
-                .unwrap_or(i32::MAX),
+            heartbeat_interval_ms: i32::try_from(interval.as_millis()).unwrap_or(i32::MAX),
             assignment: sends_assignment.then(|| to_response(&current.assigned)),
             ..Default::default()
         };

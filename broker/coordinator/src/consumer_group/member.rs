@@ -11,6 +11,7 @@ use super::assignment::Partition;
 use crate::{
     GroupConfig,
     membership::{self, MemberMetadata},
+    subscriptions::Subscription,
 };
 
 pub(super) type Member = membership::Member<ConsumerGroupMemberMetadataValue>;
@@ -39,8 +40,23 @@ impl MemberMetadata for ConsumerGroupMemberMetadataValue {
 }
 
 impl Member {
+    pub(super) fn subscription(&self) -> Subscription {
+        subscription_of(&self.metadata)
+    }
+
     /// The classic protocol metadata, if the member uses that protocol.
     pub(super) fn classic(&self) -> Option<&ClassicMemberMetadata> {
         self.metadata.classic_member_metadata.as_ref()
     }
+}
+
+pub(super) fn subscription_of(metadata: &ConsumerGroupMemberMetadataValue) -> Subscription {
+    Subscription {
+        names: metadata.subscribed_topic_names.clone(),
+        pattern: metadata.subscribed_topic_regex.clone(),
+    }
+}
+
+pub(super) fn protocol_names(classic: &ClassicMemberMetadata) -> impl Iterator<Item = &str> {
+    classic.supported_protocols.iter().map(|protocol| protocol.name.as_str())
 }

@@ -242,9 +242,18 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
     ) -> Vec<CoordinatorRecord> {
+        // The records replace one member, so any other with the consumer protocol remains.
+        if self.consumer_protocol_members() > 1 {
+            return Vec::new();
+        }
+
         let mut updated = self.clone();
         records.iter().for_each(|record| updated.replay(record, now.elapsed, config));
         updated.downgrade(&BTreeSet::new(), topics, config, now).unwrap_or_default()
+    }
+
+    fn consumer_protocol_members(&self) -> usize {
+        self.members.len() - self.classic_protocols.members()
     }
 
     fn downgrade(
@@ -254,6 +263,10 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
     ) -> Option<Vec<CoordinatorRecord>> {
+        if self.consumer_protocol_members() > leaving.len() {
+            return None;
+        }
+
         let remaining: Vec<(&MemberId, &Member)> =
             self.members.iter().filter(|(member_id, _)| !leaving.contains(member_id)).collect();
         let (_, first) = remaining.first()?;
@@ -267,6 +280,14 @@ impl ConsumerGroup {
         let mut names = first.classic()?.supported_protocols.iter().map(|protocol| &protocol.name);
         let protocol =
             names.find(|name| classic.iter().all(|member| supports_protocol(member, name)))?;
+
+        // The subscriptions alone may be too large, which shows without encoding them at each leave.
+        let protocols = classic.iter().filter_map(|member| {
+            member.supported_protocols.iter().find(|known| known.name == *protocol)
+        });
+        if protocols.map(|known| known.metadata.len()).sum::<usize>() > DOWNGRADE_BYTES_MAX {
+            return None;
+        }
 
         let members = remaining.iter().map(|(member_id, member)| {
             to_classic(member_id, member, protocol, topics)

@@ -1,37 +1,45 @@
 //! The `range` assignor: each member gets a range of each topic. Topics of equal size get the same
 //! ranges, so co-partitioned records with the same key reach the same member.
 
-use std::collections::BTreeMap;
-
-use protocol::{MemberId, PartitionIndex};
+use protocol::PartitionIndex;
 
 use super::{
     assignment::Assignment,
-    assignor::{Subscriber, TopicSizes},
+    assignor::{SubscribedTopics, Subscriber, subscription_count},
 };
 
-pub(super) fn assign(
-    subscribers: &BTreeMap<&MemberId, Subscriber<'_>>,
-    topics: &TopicSizes,
-) -> BTreeMap<MemberId, Assignment> {
+pub(super) fn assign(subscribers: &[Subscriber<'_>], topics: &SubscribedTopics) -> Vec<Assignment> {
     // Static members come first, sorted by instance id, so that they keep their ranges across
     // restarts.
-    let mut in_order: Vec<(&MemberId, &Subscriber<'_>)> =
-        subscribers.iter().map(|(member_id, subscriber)| (*member_id, subscriber)).collect();
-    in_order.sort_by_key(|(_, subscriber)| (subscriber.instance.is_none(), subscriber.instance));
+    let mut by_rank: Vec<usize> = (0..subscribers.len()).collect();
+    by_rank.sort_by_key(|member| {
+        let instance = subscribers[*member].instance;
+        (instance.is_none(), instance)
+    });
 
-    let mut assignments: BTreeMap<MemberId, Assignment> =
-        subscribers.keys().map(|member_id| ((*member_id).clone(), Assignment::new())).collect();
-    for (topic_id, size) in topics {
-        let topic_subscribers =
-            in_order.iter().filter(|(_, subscriber)| subscriber.topics.contains(topic_id));
-        let mut remaining = i32::try_from(topic_subscribers.clone().count()).unwrap_or(i32::MAX);
+    let mut ranks_of: Vec<Vec<usize>> = vec![Vec::new(); subscription_count(subscribers)];
+    for (rank, member) in by_rank.iter().enumerate() {
+        ranks_of[subscribers[*member].subscription].push(rank);
+    }
+
+    let mut assignments = vec![Assignment::new(); subscribers.len()];
+    for (topic_id, topic) in topics {
+        // With more subscribers than partitions, only the first ones get any.
+        let size = usize::try_from(topic.partitions).unwrap_or(0);
+        let mut ranks: Vec<usize> = Vec::new();
+        for subscription in &topic.subscriptions {
+            ranks.extend(ranks_of[*subscription].iter().take(size));
+        }
+        ranks.sort_unstable();
+        ranks.truncate(size);
+
+        let mut remaining = i32::try_from(ranks.len()).unwrap_or(i32::MAX);
         let mut start = 0;
-        for (member_id, _) in topic_subscribers {
+        for rank in ranks {
             // The first members take the remainder.
-            let end = start + (size - start + remaining - 1) / remaining;
+            let end = start + (topic.partitions - start + remaining - 1) / remaining;
             let range = (start..end).map(|partition| (*topic_id, PartitionIndex(partition)));
-            assignments.get_mut(*member_id).expect("every member has an entry").extend(range);
+            assignments[by_rank[rank]].extend(range);
             (start, remaining) = (end, remaining - 1);
         }
     }

@@ -18,6 +18,7 @@ use super::{
     ConsumerGroup,
     assignment::{Assignment, from_record, to_record},
     current_assignment::CurrentAssignment,
+    member::{Member, protocol_names, subscription_of},
 };
 use crate::GroupConfig;
 
@@ -54,30 +55,57 @@ impl ConsumerGroup {
                 self.assigned_at = Some(now);
             }
             CoordinatorRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                member.metadata = value.clone();
-                member.renew_session(now, config);
+                self.index_metadata(&key.member_id, Some(value));
+                self.members.upsert(&key.member_id, |member| {
+                    member.metadata = value.clone();
+                    member.renew_session(now, config);
+                });
             }
             CoordinatorRecord::ConsumerGroupMemberMetadata(key, None) => {
                 self.replay_current_assignment(&key.member_id, CurrentAssignment::default(), now);
+                self.index_metadata(&key.member_id, None);
                 self.members.remove(&key.member_id);
             }
             CoordinatorRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
                 let target = value.as_ref().map(|value| from_record(&value.topic_partitions));
-                self.members.entry(key.member_id.clone()).or_default().target =
-                    target.unwrap_or_default();
+                self.members
+                    .upsert(&key.member_id, |member| member.target = target.unwrap_or_default());
             }
             CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key, value) => {
                 let current = value.as_ref().map(CurrentAssignment::from_record);
                 self.replay_current_assignment(&key.member_id, current.unwrap_or_default(), now);
             }
             CoordinatorRecord::ConsumerGroupRegularExpression(key, Some(value)) => {
+                if self.regular_expressions.matching(&key.regular_expression) != value.topics {
+                    self.known_hash = None;
+                }
                 self.regular_expressions.insert(key.regular_expression.clone(), value.clone());
             }
             CoordinatorRecord::ConsumerGroupRegularExpression(key, None) => {
+                self.known_hash = None;
                 self.regular_expressions.remove(&key.regular_expression);
             }
             _ => {}
+        }
+    }
+
+    /// Updates the counts of subscriptions and protocols, before a member's metadata is replaced or removed.
+    fn index_metadata(
+        &mut self,
+        member_id: &MemberId,
+        metadata: Option<&ConsumerGroupMemberMetadataValue>,
+    ) {
+        let stored = self.members.get(member_id);
+        let (before, after) = (stored.map(Member::subscription), metadata.map(subscription_of));
+        if self.subscriptions.replace(member_id, before, after) {
+            self.known_hash = None;
+        }
+
+        if let Some(classic) = stored.and_then(Member::classic) {
+            self.classic_protocols.remove(protocol_names(classic));
+        }
+        if let Some(classic) = metadata.and_then(|new| new.classic_member_metadata.as_ref()) {
+            self.classic_protocols.add(protocol_names(classic));
         }
     }
 
@@ -87,18 +115,20 @@ impl ConsumerGroup {
         current: CurrentAssignment,
         now: Duration,
     ) {
-        let member = self.members.entry(member_id.clone()).or_default();
-        for partition in member.current.partitions() {
-            // KAFKA-16147: the partition may already have its next owner.
-            if self.owners.get(partition) == Some(member_id) {
-                self.owners.remove(partition);
+        let owners = &mut self.owners;
+        self.members.upsert(member_id, |member| {
+            for partition in member.current.partitions() {
+                // KAFKA-16147: the partition may already have its next owner.
+                if owners.get(partition) == Some(member_id) {
+                    owners.remove(partition);
+                }
             }
-        }
-        for partition in current.partitions() {
-            self.owners.insert(*partition, member_id.clone());
-        }
-        member.current = current;
-        member.schedule_revocation_timeout(now);
+            for partition in current.partitions() {
+                owners.insert(*partition, member_id.clone());
+            }
+            member.current = current;
+            member.schedule_revocation_timeout(now);
+        });
     }
 
     pub(super) fn epoch_record(&self, epoch: GroupEpoch, metadata_hash: i64) -> CoordinatorRecord {

@@ -7,7 +7,7 @@ use protocol::{
     ErrorCode, Timestamp, TopicName, group_record::ConsumerGroupRegularExpressionValue,
 };
 
-use super::{Rejection, member::Member};
+use super::Rejection;
 use crate::{
     pattern::compile,
     topics::{TopicAccess, Topics},
@@ -21,33 +21,22 @@ const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 pub(super) struct RegularExpressions(BTreeMap<String, ConsumerGroupRegularExpressionValue>);
 
 impl RegularExpressions {
-    /// The topics that a member subscribes to, by name or by pattern. May contain duplicates.
-    pub(super) fn topics_of<'a>(
-        &'a self,
-        member: &'a Member,
-    ) -> impl Iterator<Item = &'a TopicName> {
-        let pattern = member.metadata.subscribed_topic_regex.as_ref();
-        let matching = pattern.and_then(|pattern| self.0.get(pattern));
-        let matching = matching.into_iter().flat_map(|resolved| &resolved.topics);
-        member.metadata.subscribed_topic_names.iter().chain(matching)
+    /// The topics that matched a pattern when it was last resolved.
+    pub(super) fn matching(&self, pattern: &str) -> &[TopicName] {
+        self.0.get(pattern).map(|resolved| resolved.topics.as_slice()).unwrap_or_default()
     }
 
     pub(super) fn patterns(&self) -> impl Iterator<Item = &String> {
         self.0.keys()
     }
 
-    pub(super) fn contains(&self, pattern: &str) -> bool {
-        self.0.contains_key(pattern)
-    }
-
-    /// The patterns to resolve again because the topics have changed.
-    pub(super) fn outdated(&self, version: i64, now: Timestamp) -> impl Iterator<Item = &String> {
-        let is_outdated = move |resolved: &ConsumerGroupRegularExpressionValue| {
+    /// Whether a pattern is new, or is to be resolved again because the topics have changed.
+    pub(super) fn is_due(&self, pattern: &str, version: i64, now: Timestamp) -> bool {
+        self.0.get(pattern).is_none_or(|resolved| {
             // Use the absolute difference: the writer's clock may have been ahead.
             let age_ms = now.0.abs_diff(resolved.timestamp.0);
             resolved.version != version && u128::from(age_ms) >= REFRESH_INTERVAL_MIN.as_millis()
-        };
-        self.0.iter().filter(move |(_, resolved)| is_outdated(resolved)).map(|(pattern, _)| pattern)
+        })
     }
 
     pub(super) fn insert(

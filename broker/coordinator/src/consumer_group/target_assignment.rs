@@ -2,41 +2,50 @@
 
 use std::collections::BTreeMap;
 
-use protocol::{MemberId, TopicId, TopicName};
+use protocol::{MemberId, TopicId};
 
 use super::{
     assignment::Assignment,
-    assignor::{Assignor, Subscriber, TopicSizes},
+    assignor::{Assignor, SubscribedTopics, Subscriber},
     member::Member,
-    regular_expressions::RegularExpressions,
 };
-use crate::topics::{Topic, Topics};
 
-/// Computes the target assignment with the group's preferred assignor.
-pub(super) fn assign(
+/// The members that have the same subscription.
+pub(super) struct SubscribedMembers<'a> {
+    /// The subscribed topics that exist, with their partition counts. May contain duplicates.
+    pub(super) topics: Vec<(TopicId, i32)>,
+    pub(super) member_ids: Vec<&'a MemberId>,
+}
+
+/// Computes the target assignments, in the order of `members`, with the group's preferred assignor.
+pub(super) fn assign<'a>(
     members: &BTreeMap<&MemberId, &Member>,
-    regular_expressions: &RegularExpressions,
-    topics: &dyn Topics,
+    subscriptions: impl Iterator<Item = SubscribedMembers<'a>>,
     assignors: &[Assignor],
-) -> BTreeMap<MemberId, Assignment> {
-    let mut known: BTreeMap<&TopicName, Option<Topic>> = BTreeMap::new();
-    let mut sizes = TopicSizes::new();
-    let mut subscribers = BTreeMap::new();
-    for (member_id, member) in members {
-        let names = regular_expressions.topics_of(member);
-        let existing = names.filter_map(|name| {
-            let topic = known.entry(name).or_insert_with(|| topics.by_name(name)).as_ref()?;
-            sizes.insert(topic.id, topic.partitions);
-            Some(topic.id)
-        });
-        let subscriber = Subscriber {
-            instance: member.metadata.instance_id.as_ref(),
-            topics: existing.collect::<std::collections::BTreeSet<TopicId>>(),
-            target: &member.target,
-        };
-        subscribers.insert(*member_id, subscriber);
+) -> Vec<Assignment> {
+    // Number 0 has no topics. It is for a member without a metadata record.
+    let mut numbers: BTreeMap<&MemberId, usize> = BTreeMap::new();
+    let mut topics = SubscribedTopics::new();
+    for (number, subscription) in (1_usize..).zip(subscriptions) {
+        numbers.extend(subscription.member_ids.into_iter().map(|member_id| (member_id, number)));
+        for (topic_id, partitions) in subscription.topics {
+            let topic = topics.entry(topic_id).or_default();
+            topic.partitions = partitions;
+            if topic.subscriptions.last() != Some(&number) {
+                topic.subscriptions.push(number);
+            }
+        }
     }
-    preferred_assignor(members.values().copied(), assignors).assign(&subscribers, &sizes)
+
+    let mut subscribers = Vec::with_capacity(members.len());
+    for (member_id, member) in members {
+        subscribers.push(Subscriber {
+            instance: member.metadata.instance_id.as_ref(),
+            subscription: numbers.get(*member_id).copied().unwrap_or(0),
+            target: &member.target,
+        });
+    }
+    preferred_assignor(members.values().copied(), assignors).assign(&subscribers, &topics)
 }
 
 /// The assignor that most members request. Ties go to the first one configured.

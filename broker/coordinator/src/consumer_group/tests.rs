@@ -6,6 +6,7 @@ mod assigning;
 mod committing;
 mod configuring;
 mod joining;
+mod large_groups;
 mod lost_responses;
 mod migrating;
 mod reconciling;

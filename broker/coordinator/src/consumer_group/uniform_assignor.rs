@@ -1,150 +1,212 @@
 //! The `uniform` assignor: partition counts differ by at most one, and members keep their
 //! partitions where possible. With differing subscriptions, the balance is as good as those allow.
+//!
+//! A member is its index among the subscribers. A pass over a topic visits its partitions and its
+//! distinct subscriptions, but not its subscribers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
-use protocol::{MemberId, PartitionIndex, TopicId};
+use protocol::{PartitionIndex, TopicId};
 
 use super::{
-    assignment::{Assignment, Partition},
-    assignor::{Subscriber, TopicSizes},
+    assignment::Assignment,
+    assignor::{SubscribedTopics, Subscriber, subscription_count},
 };
 
 /// The limit on balancing passes over all topics. One is enough for equal subscriptions; any
 /// imbalance left at the limit isn't worth more coordinator time.
 const ROUNDS_MAX: usize = 16;
 
-pub(super) fn assign(
-    subscribers: &BTreeMap<&MemberId, Subscriber<'_>>,
-    topics: &TopicSizes,
-) -> BTreeMap<MemberId, Assignment> {
-    let mut builder = AssignmentBuilder::new(subscribers, topics);
-    builder.assign_remaining(topics);
+pub(super) fn assign(subscribers: &[Subscriber<'_>], topics: &SubscribedTopics) -> Vec<Assignment> {
+    let mut placements = keep_previous(subscribers, topics);
+    let mut loads = Loads::new(subscribers, &placements);
+
+    // Topics with the most partitions per subscriber come first, so that later topics can correct
+    // the imbalance they leave.
+    placements.sort_by_cached_key(|topic| {
+        let members = loads.subscribers(topic.subscriptions);
+        (Reverse(topic.owners.len() / members.max(1)), members, topic.id)
+    });
+
+    for topic in &mut placements {
+        topic.assign_remaining(&mut loads);
+    }
     for _ in 0..ROUNDS_MAX {
-        if !builder.balance() {
+        let mut has_moved = false;
+        for topic in &mut placements {
+            has_moved |= topic.balance(&mut loads);
+        }
+        if !has_moved {
             break;
         }
     }
-    let to_owned = |(member_id, assignment): (&MemberId, _)| (member_id.clone(), assignment);
-    builder.assignments.into_iter().map(to_owned).collect()
+
+    let mut assignments = vec![Assignment::new(); subscribers.len()];
+    for topic in &placements {
+        for (index, owner) in (0_i32..).zip(&topic.owners) {
+            let owner = owner.expect("every partition was assigned");
+            assignments[owner].insert((topic.id, PartitionIndex(index)));
+        }
+    }
+    assignments
 }
 
-/// An assignment under construction.
-struct AssignmentBuilder<'a> {
-    assignments: BTreeMap<&'a MemberId, Assignment>,
-    /// The subscribers of each topic. Topics with the most partitions per subscriber come first, so
-    /// that later topics can correct the imbalance they leave.
-    topic_subscribers: Vec<(TopicId, Vec<&'a MemberId>)>,
-}
-
-impl<'a> AssignmentBuilder<'a> {
-    /// Starts with each member keeping its partitions of the topics that it still subscribes to.
-    fn new(subscribers: &BTreeMap<&'a MemberId, Subscriber<'a>>, topics: &TopicSizes) -> Self {
-        let mut topic_subscribers: BTreeMap<TopicId, Vec<&MemberId>> = BTreeMap::new();
-        let mut assignments = BTreeMap::new();
-        for (member_id, subscriber) in subscribers {
-            for topic_id in &subscriber.topics {
-                topic_subscribers.entry(*topic_id).or_default().push(*member_id);
-            }
-            let is_kept = |(topic_id, partition): &&Partition| {
-                subscriber.topics.contains(topic_id)
-                    && topics.get(topic_id).is_some_and(|size| partition.0 < *size)
-            };
-            let kept: Assignment = subscriber.target.iter().filter(is_kept).copied().collect();
-            assignments.insert(*member_id, kept);
-        }
-        let mut topic_subscribers: Vec<_> = topic_subscribers.into_iter().collect();
-        let per_subscriber = |topic_id: &TopicId, topic_subscribers: &Vec<&MemberId>| {
-            let size = topics.get(topic_id).copied().unwrap_or(0);
-            size / i32::try_from(topic_subscribers.len()).unwrap_or(i32::MAX)
-        };
-        topic_subscribers.sort_by_key(|(topic_id, topic_subscribers)| {
-            (
-                std::cmp::Reverse(per_subscriber(topic_id, topic_subscribers)),
-                topic_subscribers.len(),
-                *topic_id,
-            )
-        });
-        Self { assignments, topic_subscribers }
+/// Starts with each member keeping its partitions of the topics that it still subscribes to.
+fn keep_previous<'a>(
+    subscribers: &[Subscriber<'_>],
+    topics: &'a SubscribedTopics,
+) -> Vec<Placement<'a>> {
+    let mut placements = BTreeMap::new();
+    for (id, topic) in topics {
+        let owners = vec![None; usize::try_from(topic.partitions).unwrap_or(0)];
+        placements.insert(*id, Placement { id: *id, subscriptions: &topic.subscriptions, owners });
     }
 
-    fn load(&self, member_id: &MemberId) -> usize {
-        self.assignments[member_id].len()
-    }
-
-    /// Assigns each unassigned partition to the least loaded subscriber.
-    fn assign_remaining(&mut self, topics: &TopicSizes) {
-        let mut unassigned: Assignment = topics.iter().flat_map(partitions_of).collect();
-        for assignment in self.assignments.values() {
-            assignment.iter().for_each(|partition| {
-                unassigned.remove(partition);
-            });
-        }
-        for (topic_id, topic_subscribers) in &self.topic_subscribers {
-            let mut by_load: BTreeSet<(usize, &MemberId)> = topic_subscribers
-                .iter()
-                .map(|member_id| (self.load(member_id), *member_id))
-                .collect();
-            for partition in unassigned.range(topic_range(*topic_id)) {
-                let (load, member_id) =
-                    by_load.pop_first().expect("every listed topic has a subscriber");
-                let assignment =
-                    self.assignments.get_mut(member_id).expect("every member has an entry");
-                assignment.insert(*partition);
-                by_load.insert((load + 1, member_id));
-            }
-        }
-    }
-
-    /// Moves each topic's partitions from the most loaded subscribers to the least loaded. Returns
-    /// whether any moved.
-    fn balance(&mut self) -> bool {
-        let mut has_moved = false;
-        for (topic_id, topic_subscribers) in &self.topic_subscribers {
-            let loads =
-                topic_subscribers.iter().map(|member_id| (self.load(member_id), *member_id));
-            let mut by_load: BTreeSet<(usize, &MemberId)> = loads.collect();
-            let can_donate = |(_, member_id): &&(usize, &MemberId)| {
-                self.assignments[member_id].range(topic_range(*topic_id)).next().is_some()
-            };
-            let mut donors: BTreeSet<(usize, &MemberId)> =
-                by_load.iter().filter(can_donate).copied().collect();
-            while let (Some(fewest), Some(most)) = (by_load.first(), donors.last())
-                && fewest.0 + 1 < most.0
+    for (member, subscriber) in subscribers.iter().enumerate() {
+        for (topic_id, partition) in subscriber.target {
+            if let Some(topic) = placements.get_mut(topic_id)
+                && topic.subscriptions.binary_search(&subscriber.subscription).is_ok()
+                && let Ok(index) = usize::try_from(partition.0)
+                && let Some(owner) = topic.owners.get_mut(index)
             {
-                let (fewest, most) = (*fewest, *most);
-                let donor = self.assignments.get_mut(most.1).expect("every member has an entry");
-                let partition = *donor
-                    .range(topic_range(*topic_id))
-                    .next_back()
-                    .expect("a donor has a partition of the topic");
-                donor.remove(&partition);
-                let can_still_donate = donor.range(topic_range(*topic_id)).next().is_some();
-                let recipient =
-                    self.assignments.get_mut(fewest.1).expect("every member has an entry");
-                recipient.insert(partition);
-
-                for (before, after) in [(most, most.0 - 1), (fewest, fewest.0 + 1)] {
-                    by_load.remove(&before);
-                    by_load.insert((after, before.1));
-                    donors.remove(&before);
-                }
-                donors.insert((fewest.0 + 1, fewest.1));
-                if can_still_donate {
-                    donors.insert((most.0 - 1, most.1));
-                }
-                has_moved = true;
+                *owner = Some(member);
             }
         }
-        has_moved
+    }
+    placements.into_values().collect()
+}
+
+/// A member with its number of partitions. The least loaded member sorts first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Load {
+    partitions: usize,
+    member: usize,
+}
+
+/// The least loaded member of each subscription that includes one topic.
+type Candidates = BTreeSet<Load>;
+
+/// The loads of all members.
+struct Loads {
+    partitions: Vec<usize>,
+    subscription_of: Vec<usize>,
+    by_subscription: Vec<BTreeSet<Load>>,
+}
+
+impl Loads {
+    fn new(subscribers: &[Subscriber<'_>], placements: &[Placement<'_>]) -> Self {
+        let mut partitions = vec![0; subscribers.len()];
+        for owner in placements.iter().flat_map(|topic| topic.owners.iter().flatten()) {
+            partitions[*owner] += 1;
+        }
+
+        let mut by_subscription = vec![BTreeSet::new(); subscription_count(subscribers)];
+        for (member, subscriber) in subscribers.iter().enumerate() {
+            let load = Load { partitions: partitions[member], member };
+            by_subscription[subscriber.subscription].insert(load);
+        }
+
+        let subscription_of = subscribers.iter().map(|member| member.subscription).collect();
+        Self { partitions, subscription_of, by_subscription }
+    }
+
+    fn of(&self, member: usize) -> Load {
+        Load { partitions: self.partitions[member], member }
+    }
+
+    /// The number of members with one of these subscriptions.
+    fn subscribers(&self, subscriptions: &[usize]) -> usize {
+        subscriptions.iter().map(|number| self.by_subscription[*number].len()).sum()
+    }
+
+    /// The least loaded member of each of these subscriptions.
+    fn least_loaded(&self, subscriptions: &[usize]) -> impl Iterator<Item = Load> {
+        subscriptions.iter().filter_map(|number| self.by_subscription[*number].first().copied())
+    }
+
+    /// Sets the load of a subscriber of the topic that `candidates` are for.
+    fn set(&mut self, member: usize, partitions: usize, candidates: &mut Candidates) {
+        let before = self.of(member);
+        let peers = &mut self.by_subscription[self.subscription_of[member]];
+        if let Some(least) = peers.first() {
+            candidates.remove(least);
+        }
+
+        peers.remove(&before);
+        peers.insert(Load { partitions, member });
+        candidates.extend(peers.first().copied());
+        self.partitions[member] = partitions;
     }
 }
 
-fn partitions_of((topic_id, size): (&TopicId, &i32)) -> impl Iterator<Item = Partition> {
-    let topic_id = *topic_id;
-    (0..*size).map(move |partition| (topic_id, PartitionIndex(partition)))
+/// A topic in an assignment under construction.
+struct Placement<'a> {
+    id: TopicId,
+    subscriptions: &'a [usize],
+    /// The member that has each partition.
+    owners: Vec<Option<usize>>,
 }
 
-fn topic_range(topic_id: TopicId) -> std::ops::RangeInclusive<Partition> {
-    (topic_id, PartitionIndex(0))..=(topic_id, PartitionIndex(i32::MAX))
+impl Placement<'_> {
+    /// Assigns each unassigned partition to the least loaded subscriber.
+    fn assign_remaining(&mut self, loads: &mut Loads) {
+        if !self.owners.contains(&None) {
+            return;
+        }
+
+        let mut candidates: Candidates = loads.least_loaded(self.subscriptions).collect();
+        for owner in self.owners.iter_mut().filter(|owner| owner.is_none()) {
+            let least = *candidates.first().expect("every listed topic has a subscriber");
+            *owner = Some(least.member);
+            loads.set(least.member, least.partitions + 1, &mut candidates);
+        }
+    }
+
+    /// Moves partitions from the most loaded owners to the least loaded subscribers. Returns whether any
+    /// moved.
+    fn balance(&mut self, loads: &mut Loads) -> bool {
+        let least = loads.least_loaded(self.subscriptions).min();
+        let most = self.owners.iter().flatten().map(|owner| loads.of(*owner)).max();
+        if !least.zip(most).is_some_and(|(least, most)| is_imbalanced(least, most)) {
+            return false;
+        }
+
+        let mut held: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
+        for (index, owner) in self.owners.iter().enumerate() {
+            if let Some(owner) = owner {
+                held.entry(*owner).or_default().insert(index);
+            }
+        }
+        let mut donors: BTreeSet<Load> = held.keys().map(|owner| loads.of(*owner)).collect();
+        let mut candidates: Candidates = loads.least_loaded(self.subscriptions).collect();
+
+        while let Some((least, most)) = candidates.first().copied().zip(donors.last().copied())
+            && is_imbalanced(least, most)
+        {
+            let donated = held.entry(most.member).or_default();
+            let index = donated.pop_last().expect("a donor has a partition of the topic");
+            let can_still_donate = !donated.is_empty();
+            held.entry(least.member).or_default().insert(index);
+            self.owners[index] = Some(least.member);
+
+            loads.set(most.member, most.partitions - 1, &mut candidates);
+            loads.set(least.member, least.partitions + 1, &mut candidates);
+
+            donors.remove(&most);
+            donors.remove(&least);
+            donors.insert(loads.of(least.member));
+            if can_still_donate {
+                donors.insert(loads.of(most.member));
+            }
+        }
+        true
+    }
+}
+
+/// Whether moving a partition from `most` to `least` narrows the gap between them.
+fn is_imbalanced(least: Load, most: Load) -> bool {
+    least.partitions + 1 < most.partitions
 }

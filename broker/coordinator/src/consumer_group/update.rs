@@ -1,11 +1,16 @@
 //! The steps by which a heartbeat updates a group. They only produce records: the group itself
 //! changes when those are appended.
 
-use std::{borrow::Cow, collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use protocol::{
-    GroupEpoch, MemberEpoch, MemberId,
-    group_record::{ConsumerGroupMemberMetadataValue, CoordinatorRecord},
+    GroupEpoch, MemberEpoch, MemberId, TopicId, TopicName,
+    group_record::{
+        ConsumerGroupMemberMetadataValue, ConsumerGroupRegularExpressionValue, CoordinatorRecord,
+    },
 };
 
 use super::{
@@ -13,12 +18,13 @@ use super::{
     assignment::Assignment,
     assignor::Assignor,
     member::{Member, Sender},
-    regular_expressions::{RegularExpressions, resolve},
-    target_assignment::{self, preferred_assignor},
+    regular_expressions::resolve,
+    target_assignment::{self, SubscribedMembers, preferred_assignor},
 };
 use crate::{
     Cause, GroupEvent, Now,
     membership::State,
+    subscriptions::{Subscription, SubscriptionsView},
     topics::{TopicAccess, Topics, metadata_hash},
 };
 
@@ -29,7 +35,9 @@ pub(super) struct Update<'a> {
     pub(super) member_id: MemberId,
     pub(super) member: Member,
     replaces: Option<MemberId>,
-    regular_expressions: Cow<'a, RegularExpressions>,
+    subscriptions: SubscriptionsView<'a>,
+    /// The new resolution of the member's pattern, if it has other topics than the stored one.
+    resolved: Option<ConsumerGroupRegularExpressionValue>,
     pub(super) epoch: GroupEpoch,
     assignment_epoch: GroupEpoch,
     /// Whether the member's subscription has changed, by name or by pattern.
@@ -55,7 +63,8 @@ impl<'a> Update<'a> {
             member_id,
             member,
             replaces,
-            regular_expressions: Cow::Borrowed(&group.regular_expressions),
+            subscriptions: group.subscriptions.view(),
+            resolved: None,
             epoch: group.epoch,
             assignment_epoch: group.assignment_epoch,
             subscription_changed: false,
@@ -71,6 +80,29 @@ impl<'a> Update<'a> {
         };
         let others = self.group.members.iter().filter(move |(member_id, _)| is_other(member_id));
         others.chain([(&self.member_id, &self.member)])
+    }
+
+    /// The topics that match a pattern.
+    fn matching(&self, pattern: &str) -> &[TopicName] {
+        let is_own = self.member.metadata.subscribed_topic_regex.as_deref() == Some(pattern);
+        match &self.resolved {
+            Some(resolved) if is_own => &resolved.topics,
+            _ => self.group.regular_expressions.matching(pattern),
+        }
+    }
+
+    /// The topics of a subscription that exist, with their partition counts. May contain duplicates.
+    fn existing_topics(&self, subscription: &Subscription) -> Vec<(TopicId, i32)> {
+        let matching = subscription.pattern.iter().flat_map(|pattern| self.matching(pattern));
+        let names = subscription.names.iter().chain(matching);
+        let topics = names.filter_map(|name| self.topics.by_name(name));
+        topics.map(|topic| (topic.id, topic.partitions)).collect()
+    }
+
+    /// The topics that the member subscribes to.
+    fn own_topics(&self) -> BTreeSet<TopicId> {
+        let topics = self.existing_topics(&self.member.subscription());
+        topics.into_iter().map(|(topic_id, _)| topic_id).collect()
     }
 
     /// Applies the member's new metadata and subscription.
@@ -89,37 +121,38 @@ impl<'a> Update<'a> {
         if *metadata != before {
             self.records.push(self.group.metadata_record(&self.member_id, metadata));
         }
-        self.resolve_patterns(access, now)?;
+
+        if self.subscription_changed || self.replaces.is_some() {
+            let group = self.group;
+            let ids = self.replaces.iter().chain([&self.member_id]);
+            let removed = ids.filter_map(|id| group.members.get(id)).map(Member::subscription);
+            let added = self.member.subscription();
+            self.subscriptions = group.subscriptions.view_after(removed, Some(added));
+        }
+
+        self.resolve_pattern(access, now)?;
         if regex_changed {
-            let members = self.members().map(|(_, member)| member);
-            let unused: Vec<String> = self.group.unused_patterns(members).cloned().collect();
-            for pattern in unused {
-                self.records.push(self.group.pattern_record(&pattern, None));
-                self.regular_expressions.to_mut().remove(&pattern);
-            }
+            self.records.extend(self.group.unused_pattern_tombstones(&self.subscriptions));
         }
         Ok(())
     }
 
-    /// Resolves the member's pattern if it is new, and refreshes the outdated ones. With ACLs, a
-    /// member refreshes only its own: its rights say nothing about another member's topics.
-    fn resolve_patterns(
+    /// Resolves the member's pattern if it is new or outdated. The other patterns wait for their own
+    /// members: a heartbeat then matches at most one, and only with the rights of a subscriber.
+    fn resolve_pattern(
         &mut self,
         access: Option<&dyn TopicAccess>,
         now: Now,
     ) -> Result<(), Rejection> {
         let known = &self.group.regular_expressions;
-        let is_new = |pattern: &&String| !known.contains(pattern);
-        let new = self.member.metadata.subscribed_topic_regex.iter().filter(is_new);
-        let outdated = known.outdated(self.topics.version(), now.timestamp);
-        let own = self.member.metadata.subscribed_topic_regex.as_ref();
-        let outdated = outdated.filter(|pattern| access.is_none() || own == Some(*pattern));
-        let patterns: Vec<String> = new.chain(outdated).cloned().collect();
-        for pattern in patterns {
-            let resolved = resolve(&pattern, self.topics, access, now.timestamp)?;
-            self.records.push(self.group.pattern_record(&pattern, Some(resolved.clone())));
-            self.regular_expressions.to_mut().insert(pattern, resolved);
+        let Some(pattern) = &self.member.metadata.subscribed_topic_regex else { return Ok(()) };
+        if !known.is_due(pattern, self.topics.version(), now.timestamp) {
+            return Ok(());
         }
+
+        let resolved = resolve(pattern, self.topics, access, now.timestamp)?;
+        self.records.push(self.group.pattern_record(pattern, Some(resolved.clone())));
+        self.resolved = (known.matching(pattern) != resolved.topics).then_some(resolved);
         Ok(())
     }
 
@@ -133,14 +166,13 @@ impl<'a> Update<'a> {
         // generation.
         let is_new = self.group.epoch == GroupEpoch(0) || self.group.members.is_empty();
         let must_bump = is_new || self.subscription_changed || self.changes_assignor(assignors);
-        let may_have_changed = self.group.known_topics_version != Some(self.topics.version())
-            || matches!(self.regular_expressions, Cow::Owned(_));
-        if !must_bump && !may_have_changed {
-            return;
-        }
-        let members = self.members().map(|(_, member)| member);
-        let names = members.flat_map(|member| self.regular_expressions.topics_of(member)).collect();
-        let hash = metadata_hash(&names, self.topics);
+        let hash = if self.resolved.is_some() {
+            let names = self.subscriptions.topics(|pattern| self.matching(pattern));
+            metadata_hash(&names, self.topics)
+        } else {
+            self.group.hash_of(&self.subscriptions, self.topics)
+        };
+
         if must_bump || hash != self.group.metadata_hash {
             let is_member =
                 self.replaces.is_some() || self.group.members.contains_key(&self.member_id);
@@ -168,14 +200,23 @@ impl<'a> Update<'a> {
     }
 
     /// Whether the last target assignment is so recent that the next waits for a later heartbeat
-    /// (KIP-1263). A group's first member never waits, and neither does a member whose target may
-    /// have topics that it has just unsubscribed from.
-    pub(super) fn delays_assignment(&self, interval: Duration, now: Now) -> bool {
-        let has_stale_target = self.subscription_changed && !self.member.target.is_empty();
+    /// (KIP-1263). A group's first member never waits, and neither does a member whose target has
+    /// topics that it has just unsubscribed from.
+    pub(super) fn delays_assignment(&self, configured: Duration, now: Now) -> bool {
+        let interval = self.group.size().assignment_interval(configured);
         self.group.assigned_at.is_some_and(|at| now.elapsed < at + interval)
             && self.assignment_epoch > GroupEpoch(0)
             && !self.group.members.is_empty()
-            && !has_stale_target
+            && !self.has_stale_target()
+    }
+
+    fn has_stale_target(&self) -> bool {
+        if !self.subscription_changed || self.member.target.is_empty() {
+            return false;
+        }
+
+        let subscribed = self.own_topics();
+        self.member.target.iter().any(|(topic_id, _)| !subscribed.contains(topic_id))
     }
 
     /// Computes a new target assignment if the group epoch is ahead of the assignment epoch.
@@ -183,11 +224,8 @@ impl<'a> Update<'a> {
         if self.assignment_epoch == self.epoch {
             return;
         }
-        let members: BTreeMap<&MemberId, &Member> = self.members().collect();
-        let expressions = &self.regular_expressions;
-        let mut targets = target_assignment::assign(&members, expressions, self.topics, assignors);
-        targets.retain(|member_id, target| members[member_id].target != *target);
-        for (member_id, target) in targets {
+
+        for (member_id, target) in self.changed_targets(assignors) {
             self.records.push(self.group.target_assignment_record(&member_id, &target));
             if member_id == self.member_id {
                 self.member.target = target;
@@ -195,6 +233,23 @@ impl<'a> Update<'a> {
         }
         self.assignment_epoch = self.epoch;
         self.records.push(self.group.assignment_epoch_record(self.epoch));
+    }
+
+    /// Runs the assignor, and returns the target assignments that differ from the current ones.
+    fn changed_targets(&self, assignors: &[Assignor]) -> Vec<(MemberId, Assignment)> {
+        let own = self.member.subscription();
+        let distinct =
+            self.group.subscriptions.with_members(&self.member_id, &own, self.replaces.as_ref());
+        let subscriptions = distinct.into_iter().map(|(subscription, member_ids)| {
+            SubscribedMembers { topics: self.existing_topics(subscription), member_ids }
+        });
+
+        let members: BTreeMap<&MemberId, &Member> = self.members().collect();
+        let targets = target_assignment::assign(&members, subscriptions, assignors);
+
+        let all = members.into_iter().zip(targets);
+        let changed = all.filter(|((_, member), target)| member.target != *target);
+        changed.map(|((member_id, _), target)| (member_id.clone(), target)).collect()
     }
 
     /// Moves the member one step towards its target assignment. `owned` is the partitions that it
@@ -211,9 +266,7 @@ impl<'a> Update<'a> {
         let mut next = current.reconcile(target_epoch, &self.member.target, owned, is_free);
         // A revocation in progress holds back the target assignment, but not an unsubscription.
         if self.subscription_changed && next.state == State::UnrevokedPartitions {
-            let names = self.regular_expressions.topics_of(&self.member);
-            let topic_ids = names.filter_map(|name| Some(self.topics.by_name(name)?.id));
-            next.revoke_unsubscribed(&topic_ids.collect());
+            next.revoke_unsubscribed(&self.own_topics());
         }
         if next != *current {
             self.records.push(self.group.current_assignment_record(&self.member_id, &next));

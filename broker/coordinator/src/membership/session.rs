@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, time::Duration};
 use protocol::{GroupEpoch, GroupId, MemberId, limit, variation::Limit};
 
 use super::{Member, MemberMetadata, Members, State};
-use crate::{Cause, GroupConfig, GroupEvent};
+use crate::{
+    Cause, GroupConfig, GroupEvent,
+    member_table::{IndexEntry, Indexed},
+};
 
 /// The delay before retrying a member's removal, in case the append fails.
 const REMOVAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -47,34 +50,35 @@ impl<M: MemberMetadata> Member<M> {
     }
 }
 
+impl<M: MemberMetadata> Indexed for Member<M> {
+    fn index_entry(&self) -> IndexEntry {
+        IndexEntry {
+            deadline: self.deadline(),
+            instance: self.metadata.instance_id().cloned(),
+            is_joining: false,
+            target_size: self.target.len(),
+        }
+    }
+}
+
 impl<M: MemberMetadata> Members<M> {
     /// Restarts all session and rebalance timeouts.
     pub(crate) fn start_sessions(&mut self, now: Duration, config: &GroupConfig) {
-        for member in self.values_mut() {
+        self.update_all(|_, member| {
             member.renew_session(now, config);
             member.schedule_revocation_timeout(now);
-        }
-    }
-
-    /// The earliest timeout.
-    pub(crate) fn deadline(&self) -> Option<Duration> {
-        self.values().map(Member::deadline).min()
+        });
     }
 
     /// The members whose session or rebalance timeout has expired, as many as one write can remove.
     pub(crate) fn expired(&self, group_id: &GroupId, now: Duration) -> BTreeSet<&MemberId> {
-        let expired = self.iter().filter(|(_, member)| member.deadline() <= now);
         let mut bytes = 0;
         let fits = |member_id: &&MemberId| {
             let has_space = bytes < REMOVED_BYTES_MAX;
             bytes += TOMBSTONES_PER_MEMBER * (group_id.as_str().len() + member_id.as_str().len());
             has_space
         };
-        expired
-            .map(|(member_id, _)| member_id)
-            .take(REMOVED_AT_ONCE_MAX.get())
-            .take_while(fits)
-            .collect()
+        self.due(now).take(REMOVED_AT_ONCE_MAX.get()).take_while(fits).collect()
     }
 
     /// The reason for removing an expired member.
@@ -89,12 +93,12 @@ impl<M: MemberMetadata> Members<M> {
 
     /// Schedules another attempt to remove the expired members.
     pub(crate) fn postpone_expired(&mut self, now: Duration) {
-        for member in self.values_mut().filter(|member| member.deadline() <= now) {
+        self.update_due(now, |member| {
             let next = now + REMOVAL_BACKOFF;
             member.session_deadline = member.session_deadline.max(next);
             member.rebalance_deadline =
                 member.rebalance_deadline.map(|deadline| deadline.max(next));
-        }
+        });
     }
 }
 

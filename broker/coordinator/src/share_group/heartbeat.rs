@@ -1,17 +1,14 @@
 //! ShareGroupHeartbeat: a member reports its subscription, and receives its assignment.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use protocol::{
-    ErrorCode, GroupEpoch, MemberEpoch, MemberId, TopicName,
+    ErrorCode, GroupEpoch, MemberEpoch, MemberId,
     api::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
     group_record::ShareGroupMemberMetadataValue,
 };
 
-use super::{Member, ShareGroup, assignor};
+use super::{Assignable, Member, ShareGroup, assignor, subscription_of};
 use crate::{
     Cause, ClientContext, GroupEvent, Topics,
     consumer_group::{
@@ -86,8 +83,9 @@ impl ShareGroup {
         let (epoch, is_initializing) =
             self.update_epoch((member_id, &member), is_resubscribed, topics, sequence, effects);
         // KIP-1263. A member must not keep partitions of a topic that it has just unsubscribed from.
-        let is_delayed = self.assigned_at.is_some_and(|at| now < at + config.assignment_interval)
-            && !self.members.values().all(|member| member.target.is_empty())
+        let assignment_interval = self.size().assignment_interval(config.assignment_interval);
+        let is_delayed = self.assigned_at.is_some_and(|at| now < at + assignment_interval)
+            && self.members.target_size() > 0
             && (!is_resubscribed || member.target.is_empty());
         let mut assignment_epoch = self.assignment_epoch;
         if assignment_epoch < epoch && !is_delayed {
@@ -102,9 +100,8 @@ impl ShareGroup {
             member.assigned.clone_from(&member.target);
             effects.append(self.current_assignment_record(member_id, Some(&member)));
         }
-        if let Some(member) = self.members.get_mut(member_id) {
-            member.session_deadline = now + config.session_timeout;
-        }
+        self.members
+            .update(member_id, |member| member.session_deadline = now + config.session_timeout);
         let interval = match is_initializing || member.epoch.0 < epoch.0 {
             true => config.heartbeat_interval.min(PENDING_ASSIGNMENT_INTERVAL),
             false => config.heartbeat_interval,
@@ -145,12 +142,51 @@ impl ShareGroup {
         Err(Rejection::new(error_code, message))
     }
 
-    /// All members, with the sender in its updated state.
-    fn members_with<'a>(
-        &'a self,
-        sender: (&'a MemberId, &'a Member),
-    ) -> impl Iterator<Item = (&'a MemberId, &'a Member)> {
-        self.members.iter().filter(move |(member_id, _)| *member_id != sender.0).chain([sender])
+    /// Starts to initialize the subscribed partitions that have no state, and summarizes the others.
+    /// `resubscribed` is the sender, if its subscription has changed.
+    fn update_partitions(
+        &mut self,
+        resubscribed: Option<(&MemberId, &Member)>,
+        topics: &dyn Topics,
+        sequence: i64,
+        effects: &mut EffectsBuilder,
+    ) -> Assignable {
+        let subscriptions = match resubscribed {
+            Some((member_id, member)) => {
+                let before = self.members.get(member_id).map(|old| subscription_of(&old.metadata));
+                let after = subscription_of(&member.metadata);
+                self.subscriptions.view_after(before.into_iter(), Some(after))
+            }
+            None => self.subscriptions.view(),
+        };
+        let keeps_topics = !subscriptions.is_changed();
+        if let Some(known) = self.assignable
+            && known.topics_version == topics.version()
+            && keeps_topics
+        {
+            return known;
+        }
+
+        let subscribed: Vec<_> =
+            subscriptions.names().into_iter().filter_map(|name| topics.by_name(name)).collect();
+        let has_new_partitions = self.change_partitions(effects, |partitions| {
+            subscribed.iter().for_each(|topic| partitions.initialize_missing(topic, sequence));
+        });
+        let counts = subscribed.iter().map(|topic| {
+            let initialized = self.partitions.initialized(topic.id).len();
+            (topic.id, i32::try_from(initialized).unwrap_or(i32::MAX))
+        });
+        let assignable = Assignable {
+            topics_version: topics.version(),
+            hash: hash_partition_counts(counts),
+            is_initializing: has_new_partitions || self.partitions.changes().next().is_some(),
+        };
+
+        // The summary is only kept if it depends on no record of this heartbeat, whose append may fail.
+        if keeps_topics && !has_new_partitions {
+            self.assignable = Some(assignable);
+        }
+        assignable
     }
 
     /// Starts to initialize newly subscribed partitions, and bumps the group epoch if a subscription or
@@ -164,27 +200,13 @@ impl ShareGroup {
         sequence: i64,
         effects: &mut EffectsBuilder,
     ) -> (GroupEpoch, bool) {
-        if !is_resubscribed && self.known_topics_version == Some(topics.version()) {
-            return (self.epoch, false);
-        }
-        let members = self.members_with(sender);
-        let names: BTreeSet<_> =
-            members.flat_map(|(_, it)| &it.metadata.subscribed_topic_names).collect();
-        let subscribed: Vec<_> =
-            names.into_iter().filter_map(|name| topics.by_name(name)).collect();
-        let is_initializing = self.change_partitions(effects, |partitions| {
-            subscribed.iter().for_each(|topic| partitions.initialize_missing(topic, sequence));
-        }) || self.partitions.changes().next().is_some();
-        let hash = hash_partition_counts(subscribed.iter().map(|topic| {
-            (
-                topic.id,
-                i32::try_from(self.partitions.initialized(topic.id).len()).unwrap_or(i32::MAX),
-            )
-        }));
+        let resubscribed = is_resubscribed.then_some(sender);
+        let Assignable { hash, is_initializing, .. } =
+            self.update_partitions(resubscribed, topics, sequence, effects);
         if !is_resubscribed && hash == self.metadata_hash {
-            self.known_topics_version = (!is_initializing).then(|| topics.version());
             return (self.epoch, is_initializing);
         }
+
         let cause = match (is_resubscribed, self.members.contains_key(sender.0)) {
             (false, _) => Cause::new("the subscribed topics changed"),
             (true, false) => Cause::of(sender.0, Cause::JOINED),
@@ -210,25 +232,26 @@ impl ShareGroup {
         topics: &dyn Topics,
         effects: &mut EffectsBuilder,
     ) -> Assignment {
-        let mut by_subscription = BTreeMap::<&[TopicName], Vec<_>>::new();
-        for member in self.members_with(sender) {
-            by_subscription
-                .entry(&member.1.metadata.subscribed_topic_names)
-                .or_default()
-                .push(member);
-        }
+        let (sender_id, sender) = sender;
+        let own = subscription_of(&sender.metadata);
+
         let mut senders_target = Assignment::new();
-        for (names, members) in by_subscription {
-            let subscribed = names.iter().filter_map(|name| topics.by_name(name));
-            let partitions = subscribed.flat_map(|it| self.partitions.initialized(it.id)).collect();
-            let previous: Vec<_> = members.iter().map(|(_, member)| &member.target).collect();
-            for ((member_id, member), target) in
-                members.iter().zip(assignor::assign(&partitions, &previous))
-            {
-                if target != member.target {
+        for (subscription, member_ids) in self.subscriptions.with_members(sender_id, &own, None) {
+            let subscribed = subscription.names.iter().filter_map(|name| topics.by_name(name));
+            let partitions: Assignment =
+                subscribed.flat_map(|topic| self.partitions.initialized(topic.id)).collect();
+            let members = member_ids.iter().map(|member_id| match *member_id == sender_id {
+                true => sender,
+                false => &self.members[*member_id],
+            });
+            let previous: Vec<&Assignment> = members.map(|member| &member.target).collect();
+
+            let targets = assignor::assign(&partitions, &previous);
+            for ((member_id, before), target) in member_ids.into_iter().zip(previous).zip(targets) {
+                if target != *before {
                     effects.append(self.target_record(member_id, Some(&target)));
                 }
-                if *member_id == sender.0 {
+                if member_id == sender_id {
                     senders_target = target;
                 }
             }

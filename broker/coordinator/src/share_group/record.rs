@@ -14,7 +14,7 @@ use protocol::{
     },
 };
 
-use super::{Member, ShareGroup, state_partitions::StatePartitions};
+use super::{Member, ShareGroup, state_partitions::StatePartitions, subscription_of};
 use crate::{
     GroupConfig,
     consumer_group::assignment::{Assignment, from_record, to_record},
@@ -44,28 +44,32 @@ impl ShareGroup {
         match record {
             CoordinatorRecord::ShareGroupMetadata(_, Some(value)) => {
                 (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
-                self.known_topics_version = None;
             }
             CoordinatorRecord::ShareGroupTargetAssignmentMetadata(_, Some(value)) => {
                 (self.assignment_epoch, self.assigned_at) = (value.assignment_epoch, Some(now));
             }
             CoordinatorRecord::ShareGroupMemberMetadata(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                member.metadata = value.clone();
-                member.session_deadline = now + config.share.session_timeout;
+                self.index_subscription(&key.member_id, Some(value));
+                self.members.upsert(&key.member_id, |member| {
+                    member.metadata = value.clone();
+                    member.session_deadline = now + config.share.session_timeout;
+                });
             }
             CoordinatorRecord::ShareGroupMemberMetadata(key, None) => {
+                self.index_subscription(&key.member_id, None);
                 self.members.remove(&key.member_id);
             }
             CoordinatorRecord::ShareGroupTargetAssignmentMember(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                member.target = from_record(&value.topic_partitions);
+                self.members.upsert(&key.member_id, |member| {
+                    member.target = from_record(&value.topic_partitions);
+                });
             }
             CoordinatorRecord::ShareGroupCurrentMemberAssignment(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                (member.epoch, member.previous_epoch) =
-                    (value.member_epoch, value.previous_member_epoch);
-                member.assigned = from_record(&value.assigned_partitions);
+                self.members.upsert(&key.member_id, |member| {
+                    (member.epoch, member.previous_epoch) =
+                        (value.member_epoch, value.previous_member_epoch);
+                    member.assigned = from_record(&value.assigned_partitions);
+                });
             }
             CoordinatorRecord::ShareGroupStatePartitionMetadata(_, Some(value)) => {
                 let before =
@@ -74,9 +78,21 @@ impl ShareGroup {
                 if self.partitions.changes().any(is_new) {
                     self.state_check_at = Some(now);
                 }
-                self.known_topics_version = None;
+                self.assignable = None;
             }
             _ => {}
+        }
+    }
+
+    /// Updates the subscriptions, before a member's metadata is replaced or removed.
+    fn index_subscription(
+        &mut self,
+        member_id: &MemberId,
+        metadata: Option<&ShareGroupMemberMetadataValue>,
+    ) {
+        let before = self.members.get(member_id).map(|member| subscription_of(&member.metadata));
+        if self.subscriptions.replace(member_id, before, metadata.map(subscription_of)) {
+            self.assignable = None;
         }
     }
 

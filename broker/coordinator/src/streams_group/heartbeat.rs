@@ -95,8 +95,9 @@ impl StreamsGroup {
 
         let is_unchanged = update.records.is_empty();
         let known_epoch = request.endpoint_information_epoch;
-        let endpoints = (!is_unchanged || self.endpoint_epoch != Some(known_epoch))
-            .then(|| partitions_by_endpoint(update.members(), &topology, &configuration));
+        let endpoints = (!is_unchanged || self.endpoint_epoch != Some(known_epoch)).then(|| {
+            partitions_by_endpoint(update.members_with_endpoints(), &topology, &configuration)
+        });
         let endpoint_epoch = endpoints.as_deref().map_or(known_epoch, endpoint_epoch);
         let Update { records, member, member_id, .. } = update;
         let required_tags = if context.api_version >= 1 { required_tags } else { &[] };
@@ -128,12 +129,12 @@ impl StreamsGroup {
         if self.has_topology(&topology) {
             self.configuration = Some((topics.version(), configuration));
         }
-        match self.members.get_mut(&request.member_id) {
-            Some(member) => {
-                member.renew_session(now, &effects.config);
-                self.apply_report(report);
-            }
-            None => effects.report_when_appended(report),
+        if self.members.contains_key(&request.member_id) {
+            let config = &effects.config;
+            self.members.update(&request.member_id, |member| member.renew_session(now, config));
+            self.apply_report(report);
+        } else {
+            effects.report_when_appended(report);
         }
         Ok(StreamsHeartbeat { response, missing_topics })
     }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::membership::CurrentAssignment;
 
-/// Whether a member of `process_id` may get a task, given all `others`.
+/// Whether a member of `process_id` may get a task, given the `others` that hold it in any role.
 pub(super) fn is_free<'a>(
     (role, id): &Task,
     process_id: &str,

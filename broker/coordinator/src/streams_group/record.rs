@@ -44,8 +44,8 @@ pub(crate) fn streams_group_of(record: &CoordinatorRecord) -> Option<(&GroupId, 
 }
 
 impl StreamsGroup {
-    /// Applies a record written at `now`. The latest record of each key is enough, in any order: the
-    /// group keeps no index of owners that the order could corrupt (KAFKA-19862).
+    /// Applies a record written at `now`. The latest record of each key is enough, in any order: a
+    /// record only changes its own member's entries in `holders` (KAFKA-19862).
     pub(crate) fn replay(
         &mut self,
         record: &CoordinatorRecord,
@@ -61,22 +61,28 @@ impl StreamsGroup {
                 (self.assignment_epoch, self.assigned_at) = (value.assignment_epoch, Some(now));
             }
             CoordinatorRecord::StreamsGroupMemberMetadata(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                member.metadata = value.clone();
-                member.renew_session(now, config);
+                if value.user_endpoint.is_some() {
+                    self.with_endpoint.insert(key.member_id.clone());
+                } else {
+                    self.with_endpoint.remove(&key.member_id);
+                }
+                self.members.upsert(&key.member_id, |member| {
+                    member.metadata = value.clone();
+                    member.renew_session(now, config);
+                });
             }
             CoordinatorRecord::StreamsGroupMemberMetadata(key, None) => {
+                self.replay_current_assignment(&key.member_id, CurrentAssignment::default(), now);
                 self.members.remove(&key.member_id);
+                self.with_endpoint.remove(&key.member_id);
                 self.task_offsets.remove(&key.member_id);
             }
             CoordinatorRecord::StreamsGroupTargetAssignmentMember(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                member.target = from_record(&value.active_tasks, &value.standby_tasks);
+                let target = from_record(&value.active_tasks, &value.standby_tasks);
+                self.members.upsert(&key.member_id, |member| member.target = target);
             }
             CoordinatorRecord::StreamsGroupCurrentMemberAssignment(key, Some(value)) => {
-                let member = self.members.entry(key.member_id.clone()).or_default();
-                member.current = current_from_record(value);
-                member.schedule_revocation_timeout(now);
+                self.replay_current_assignment(&key.member_id, current_from_record(value), now);
             }
             CoordinatorRecord::StreamsGroupTopology(_, value) => {
                 let value = value.as_ref();
@@ -88,6 +94,30 @@ impl StreamsGroup {
             }
             _ => {}
         }
+    }
+
+    fn replay_current_assignment(
+        &mut self,
+        member_id: &MemberId,
+        current: CurrentAssignment<Task>,
+        now: Duration,
+    ) {
+        let holders = &mut self.holders;
+        self.members.upsert(member_id, |member| {
+            for (_, task_id) in member.current.partitions() {
+                let Some(members) = holders.get_mut(task_id) else { continue };
+                members.remove(member_id);
+                if members.is_empty() {
+                    holders.remove(task_id);
+                }
+            }
+            for (_, task_id) in current.partitions() {
+                holders.entry(task_id.clone()).or_default().insert(member_id.clone());
+            }
+
+            member.current = current;
+            member.schedule_revocation_timeout(now);
+        });
     }
 
     pub(super) fn group_record(

@@ -15,7 +15,7 @@ use super::{
     assignor::{self, Candidate},
     configuration::Configuration,
     reconciliation::{is_free, reconcile},
-    tasks::Tasks,
+    tasks::{Task, Tasks},
     topology::Topology,
 };
 use crate::{Cause, GroupEvent, StreamsGroupConfig, consumer_group::Rejection, membership::Sender};
@@ -70,15 +70,26 @@ impl<'a> Update<'a> {
         }
     }
 
-    fn others(&self) -> impl Iterator<Item = (&'a MemberId, &'a Member)> {
-        self.group.members.iter().filter(|(member_id, _)| {
-            **member_id != self.member_id && Some(*member_id) != self.replaces.as_ref()
-        })
+    fn is_other(&self, member_id: &MemberId) -> bool {
+        *member_id != self.member_id && Some(member_id) != self.replaces.as_ref()
     }
 
-    /// All members, with the sender in its updated state.
-    pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
-        self.others().map(|(_, member)| member).chain([&self.member])
+    fn others(&self) -> impl Iterator<Item = (&'a MemberId, &'a Member)> {
+        self.group.members.iter().filter(|(member_id, _)| self.is_other(member_id))
+    }
+
+    /// The other members that have an endpoint, and the sender in its updated state.
+    pub(super) fn members_with_endpoints(&self) -> impl Iterator<Item = &Member> {
+        let others = self.group.with_endpoint.iter().filter(|member_id| self.is_other(member_id));
+        others.filter_map(|member_id| self.group.members.get(member_id)).chain([&self.member])
+    }
+
+    /// Whether the sender may get a task, given the other members that hold it.
+    fn may_get(&self, task: &Task) -> bool {
+        let holders = self.group.holders.get(&task.1).into_iter().flatten();
+        let others = holders.filter(|member_id| self.is_other(member_id));
+        let others = others.filter_map(|member_id| self.group.members.get(member_id));
+        is_free(task, &self.member.metadata.process_id, others)
     }
 
     pub(super) fn update_member_metadata(
@@ -107,9 +118,8 @@ impl<'a> Update<'a> {
         }
         if has_moved {
             // The member is joining and runs no task. Its new process may already hold some of them.
-            let others = || self.others().map(|(_, member)| member);
             let assigned = self.member.current.assigned.iter();
-            let kept = assigned.filter(|task| is_free(task, &after.process_id, others()));
+            let kept = assigned.filter(|task| self.may_get(task));
             self.member.current.assigned = kept.cloned().collect();
         }
         Ok(())
@@ -155,8 +165,8 @@ impl<'a> Update<'a> {
         now: Duration,
         config: &StreamsGroupConfig,
     ) -> Option<&'static str> {
-        let is_recent =
-            self.group.assigned_at.is_some_and(|at| now < at + config.assignment_interval);
+        let interval = self.group.size().assignment_interval(config.assignment_interval);
+        let is_recent = self.group.assigned_at.is_some_and(|at| now < at + interval);
         if self.assignment_epoch == self.epoch {
             None
         } else if now < delayed_until {
@@ -207,8 +217,7 @@ impl<'a> Update<'a> {
         if (!is_retry || bug!(RetriedHeartbeatAdvancesEpoch))
             && !member.current.is_reconciled_to(target_epoch)
         {
-            let others = || self.others().map(|(_, member)| member);
-            let is_free = |task: &_| is_free(task, &member.metadata.process_id, others());
+            let is_free = |task: &Task| self.may_get(task);
             self.member.current =
                 reconcile(&member.current, target_epoch, &member.target, owned, is_free);
         }

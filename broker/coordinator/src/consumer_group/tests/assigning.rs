@@ -7,12 +7,15 @@ use protocol::{GroupInstanceId, MemberId, PartitionIndex, TopicId, Uuid};
 
 use crate::consumer_group::{
     assignment::Assignment,
-    assignor::{Assignor, Subscriber, TopicSizes},
+    assignor::{Assignor, SubscribedTopic, SubscribedTopics, Subscriber},
 };
 
 fn topic(number: u8) -> TopicId {
     Uuid([number; 16])
 }
+
+/// The partition count of each topic.
+type TopicSizes = BTreeMap<TopicId, i32>;
 
 /// Each member's subscribed topics.
 type Subscriptions = BTreeMap<MemberId, BTreeSet<TopicId>>;
@@ -24,12 +27,26 @@ fn assign(
     previous: &BTreeMap<MemberId, Assignment>,
     sizes: &TopicSizes,
 ) -> BTreeMap<MemberId, Assignment> {
+    let distinct: BTreeSet<&BTreeSet<TopicId>> = subscriptions.values().collect();
+    let mut topics = SubscribedTopics::new();
+    for (number, subscribed) in distinct.iter().enumerate() {
+        for topic_id in *subscribed {
+            let topic = topics.entry(*topic_id).or_default();
+            topic.partitions = sizes[topic_id];
+            topic.subscriptions.push(number);
+        }
+    }
+
     let empty = Assignment::new();
-    let to_subscriber = |(member_id, topics): (_, &BTreeSet<TopicId>)| {
-        let target = previous.get(member_id).unwrap_or(&empty);
-        (member_id, Subscriber { instance: None, topics: topics.clone(), target })
-    };
-    assignor.assign(&subscriptions.iter().map(to_subscriber).collect(), sizes)
+    let mut subscribers = Vec::new();
+    for (member_id, subscribed) in subscriptions {
+        subscribers.push(Subscriber {
+            instance: None,
+            subscription: distinct.iter().position(|known| *known == subscribed).unwrap(),
+            target: previous.get(member_id).unwrap_or(&empty),
+        });
+    }
+    subscriptions.keys().cloned().zip(assignor.assign(&subscribers, &topics)).collect()
 }
 
 fn numbers(assignment: &Assignment) -> Vec<i32> {
@@ -50,21 +67,32 @@ fn range_assigns_the_same_range_of_each_topic() {
 
 #[test]
 fn range_is_stable_for_static_members_with_new_member_ids() {
-    let sizes = TopicSizes::from([(topic(1), 3)]);
-    let instances = ["1", "2"].map(GroupInstanceId::from);
+    let subscribed = SubscribedTopic { partitions: 3, subscriptions: vec![0] };
+    let topics = SubscribedTopics::from([(topic(1), subscribed)]);
+    let [one, two] = ["1", "2"].map(GroupInstanceId::from);
     let empty = Assignment::new();
-    for ids in [["x", "y", "a"], ["y", "x", "a"]] {
-        let ids = ids.map(MemberId::from);
-        let subscriber =
-            |instance| Subscriber { instance, topics: BTreeSet::from([topic(1)]), target: &empty };
-        let subscribers = BTreeMap::from([
-            (&ids[0], subscriber(Some(&instances[0]))),
-            (&ids[1], subscriber(Some(&instances[1]))),
-            (&ids[2], subscriber(None)),
-        ]);
-        let assigned = Assignor::Range.assign(&subscribers, &sizes);
-        assert_eq!(ids.map(|id| numbers(&assigned[&id])), [[0], [1], [2]]);
+
+    // The members are in the order of their ids.
+    for (instances, expected) in [
+        ([None, Some(&one), Some(&two)], [[2], [0], [1]]),
+        ([None, Some(&two), Some(&one)], [[2], [1], [0]]),
+    ] {
+        let subscribers =
+            instances.map(|instance| Subscriber { instance, subscription: 0, target: &empty });
+        let assigned = Assignor::Range.assign(&subscribers, &topics);
+        assert_eq!(assigned.iter().map(numbers).collect::<Vec<_>>(), expected);
     }
+}
+
+#[test]
+fn range_with_few_partitions_takes_the_first_members_of_all_subscriptions() {
+    let sizes = TopicSizes::from([(topic(1), 2), (topic(2), 0)]);
+    let (one, both) = (BTreeSet::from([topic(1)]), BTreeSet::from([topic(1), topic(2)]));
+    let subscriptions: Subscriptions =
+        [("a".into(), both.clone()), ("b".into(), one), ("c".into(), both)].into();
+
+    let assigned = assign(Assignor::Range, &subscriptions, &BTreeMap::new(), &sizes);
+    assert_eq!(assigned.values().map(numbers).collect::<Vec<_>>(), [vec![0], vec![1], vec![]]);
 }
 
 #[test]
