@@ -91,7 +91,7 @@ metadata::config_keys! {
     "group.coordinator.cached.buffer.max.bytes": Int = "1048588",
         at_least(524_288), cluster_wide, ignored(GROUPS);
     /// The shortest time between two target assignments of a consumer group, in milliseconds.
-    /// Members that join or leave within it cause one new assignment.
+    /// Members that join or leave within it cause one new assignment. A large group may wait longer.
     "group.consumer.assignment.interval.ms": Int = "0", at_least(0), cluster_wide;
     /// The lower bound of a consumer group's assignment interval.
     "group.consumer.min.assignment.interval.ms": Int = "0", at_least(0);
