@@ -6,6 +6,7 @@
 
 mod append;
 mod check;
+mod checksum_backlog;
 mod checksum_job;
 mod cleaning;
 mod copy;
@@ -24,6 +25,7 @@ mod retention;
 mod roll;
 mod salvage;
 mod segment_age;
+mod segments;
 mod start;
 mod start_snapshot;
 mod swap;
@@ -44,6 +46,7 @@ use std::{
 
 use protocol::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
 
+use self::{checksum_backlog::ChecksumBacklog, segments::Segments};
 use crate::{
     EpochEnd, Error, LogConfig, LogDir, ProducerState,
     leader_epoch_cache::LeaderEpochCache,
@@ -79,9 +82,8 @@ pub struct Log {
     topic_partition: TopicPartition,
     topic_id: Option<TopicId>,
     config: LogConfig,
-    /// Keyed by base offset, and never empty. The last is the active segment. Boxed, because a node
-    /// of the map has room for eleven values, and most logs have one segment.
-    segments: BTreeMap<Offset, Box<Segment>>,
+    /// Never empty.
+    segments: Segments,
     log_start_offset: Offset,
     start_reason: StartReason,
     /// The log start offset that the partition's directory records.
@@ -97,12 +99,16 @@ pub struct Log {
     checkpointed_epochs: Option<LeaderEpochCache>,
     /// The offsets of the producer snapshots.
     snapshots: BTreeSet<Offset>,
+    /// A roll has removed the obsolete snapshots below this offset, so the next need not look there.
+    snapshots_pruned_before: Offset,
     /// Producer snapshots that are not synced yet.
     snapshots_unsynced: Vec<Arc<SegmentFile>>,
     /// The changes to the entries of the partition directory.
     dir_changes: Changes,
     /// The changes that `partition.checksums` has to record.
     checksum_changes: Changes,
+    /// The rolls that do not count among those changes yet.
+    checksum_backlog: ChecksumBacklog,
     damage: damage::Damage,
     /// Set once the log has used the journal.
     journaling: Option<Box<journaling::Journaling>>,
@@ -153,7 +159,7 @@ impl Log {
             topic_partition,
             topic_id,
             config,
-            segments: BTreeMap::from([(start, Box::new(segment))]),
+            segments: Segments::new(BTreeMap::from([(start, Box::new(segment))])),
             log_start_offset: start,
             start_reason: StartReason::Checkpoint,
             stored_start: Offset(0),
@@ -164,9 +170,11 @@ impl Log {
             epochs: LeaderEpochCache::default(),
             checkpointed_epochs: Some(LeaderEpochCache::default()),
             snapshots: BTreeSet::new(),
+            snapshots_pruned_before: Offset(0),
             snapshots_unsynced: Vec::new(),
             dir_changes: Changes::default(),
             checksum_changes: Changes::default(),
+            checksum_backlog: ChecksumBacklog::default(),
             damage: damage::Damage::default(),
             journaling: None,
             tombstones_removed_before: Offset(0),
@@ -283,7 +291,7 @@ impl Log {
     /// The size of all segments, in bytes.
     #[must_use]
     pub fn size_in_bytes(&self) -> u64 {
-        self.all_segments().map(|segment| segment.size).sum()
+        self.segments.size_in_bytes()
     }
 
     /// The base offsets of the segments, ascending.
@@ -375,7 +383,7 @@ impl Log {
     }
 
     fn active_mut(&mut self) -> &mut Segment {
-        self.segments.last_entry().expect("a log has at least one segment").into_mut()
+        self.segments.active_mut()
     }
 
     fn first_base_offset(&self) -> Offset {
@@ -476,6 +484,8 @@ fn write_snapshot_file(
     Ok(file)
 }
 
+#[cfg(test)]
+mod cost_tests;
 #[cfg(test)]
 mod job_tests;
 #[cfg(test)]

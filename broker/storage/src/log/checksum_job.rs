@@ -209,7 +209,7 @@ impl Log {
 
         // Keep the values that the job has read, unless their segment has changed meanwhile.
         for (read, crc) in job.unread.iter().zip(crcs) {
-            let segment = self.segments.get_mut(&read.base_offset);
+            let segment = self.segments.get_mut_keeping_size(read.base_offset);
             if let Some(segment) = segment.filter(|segment| segment.content == read.content) {
                 segment.indexes_crc = Some(*crc);
                 segment.adopt_timestamps(read);

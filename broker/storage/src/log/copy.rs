@@ -466,7 +466,7 @@ impl Log {
         log.path = dir.log_path(&self.topic_partition);
 
         let active = self.active().base_offset;
-        for (base_offset, segment) in &mut log.segments {
+        for (base_offset, segment) in &mut *log.segments {
             segment.relocate(dir, &log.path);
             // No writable handle may stay unopened: an append must not open a file under the
             // partition lock, and a late reader would create one that retention has deleted.

@@ -154,7 +154,7 @@ impl Log {
         }
 
         if !segments.is_empty() {
-            log.segments = segments;
+            log.segments = super::Segments::new(segments);
             log.apply_checksums(checksums);
             let are_epochs_verified = log.load_leader_epochs(checksums)?;
 

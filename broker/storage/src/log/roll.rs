@@ -175,10 +175,12 @@ impl Log {
         }
 
         self.end_run();
+        self.snapshots_pruned_before = roll.log_end_offset;
+        self.schedule_checksums_for_roll(roll.next.base_offset);
         if self.active().size == 0 {
             self.segments.pop_last();
         }
-        self.segments.insert(roll.next.base_offset, Box::new(roll.next));
+        self.segments.push(roll.next);
 
         // The new segment's transaction index will be built from the producer state, so it is only
         // as reliable as that state.
@@ -187,7 +189,6 @@ impl Log {
             let active = self.active().base_offset;
             self.damage.transactions_mut().indexed.insert(active);
         }
-        self.checksum_changes.changed += 1;
     }
 
     /// Closes the active segment and starts another one at the log end offset. Does nothing when
@@ -243,17 +244,25 @@ impl Log {
         sometimes!("a segment rolls");
         sometimes!("a segment rolls during a transaction", !producers.open_entries().is_empty());
 
+        let is_obsolete = |offset: &Offset| self.is_snapshot_obsolete(*offset);
         Roll {
             path: self.path.clone(),
             topic_partition: self.topic_partition.clone(),
             has_unsynced_dir_changes: self.dir_changes.changed != self.dir_changes.synced,
             log_end_offset: self.log_end_offset,
             producers: (!self.has_incomplete_producer_state()).then_some(producers),
-            obsolete_snapshots: self.snapshots_where(Self::is_snapshot_obsolete),
+            obsolete_snapshots: self.unpruned_snapshots().filter(is_obsolete).collect(),
             next: Segment::new(&self.dir, &self.path, base_offset, now),
             snapshot: None,
             removed_snapshots: Vec::new(),
         }
+    }
+
+    /// The producer snapshots that may have become obsolete since the last roll.
+    pub(super) fn unpruned_snapshots(&self) -> impl Iterator<Item = Offset> {
+        // A truncation may have made an earlier segment the active one.
+        let from = self.snapshots_pruned_before.min(self.active().base_offset);
+        self.snapshots.range(from..).copied()
     }
 
     fn roll_job(&mut self, roll: Option<Roll>) -> RollJob {

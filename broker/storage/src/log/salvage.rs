@@ -84,8 +84,8 @@ impl Log {
         }
     }
 
-    /// Looks for the holes of the closed segments that are empty or contradict their checksums, and
-    /// for missing segments before the first. Called after recovery.
+    /// Looks for the holes of the closed segments that are empty, contradict their checksums or
+    /// were waiting for them, and for missing segments before the first. Called after recovery.
     pub(super) fn find_holes(
         &mut self,
         checksums: Option<&Checksums>,
@@ -107,9 +107,14 @@ impl Log {
             self.damage.suspects.extend(unexplained.map(|segment| (segment.base_offset, None)));
         }
 
+        let postponed = self.postponed_segments(checksums);
         let is_in_doubt = |segment: &&Segment| match segment.end_gap {
             EndGap::Lost => true,
-            EndGap::Unexplained => segment.size == 0 || checks_all,
+            EndGap::Unexplained => {
+                segment.size == 0
+                    || checks_all
+                    || postponed.binary_search(&segment.base_offset).is_ok()
+            }
             EndGap::Accepted => false,
         };
         let in_doubt: Vec<_> =

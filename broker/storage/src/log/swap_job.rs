@@ -262,6 +262,9 @@ impl Log {
         for offset in &job.snapshots[..job.removed_snapshots] {
             self.forget_snapshot(*offset);
         }
+        if let Some(remaining) = job.snapshots.get(job.removed_snapshots) {
+            self.snapshots_pruned_before = self.snapshots_pruned_before.min(*remaining);
+        }
         self.checksum_changes.changed += 1;
         if job.progress != Progress::Swapped {
             return;

@@ -188,7 +188,7 @@ impl Log {
         self.needs_recovery_sync = false;
 
         for synced in &job.segments {
-            if let Some(segment) = self.segments.get_mut(&synced.base_offset) {
+            if let Some(segment) = self.segments.get_mut_keeping_size(synced.base_offset) {
                 // A segment that was cleaned meanwhile is durable, and smaller.
                 let size = synced.size.min(segment.size);
                 segment.synced_size = segment.synced_size.max(Some(size));
@@ -237,6 +237,7 @@ impl Log {
         self.dir.ensure_online()?;
         self.try_store_start()?;
         self.end_run();
+        self.schedule_postponed_checksums();
         // Opening the log drops such epochs anyway, so they need no checkpoint write.
         self.drop_epochs_without_records();
 

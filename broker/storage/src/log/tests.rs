@@ -18,20 +18,20 @@ fn partition() -> TopicPartition {
     TopicPartition { topic: "orders".into(), partition: PartitionIndex(3) }
 }
 
-struct Fixture {
+pub(super) struct Fixture {
     root: tempfile::TempDir,
-    log: Log,
+    pub(super) log: Log,
 }
 
 impl Fixture {
-    fn new(config: LogConfig) -> Self {
+    pub(super) fn new(config: LogConfig) -> Self {
         let root = tempfile::tempdir().unwrap();
         let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
         let log = dir.create_log(&partition(), Some(TOPIC_ID), config, Timestamp(0)).unwrap();
         Self { root, log }
     }
 
-    fn append(&mut self, timestamp: i64, value_len: usize) -> Result<(), Error> {
+    pub(super) fn append(&mut self, timestamp: i64, value_len: usize) -> Result<(), Error> {
         let batch = batch(self.log.log_end_offset(), 0, timestamp, value_len);
         let header = BatchHeader::parse(&batch).unwrap();
         self.log.append(&batch, &header, Timestamp(timestamp), Vec::new)
@@ -55,7 +55,7 @@ impl Fixture {
         self.log.segment_base_offsets().map(|base| base.0).collect()
     }
 
-    fn reopen(self, config: LogConfig, replay: &mut dyn Replay) -> Self {
+    pub(super) fn reopen(self, config: LogConfig, replay: &mut dyn Replay) -> Self {
         let Self { root, log } = self;
         drop(log);
         let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
@@ -76,7 +76,7 @@ fn batch(base_offset: Offset, epoch: i32, timestamp: i64, value_len: usize) -> B
     })
 }
 
-fn small(segment_bytes: u32) -> LogConfig {
+pub(super) fn small(segment_bytes: u32) -> LogConfig {
     LogConfig { segment_bytes, index_interval_bytes: 100, ..LogConfig::default() }
 }
 

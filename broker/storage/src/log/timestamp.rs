@@ -15,6 +15,10 @@ use crate::{
     segment::{Segment, corrupt, max_record_timestamp},
 };
 
+/// The most segments that a search reads although their largest timestamp promises a match. Only a
+/// batch that was stored without validation can break that promise. Kafka reads one.
+const MATCHING_SEGMENTS_MAX: usize = 4;
+
 /// A record found by its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampOffset {
@@ -31,7 +35,8 @@ pub struct TimestampOffset {
 pub struct TimestampSearch {
     target: Target,
     log_start_offset: Offset,
-    segments: Vec<Segment>,
+    /// The segments that may have the record, ascending.
+    pub(super) segments: Vec<Segment>,
     holes: Vec<HoleLocation>,
 }
 
@@ -72,7 +77,11 @@ impl Log {
         let first = self.segments.range(..=log_start_offset).next_back();
         let from = first.map_or(log_start_offset, |(base_offset, _)| *base_offset);
         let segments = self.segments.range(from..).map(|(_, segment)| &**segment);
-        let segments = segments.filter(|segment| segment.size > 0).cloned().collect();
+        let segments = segments.filter(|segment| segment.size > 0);
+        let segments = match target {
+            Target::AtOrAfter(timestamp) => self.candidates_at_or_after(segments, timestamp),
+            Target::Max => self.candidates_for_max(segments),
+        };
 
         let holes = self.holes().map(|hole| HoleLocation {
             end_offset: hole.offsets.end,
@@ -80,6 +89,53 @@ impl Log {
             position: hole.position,
         });
         TimestampSearch { target, log_start_offset, segments, holes: holes.collect() }
+    }
+
+    /// Copies the segments that may have the first record at or after `timestamp`.
+    fn candidates_at_or_after<'a>(
+        &self,
+        segments: impl Iterator<Item = &'a Segment>,
+        timestamp: Timestamp,
+    ) -> Vec<Segment> {
+        let mut candidates = Vec::new();
+        let mut matching = 0;
+        for segment in segments {
+            if segment.cached_max_timestamp().is_some_and(|max| max.timestamp < timestamp) {
+                continue;
+            }
+
+            candidates.push(segment.clone());
+            matching += usize::from(self.retained_max_timestamp(segment).is_some());
+            if matching == MATCHING_SEGMENTS_MAX {
+                break;
+            }
+        }
+        candidates
+    }
+
+    /// Copies the segments that may have the first record with the largest timestamp.
+    fn candidates_for_max<'a>(&self, segments: impl Iterator<Item = &'a Segment>) -> Vec<Segment> {
+        let mut candidates = Vec::new();
+        let mut best: Option<(Timestamp, &Segment)> = None;
+        for segment in segments {
+            match self.retained_max_timestamp(segment) {
+                None => candidates.push(segment.clone()),
+                Some(timestamp) if best.is_none_or(|(max, _)| timestamp > max) => {
+                    best = Some((timestamp, segment));
+                }
+                Some(_) => {}
+            }
+        }
+
+        candidates.extend(best.map(|(_, segment)| segment.clone()));
+        candidates.sort_by_key(|segment| segment.base_offset);
+        candidates
+    }
+
+    /// A segment's largest timestamp, if it is cached and cannot be that of a deleted record.
+    fn retained_max_timestamp(&self, segment: &Segment) -> Option<Timestamp> {
+        let max = segment.cached_max_timestamp()?;
+        (segment.base_offset >= self.log_start_offset).then_some(max.timestamp)
     }
 }
 

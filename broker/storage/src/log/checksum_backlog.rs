@@ -1,0 +1,81 @@
+//! Postponing the write of `partition.checksums` in a log of many small segments.
+//!
+//! The file has an entry for each segment and is replaced whole, so a write after every roll would make
+//! a roll's cost grow with the log. Such a log lets several rolls share one write. After a crash, the
+//! segments without an entry are read instead.
+
+use std::ops::Bound;
+
+use protocol::Offset;
+
+use super::{Log, checksum_job::SyncPromise};
+use crate::checksums::Checksums;
+
+/// A log of up to this many segments writes the file after every roll.
+const EAGER_SEGMENTS_MAX: usize = 256;
+
+/// One more roll may wait for each this many further segments. So a roll costs about this many entries.
+const SEGMENTS_PER_POSTPONED_ROLL: usize = 32;
+
+/// The size of the waiting segments, for each segment of the log. Beyond it, the file costs little
+/// beside the records. It also bounds the reads after a crash.
+const POSTPONED_BYTES_PER_SEGMENT: u64 = 1024;
+
+/// Closed segments whose entries the file lacks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ChecksumBacklog {
+    segments: usize,
+    bytes: u64,
+}
+
+impl ChecksumBacklog {
+    /// Adds a segment. Returns whether the backlog may still wait in a log of `log_segments`.
+    fn add(&mut self, segment_bytes: u64, log_segments: usize) -> bool {
+        self.segments += 1;
+        self.bytes += segment_bytes;
+
+        let segments_max =
+            log_segments.saturating_sub(EAGER_SEGMENTS_MAX) / SEGMENTS_PER_POSTPONED_ROLL;
+        self.segments <= segments_max
+            && self.bytes <= log_segments as u64 * POSTPONED_BYTES_PER_SEGMENT
+    }
+}
+
+impl Log {
+    /// Schedules the entry of the active segment, which a roll to `next` is about to close.
+    pub(super) fn schedule_checksums_for_roll(&mut self, next: Offset) {
+        let (base_offset, size) = (self.active().base_offset, self.active().size);
+
+        // Where offsets may have gaps, only the file can show that a segment is missing.
+        let may_have_gaps =
+            self.config.compact || next != self.log_end_offset || self.cleaned_end() > base_offset;
+        let may_wait = !may_have_gaps && size > 0 && self.synced_before_acks == SyncPromise::None;
+
+        if !(may_wait && self.checksum_backlog.add(size, self.segments.len())) {
+            self.checksum_backlog = ChecksumBacklog::default();
+            self.checksum_changes.changed += 1;
+        }
+    }
+
+    /// Makes the next sync write the entries that wait, if there are any.
+    pub(super) fn schedule_postponed_checksums(&mut self) {
+        if std::mem::take(&mut self.checksum_backlog).segments > 0 {
+            self.checksum_changes.changed += 1;
+        }
+    }
+
+    /// The base offsets of the segments that a start must read, because a crash may have left their
+    /// entries unwritten. Ascending.
+    pub(super) fn postponed_segments(&self, checksums: Option<&Checksums>) -> Vec<Offset> {
+        let Some(last) = checksums.and_then(|checksums| checksums.segments.last()) else {
+            return Vec::new();
+        };
+
+        let mut backlog = ChecksumBacklog::default();
+        let later = self.segments.range((Bound::Excluded(last.base_offset), Bound::Unbounded));
+        later
+            .take_while(|(_, segment)| backlog.add(segment.size, self.segments.len()))
+            .map(|(base_offset, _)| *base_offset)
+            .collect()
+    }
+}
