@@ -378,15 +378,20 @@ impl LogDir {
 
     /// Makes the rename of a log's directory durable, and drops its checkpoint entries.
     pub(crate) fn forget_renamed_log(&self, partition: &TopicPartition) -> Result<(), Error> {
-        match self.disk.sync_dir(&self.path) {
-            // Skipping the sync is safe. A log that reappears after a power loss is detected as
-            // stray, and creating a new log with this name syncs this rename too.
-            Err(error) if lacks_descriptors(&error) => {}
-            synced => self.check_sync(&self.path, synced)?,
-        }
+        self.sync_renamed_logs()?;
         // In memory only: `create_log_unsynced` rewrites the files before the name is reused.
         self.forget_log(partition);
         Ok(())
+    }
+
+    /// Makes the renames of logs' directories durable.
+    pub(crate) fn sync_renamed_logs(&self) -> Result<(), Error> {
+        match self.disk.sync_dir(&self.path) {
+            // Skipping the sync is safe. A log that reappears after a power loss is detected as
+            // stray, and creating a new log with this name syncs this rename too.
+            Err(error) if lacks_descriptors(&error) => Ok(()),
+            synced => self.check_sync(&self.path, synced),
+        }
     }
 
     fn checkpoints(&self) -> [&Checkpoint; 4] {

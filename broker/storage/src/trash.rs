@@ -7,6 +7,7 @@
 //! | operation | function |
 //! |---|---|
 //! | add a whole log | [`LogDir::trash_log`], [`LogDir::keep_log_for_rollback`] |
+//! | add many whole logs | [`LogDir::trash_log_unsynced`], then [`LogDir::sync_trashed_logs`] |
 //! | add a tail | [`Log::truncate_into_trash`]; recovery, for a torn tail |
 //! | add damaged segments | [`Repair::skip_to`] |
 //! | list | [`LogDir::list_trash`], [`LogDir::trash_entry`], [`LogDir::trash_entries_of`] |
@@ -26,6 +27,7 @@ use std::path::PathBuf;
 
 pub(crate) use index::TrashIndex;
 pub(crate) use new_entry::NewEntry;
+pub use operations::UnsyncedEntry;
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicId, TopicPartition, Uuid,
 };

@@ -15,7 +15,7 @@ use protocol::{TopicId, TopicPartition, limit, variation::Limit};
 use replica::DropReason;
 use storage::{
     LogExtent, Removal,
-    trash::{TrashClass, TrashEntry, TrashReason, Trashing},
+    trash::{TrashClass, TrashEntry, TrashReason, Trashing, UnsyncedEntry},
 };
 
 use super::{
@@ -26,7 +26,8 @@ use super::{
 };
 use crate::partition::{Partition, RemovedLog};
 
-/// The most closed logs that one job on the blocking pool examines.
+/// The most logs of one job. Closed logs share its dispatch to the blocking pool, which takes longer than
+/// reading an id. Open logs share its sync.
 const LOGS_PER_JOB_MAX: Limit = limit!(32, 1..=2);
 
 impl LogManager {
@@ -45,28 +46,68 @@ impl LogManager {
             by_dir.entry(self.index_of(partition.log_dir())).or_default().push((partition, reason));
         }
 
-        self.run_in_each_dir(by_dir, |manager, _, (partition, reason)| async move {
-            manager.remove_open_log(&partition, reason).await;
+        self.run_in_each_dir(split_into_jobs(by_dir), |manager, _, partitions| async move {
+            manager.remove_open_logs_in_turn(partitions).await;
         })
         .await;
     }
 
-    async fn remove_open_log(&self, partition: &Arc<Partition>, reason: DropReason) {
-        let name = partition.name();
-        self.moves.redirect(partition.key(), None);
-        partition.log_dir().cancel_sync(name);
-        let (id, now) = (self.env.entropy.uuid(), self.clock.stamp_time());
-        let removed = partition.delete(reason, id, now).await;
+    /// Removes logs one after the other. Those that go to the trash share one sync of the directory.
+    async fn remove_open_logs_in_turn(&self, partitions: Vec<(Arc<Partition>, DropReason)>) {
+        let mut trashed = BTreeMap::<usize, Vec<(TopicPartition, UnsyncedEntry)>>::new();
+        for (partition, reason) in partitions {
+            let name = partition.name();
+            self.moves.redirect(partition.key(), None);
+            partition.log_dir().cancel_sync(name);
 
-        if removed.is_some() || partition.log_dir().is_offline() {
+            let (id, now) = (self.env.entropy.uuid(), self.clock.stamp_time());
+            let removed = partition.delete(reason, id, now).await;
+
+            // The log may have switched to another directory meanwhile.
+            let dir_index = self.index_of(partition.log_dir());
+            match removed {
+                Some(RemovedLog::Trashed(entry)) => {
+                    trashed.entry(dir_index).or_default().push((name.clone(), entry));
+                }
+                Some(RemovedLog::Deleted(removal)) => {
+                    self.release_name(dir_index, name, true);
+                    self.remove_files(removal);
+                }
+                None => self.release_name(dir_index, name, false),
+            }
+        }
+
+        for (dir_index, logs) in trashed {
+            self.finish_trashing(dir_index, logs).await;
+        }
+    }
+
+    async fn finish_trashing(&self, dir_index: usize, logs: Vec<(TopicPartition, UnsyncedEntry)>) {
+        let (names, unsynced): (Vec<_>, Vec<_>) = logs.into_iter().unzip();
+        let handle = &self.dirs[dir_index];
+        let dir = Arc::clone(&handle.dir);
+        let synced = blocking::spawn(move || dir.sync_trashed_logs(unsynced)).await;
+        let synced = synced.expect("syncing a directory does not panic");
+        for name in &names {
+            self.release_name(dir_index, name, synced.is_ok());
+        }
+
+        let entries = synced.unwrap_or_else(|error| {
+            error!(logs = names.len(), %error, "failed to move logs to the trash");
+            Vec::new()
+        });
+        for (partition, entry) in names.iter().zip(&entries) {
+            handle.trash.entry_added(entry);
+            info!(%partition, entry = %entry.id, reason = %entry.reason, "log moved to the trash");
+        }
+    }
+
+    /// Ends the removal of an open log. One that has stayed in an online directory keeps its location.
+    fn release_name(&self, dir_index: usize, name: &TopicPartition, is_removed: bool) {
+        if is_removed || self.dirs[dir_index].is_offline() {
             self.locations.lock().remove(name);
         }
         self.busy.lock().remove(name);
-        match removed {
-            Some(RemovedLog::Trashed(entry)) => partition.log_dir().trash.entry_added(&entry),
-            Some(RemovedLog::Deleted(removal)) => self.remove_files(removal),
-            None => {}
-        }
     }
 
     /// Records that the log of this name must leave. Until it has, its partition gets no other log.
@@ -112,16 +153,8 @@ impl LogManager {
             }
         }
 
-        // Reading one id is faster than dispatching a job.
-        let to_jobs = |(dir_index, names): (usize, Vec<TopicPartition>)| {
-            let size = (names.len() / SYNCING_THREADS.get()).clamp(1, LOGS_PER_JOB_MAX.get());
-            (dir_index, names.chunks(size).map(<[TopicPartition]>::to_vec).collect())
-        };
-        let jobs: BTreeMap<usize, Vec<Vec<TopicPartition>>> =
-            by_dir.into_iter().map(to_jobs).collect();
-
         let image = Arc::clone(image);
-        self.run_in_each_dir(jobs, move |manager, dir_index, names| {
+        self.run_in_each_dir(split_into_jobs(by_dir), move |manager, dir_index, names| {
             manager.examine_on_pool(Arc::clone(&image), dir_index, names)
         })
         .await;
@@ -385,6 +418,19 @@ impl LogManager {
             }
         }));
     }
+}
+
+/// Splits each directory's logs into enough jobs for all threads.
+fn split_into_jobs<T>(by_dir: BTreeMap<usize, Vec<T>>) -> BTreeMap<usize, Vec<Vec<T>>> {
+    let split = |(dir_index, logs): (usize, Vec<T>)| {
+        let size = (logs.len() / SYNCING_THREADS.get()).clamp(1, LOGS_PER_JOB_MAX.get());
+        let count = logs.len().div_ceil(size);
+
+        let mut logs = logs.into_iter();
+        let jobs: Vec<Vec<T>> = (0..count).map(|_| logs.by_ref().take(size).collect()).collect();
+        (dir_index, jobs)
+    };
+    by_dir.into_iter().map(split).collect()
 }
 
 fn log_entry(entry: &TrashEntry) {

@@ -16,7 +16,7 @@ use replica::{
 };
 use storage::{
     ExpiredSegments, Log, LogDir, Removal, StartReason,
-    trash::{OpenTransaction, Tail, TrashEntry, TrashReason, Trashing},
+    trash::{OpenTransaction, Tail, TrashEntry, TrashReason, Trashing, UnsyncedEntry},
 };
 
 use crate::{
@@ -45,8 +45,8 @@ pub(super) struct TruncationJob {
 
 /// A log that has left service.
 #[derive(Debug)]
-pub(crate) enum RemovedLog {
-    Trashed(TrashEntry),
+pub(crate) enum RemovedLog<Entry = TrashEntry> {
+    Trashed(Entry),
     /// The job removes its files.
     Deleted(Removal),
 }
@@ -259,13 +259,14 @@ impl Partition {
     }
 
     /// Takes the log out of service; its waiters fail. The replica decides whether it goes to the trash. `id` is
-    /// random, and `stamp_time` is the cluster clock's. Returns `None` after a failure, which is logged.
+    /// random, and `stamp_time` is the cluster clock's. The caller syncs a move into the trash. Returns `None` after a
+    /// failure, which is logged.
     pub(crate) async fn delete(
         self: &Arc<Self>,
         reason: DropReason,
         id: Uuid,
         stamp_time: Timestamp,
-    ) -> Option<RemovedLog> {
+    ) -> Option<RemovedLog<UnsyncedEntry>> {
         let prepare = move |state: &mut StateGuard<'_>| {
             // Dropping the replica may discard this state.
             let extent = Some(log_extent(&state.log, state.replica.high_watermark()));
@@ -286,7 +287,7 @@ impl Partition {
         };
         let name = self.name.clone();
         let remove = move |(dir, trashing): (Arc<LogDir>, Option<Trashing>)| match trashing {
-            Some(trashing) => dir.trash_log(&name, trashing).map(RemovedLog::Trashed),
+            Some(trashing) => dir.trash_log_unsynced(&name, trashing).map(RemovedLog::Trashed),
             None => dir.delete_log(&name, id).map(RemovedLog::Deleted),
         };
         let removed = self.job(Operation::Delete, prepare, remove, |_, result| Ok(result));
@@ -294,9 +295,7 @@ impl Partition {
 
         let partition = &self.name;
         match &removed {
-            Ok(RemovedLog::Trashed(TrashEntry { id, reason, .. })) => {
-                info!(%partition, entry = %id, %reason, "log moved to the trash");
-            }
+            Ok(RemovedLog::Trashed(_)) => {}
             Ok(RemovedLog::Deleted(_)) => info!(%partition, "log deleted"),
             Err(error) => error!(%partition, %error, "failed to delete the log"),
         }

@@ -24,6 +24,15 @@ use crate::{
     segment::{LOG, file_name},
 };
 
+/// A log whose move into the trash is not durable yet. It is not listed, and its name must not be reused.
+#[derive(Debug)]
+#[must_use = "the entry is not durable before this is passed to `LogDir::sync_trashed_logs`"]
+pub struct UnsyncedEntry {
+    partition: TopicPartition,
+    entry: TrashEntry,
+    claim: Claim,
+}
+
 impl LogDir {
     /// Moves a log into the trash, durably, and drops its checkpoint entries. The log need not be
     /// closed, but must not be written afterwards. Works on a full disk. Blocks.
@@ -38,6 +47,20 @@ impl LogDir {
         partition: &TopicPartition,
         trashing: Trashing,
     ) -> Result<TrashEntry, Error> {
+        let unsynced = self.trash_log_unsynced(partition, trashing)?;
+        Ok(self.sync_trashed_logs(vec![unsynced])?.remove(0))
+    }
+
+    /// Like [`LogDir::trash_log`], but leaves the sync of the rename to [`LogDir::sync_trashed_logs`],
+    /// so that many logs can share it. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn trash_log_unsynced(
+        &self,
+        partition: &TopicPartition,
+        trashing: Trashing,
+    ) -> Result<UnsyncedEntry, Error> {
         let Trashing { id, reason, time, extent, open_transactions } = trashing;
         let path = self.log_path(partition);
         let may_be_last_copy = reason.class() != TrashClass::DeletedTopic;
@@ -75,8 +98,27 @@ impl LogDir {
         let name = EntryName { partition: partition.clone(), id, reason, time: Some(time) };
         let claim = self.claim_entry(id)?;
         let entry_path = self.rename_into_trash(&path, &name)?;
-        self.forget_renamed_log(partition)?;
-        self.publish_entry(claim, entry_path, name)
+        match self.read_entry(entry_path, name, false) {
+            Ok(entry) => Ok(UnsyncedEntry { partition: partition.clone(), entry, claim }),
+            // The log has left all the same. The next listing finds its entry.
+            Err(error) => self.forget_renamed_log(partition).and(Err(error)),
+        }
+    }
+
+    /// Makes these moves durable with one sync, drops the logs' checkpoint entries, and lists the
+    /// entries. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn sync_trashed_logs(&self, logs: Vec<UnsyncedEntry>) -> Result<Vec<TrashEntry>, Error> {
+        self.sync_renamed_logs()?;
+
+        let publish = |UnsyncedEntry { partition, entry, claim }| {
+            self.forget_log(&partition);
+            claim.publish(TrashEntry::clone(&entry));
+            entry
+        };
+        Ok(logs.into_iter().map(publish).collect())
     }
 
     /// Like [`LogDir::trash_log`] for a closed log that a disaster recovery keeps, but in the layout of

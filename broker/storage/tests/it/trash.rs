@@ -355,6 +355,35 @@ fn restores_that_share_the_checkpoints_fail_independently() {
 }
 
 #[test]
+fn logs_that_share_a_sync_keep_their_checkpoint_entries_until_it() {
+    let disk = SimDisk::new(1);
+    let dir = open_dir(&disk).unwrap();
+    let name =
+        |number: u8| TopicPartition { partition: PartitionIndex(number.into()), ..partition() };
+    for number in 1..=3 {
+        drop(dir.create_log(&name(number), Some(TOPIC_ID), config(), NOW).unwrap());
+        dir.set_high_watermark(&name(number), Offset(5));
+    }
+
+    let trash = |number: u8| {
+        let trashing = Trashing::new(Uuid([number; 16]), TrashReason::TopicDeleted, NOW);
+        dir.trash_log_unsynced(&name(number), trashing).unwrap()
+    };
+    let unsynced = (1..=3).map(trash).collect();
+    assert_eq!(dir.list_trash().unwrap(), []);
+    assert_eq!(dir.high_watermark(&name(1)), Some(Offset(5)));
+
+    let entries = dir.sync_trashed_logs(unsynced).unwrap();
+    assert_eq!(dir.list_trash().unwrap(), entries);
+    assert_eq!(dir.high_watermark(&name(1)), None);
+
+    drop(dir);
+    disk.crash(Crash::Power);
+    let dir = open_dir(&disk.reopen()).unwrap();
+    assert_eq!((dir.partitions().unwrap().len(), dir.list_trash().unwrap().len()), (0, 3));
+}
+
+#[test]
 fn log_that_is_kept_for_a_rollback_has_the_former_layout() {
     let disk = SimDisk::new(1);
     let (log, model) = filled_log(&disk, 3000);

@@ -223,3 +223,13 @@ async fn deleted_topic_yields_to_the_controllers_store_before_the_first_image() 
     machine.manager().make_space_for_store();
     assert_eq!(machine.trash(), [(NEW, TrashReason::Stray)]);
 }
+
+#[test]
+fn many_logs_share_a_job_and_few_do_not() {
+    let job_sizes = |logs: usize| -> Vec<usize> {
+        let jobs = split_into_jobs(BTreeMap::from([(0, vec![(); logs])]));
+        jobs[&0].iter().map(Vec::len).collect()
+    };
+    assert_eq!(job_sizes(3), [1, 1, 1]);
+    assert_eq!(job_sizes(1000), [vec![32; 31], vec![8]].concat());
+}
