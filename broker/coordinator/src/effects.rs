@@ -15,7 +15,10 @@ use protocol::{
 
 use crate::{
     GroupConfig, GroupEvent, Now, ShareStateChanges, StreamsHeartbeat,
-    classic_group::PendingChange, streams_group::Report,
+    classic_group::PendingChange,
+    consumer_group::consumer_group_of,
+    share_group::share_group_of,
+    streams_group::{Report, streams_group_of},
 };
 
 /// Identifies a request. The caller allocates one per request and uses it to route the response.
@@ -137,6 +140,21 @@ pub struct Write {
     pub(crate) report: Option<Box<Report>>,
     /// Whether the write comes from offset expiration.
     pub(crate) is_expiry: bool,
+}
+
+impl Write {
+    /// The group of the first record that names one.
+    #[must_use]
+    pub fn group_id(&self) -> Option<&GroupId> {
+        self.records.iter().find_map(|record| match record {
+            CoordinatorRecord::GroupMetadata(key, _) => Some(&key.group),
+            CoordinatorRecord::OffsetCommit(key, _) => Some(&key.group),
+            CoordinatorRecord::ParkedOffset(key, _) => Some(&key.group),
+            _ => consumer_group_of(record)
+                .or_else(|| share_group_of(record))
+                .or_else(|| Some(streams_group_of(record)?.0)),
+        })
+    }
 }
 
 /// Collects the effects of one call to the state machine, and carries its time and configuration.

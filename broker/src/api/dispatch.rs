@@ -198,6 +198,7 @@ impl Handler for RequestHandler {
     fn count_errors(&self, request: &RequestSummary, errors: &ErrorCounts) {
         for (error, count) in errors {
             self.broker.metrics.requests.record_errors(request.kind.key(), *error, *count);
+            self.state.exceeded_limits.log(request, *error, self.connection.peer);
         }
     }
 

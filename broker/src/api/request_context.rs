@@ -9,7 +9,10 @@ use ::metadata::config::ClientAttributes;
 use base::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid, sync::Mutex};
 
-use super::shared::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
+use super::shared::{
+    exceeded_limits::ExceededLimits, login::Login, refused_batches::RefusedBatches,
+    throttling::PendingMute,
+};
 
 /// State that handlers keep between the requests of one connection.
 #[derive(Debug, Default)]
@@ -19,6 +22,7 @@ pub(super) struct ConnectionState {
     /// The broker whose heartbeats arrive on this connection.
     pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
+    pub(super) exceeded_limits: ExceededLimits,
     pub(super) mute: PendingMute,
     /// Whether a share session has used the connection, and may end with it.
     pub(super) has_share_session: AtomicBool,

@@ -8,6 +8,7 @@ pub(super) mod config_access;
 pub(super) mod config_alteration;
 pub(super) mod cordon_check;
 pub(super) mod current_leaders;
+pub(super) mod exceeded_limits;
 pub(super) mod group_access;
 pub(super) mod listing;
 pub(super) mod login;

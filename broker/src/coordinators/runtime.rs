@@ -10,6 +10,7 @@ mod active;
 mod apply_schedule;
 mod lease;
 mod log_chunk;
+mod oversized_writes;
 mod shard;
 mod state_machine;
 mod view;

@@ -97,7 +97,7 @@ impl ShareSessions {
             None => request.added.len(),
         };
         if self.partition_count + growth > PARTITIONS_MAX {
-            return limit_reached("The broker's share sessions have too many partitions.");
+            return limit_reached("The broker's share sessions would exceed 500,000 partitions.");
         }
         let stale = self.entries.get(&key).filter(|_| bug!(OldConnectionEndsShareSession));
         let connection = stale.map_or(request.connection, |entry| entry.connection);

@@ -219,6 +219,7 @@ async fn commit_that_expands_beyond_the_batch_limit_is_rejected() {
     };
     let refused = client.call(8, &request).await;
     assert_eq!(refused.topics[0].partitions[0].error_code, ErrorCode::UnknownServerError);
+    node.log().wait_for_line(&["max.message.bytes of __consumer_offsets", group.as_str()]).await;
     assert_eq!(commit(&mut client, &group, &topic, 2).await, ErrorCode::None);
 }
 

@@ -174,6 +174,10 @@ impl StateMachine for GroupShard {
         &write.write.records
     }
 
+    fn owner(write: &GroupWrite) -> Option<String> {
+        write.write.group_id().map(GroupId::to_string)
+    }
+
     fn is_divisible(write: &GroupWrite) -> bool {
         write.write.is_divisible
     }

@@ -17,7 +17,7 @@ use protocol::{
 use replica_manager::partition::Partition;
 use tokio::sync::oneshot;
 
-use super::{BatchKind, Effects, StateMachine};
+use super::{BatchKind, Effects, StateMachine, oversized_writes::OversizedWrites};
 
 /// How many background timers fire in a row before requests get the lock again.
 const BACKGROUND_TIMERS_MAX: Limit = limit!(16, 1..=2);
@@ -38,6 +38,7 @@ pub(super) struct ActiveCoordinator<M: StateMachine> {
     view_waiters: VecDeque<(Offset, oneshot::Sender<()>)>,
     waiters: Waiters<M::Response>,
     last_request_id: RequestId,
+    oversized_writes: OversizedWrites,
     /// A store error during a request, which the shard's task has not yet seen.
     store_error: Option<store::Error>,
 }
@@ -73,6 +74,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             view_waiters: VecDeque::new(),
             waiters: BTreeMap::new(),
             last_request_id: RequestId(0),
+            oversized_writes: OversizedWrites::default(),
             store_error: None,
         }
     }
@@ -221,6 +223,9 @@ impl<M: StateMachine> ActiveCoordinator<M> {
                     .try_for_each(|part| self.append_batch(&write, part, bytes_max, now)),
                 false => self.append_batch(&write, records, bytes_max, now),
             };
+            if appended == Err(ErrorCode::MessageTooLarge) {
+                self.oversized_writes.log::<M>(&write, bytes_max, now.elapsed);
+            }
             match appended {
                 Ok(()) => self.machine.appended(&write),
                 Err(error) => return Some(self.machine.refused(write, error, now)),

@@ -83,6 +83,11 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     /// A write without records or a marker is committed as soon as all earlier writes are.
     fn records(write: &Self::Write) -> &[Self::Record];
 
+    /// The group or the transactional id that a write belongs to, for the node's log.
+    fn owner(_write: &Self::Write) -> Option<String> {
+        None
+    }
+
     /// Whether the records may be appended in several batches, instead of atomically in one.
     fn is_divisible(write: &Self::Write) -> bool;
 

@@ -182,6 +182,11 @@ impl StateMachine for ShareShard {
         &write.records
     }
 
+    fn owner(write: &ShardWrite) -> Option<String> {
+        let (key, _) = write.records.first()?;
+        Some(ShareSnapshotKey::from_bytes(key.clone()).ok()?.group_id.to_string())
+    }
+
     fn is_divisible(_: &ShardWrite) -> bool {
         false
     }

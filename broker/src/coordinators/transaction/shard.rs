@@ -157,6 +157,10 @@ impl StateMachine for TransactionShard {
         write.records()
     }
 
+    fn owner(write: &Write) -> Option<String> {
+        Self::records(write).first().map(|record| record.id.to_string())
+    }
+
     fn is_divisible(_: &Write) -> bool {
         false
     }
