@@ -73,6 +73,14 @@ impl Partitions {
         self.hosted.load().values().cloned().collect()
     }
 
+    /// The hosted partitions of the topic that has this name in the image.
+    pub fn of_topic(&self, image: &ClusterImage, name: &str) -> Vec<Arc<Partition>> {
+        let Some(topic) = image.topics().get(name) else { return Vec::new() };
+
+        let keys = (topic.id, PartitionIndex(0))..=(topic.id, PartitionIndex(i32::MAX));
+        self.hosted.load().range(keys).map(|(_, partition)| Arc::clone(partition)).collect()
+    }
+
     /// The partitions of the topics for whose first hosted partition `is_selected` holds. The others
     /// are not visited.
     pub fn of_topics(&self, is_selected: impl Fn(&Partition) -> bool) -> Vec<Arc<Partition>> {

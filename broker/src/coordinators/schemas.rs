@@ -256,7 +256,7 @@ impl SchemaRegistry {
     /// Runs a shard while the registry is on in `image`, and this broker hosts its topic.
     pub(crate) fn update_partitions(&self, image: &ClusterImage, partitions: &Partitions) {
         let hosted: Vec<Arc<Partition>> = match image.has_registry() {
-            true => partitions.of_topics(|it| it.topic().as_str() == SCHEMAS_TOPIC),
+            true => partitions.of_topic(image, SCHEMAS_TOPIC),
             false => Vec::new(),
         };
         self.runtime.update_partitions(&hosted);

@@ -10,7 +10,12 @@ use metadata::ClusterImage;
 use replica_manager::KeptLogs;
 use tokio::sync::Mutex;
 
-use crate::api::{Broker, is_internal};
+use crate::{
+    api::Broker,
+    coordinators::{
+        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
+    },
+};
 
 /// Serializes all changes to the set of hosted partitions.
 #[derive(Debug)]
@@ -58,10 +63,10 @@ impl BrokerMetadataPublisher {
 
     fn update_coordinators(&self, image: &ClusterImage) {
         self.broker.schemas.update_partitions(image, &self.broker.replicas.partitions);
-        let hosted = self.broker.replicas.partitions.of_topics(|it| is_internal(it.topic()));
-        self.broker.groups.update_partitions(&hosted);
-        self.broker.transactions.update_partitions(&hosted);
-        self.broker.share_coordinator.update_partitions(&hosted);
+        let hosted = |topic: &str| self.broker.replicas.partitions.of_topic(image, topic);
+        self.broker.groups.update_partitions(&hosted(OFFSETS_TOPIC));
+        self.broker.transactions.update_partitions(&hosted(TRANSACTIONS_TOPIC));
+        self.broker.share_coordinator.update_partitions(&hosted(SHARE_STATE_TOPIC));
     }
 }
 

@@ -23,11 +23,12 @@ use self::{
     name_trie::NameTrie,
     rules::{Grants, PatternRules, Slot},
 };
+use crate::shared_map::SharedMap;
 
 /// A set of ACLs.
 #[derive(Clone, Default)]
 pub struct Acls {
-    by_principal: BTreeMap<Arc<str>, Arc<BTreeSet<Arc<Acl>>>>,
+    by_principal: SharedMap<Arc<str>, SharedMap<Arc<Acl>, ()>>,
     by_resource: BTreeMap<ResourceType, Patterns>,
     len: usize,
     text_bytes: usize,
@@ -70,12 +71,12 @@ impl Acls {
     /// Whether the set has exactly this ACL.
     #[must_use]
     pub fn contains(&self, acl: &Acl) -> bool {
-        self.by_principal.get(acl.principal.as_str()).is_some_and(|acls| acls.contains(acl))
+        self.by_principal.get(acl.principal.as_str()).is_some_and(|acls| acls.get(acl).is_some())
     }
 
     /// All ACLs, in the order of their principals.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
-        self.by_principal.values().flat_map(|acls| acls.iter().map(|acl| &**acl))
+        self.by_principal.values().flat_map(|acls| acls.keys().map(|acl| &**acl))
     }
 
     /// The ACLs that a filter selects, sorted by resource.
@@ -99,14 +100,14 @@ impl Acls {
             (Some(of), Some(name)) if filter.pattern != PatternFilter::Match => {
                 // No ACL on that name sorts before one with an empty principal.
                 let first = Acl::deny("", Operation::All, of, name.as_str());
-                let from_first = acls.range::<Acl, _>(first..).map(|acl| &**acl);
+                let from_first = acls.iter_from::<Acl>(&first).map(|(acl, ())| &**acl);
                 Box::new(
                     from_first.take_while(move |acl| {
                         acl.resource_type == of && acl.resource_name == *name
                     }),
                 )
             }
-            _ => Box::new(acls.iter().map(|acl| &**acl)),
+            _ => Box::new(acls.keys().map(|acl| &**acl)),
         }
     }
 
@@ -152,7 +153,7 @@ impl Acls {
     ) -> bool {
         let principals = [client.principal, WILDCARD_PRINCIPAL];
         let own = principals.into_iter().filter_map(|principal| self.by_principal.get(principal));
-        let applying = own.flat_map(|acls| acls.iter()).filter(|acl| {
+        let applying = own.flat_map(SharedMap::keys).filter(|acl| {
             acl.resource_type == resource_type
                 && [Operation::All, operation].contains(&acl.operation)
                 && acl.covers_host(client.host)
@@ -181,8 +182,10 @@ impl Acls {
         if self.contains(acl) {
             return;
         }
-        let own = self.by_principal.entry(acl.principal.as_str().into()).or_default();
-        Arc::make_mut(own).insert(Arc::new(acl.clone()));
+        let principal = acl.principal.as_str();
+        let mut own = self.by_principal.remove(principal).unwrap_or_default();
+        own.insert(Arc::new(acl.clone()), ());
+        self.by_principal.insert(principal.into(), own);
         self.len += 1;
         self.text_bytes += text_bytes(acl);
         self.update_index(acl, |slot| PatternRules::insert(slot, acl));
@@ -192,7 +195,7 @@ impl Acls {
     pub(crate) fn remove(&mut self, acl: &Acl) {
         let principal = acl.principal.as_str();
         let Some(own) = self.by_principal.get_mut(principal) else { return };
-        if !Arc::make_mut(own).remove(acl) {
+        if own.remove(acl).is_none() {
             return;
         }
         if own.is_empty() {

@@ -106,8 +106,8 @@ impl Delta {
 }
 
 impl ClusterImage {
-    /// Computes the changes from this image to `newer`. The cost depends on the number of topics
-    /// and on the size of the changed ones, not on the total number of partitions.
+    /// Computes the changes from this image to `newer`. It does not visit the topics and
+    /// configurations that the two share.
     #[must_use]
     pub fn delta(&self, newer: &Self) -> Delta {
         let features = (self.features() != newer.features()).then(|| newer.features().clone());
@@ -137,12 +137,12 @@ impl ClusterImage {
 
     fn compare_topics(&self, newer: &Self, delta: &mut Delta) {
         let (before, after) = (self.topics().shared(), newer.topics().shared());
-        for topic in before.values() {
+        for (_, topic) in before.unshared_with(after) {
             if after.get(&topic.name).is_none_or(|newer| newer.id != topic.id) {
                 delta.removed_topics.insert(topic.id, Arc::clone(topic));
             }
         }
-        for (name, topic) in after {
+        for (name, topic) in after.unshared_with(before) {
             let older = before.get(name).filter(|older| older.id == topic.id);
             // Unchanged topics share their allocation.
             if older.is_some_and(|older| Arc::ptr_eq(older, topic)) {
@@ -176,7 +176,7 @@ impl ClusterImage {
 
     fn compare_configs(&self, newer: &Self, delta: &mut Delta) {
         let (before, after) = (self.configs().shared(), newer.configs().shared());
-        for resource in before.keys().chain(after.keys()) {
+        for (resource, _) in before.unshared_with(after).chain(after.unshared_with(before)) {
             if before.get(resource) != after.get(resource) {
                 let values = newer.configs().of(resource).clone();
                 delta.configs.insert(resource.clone(), values);

@@ -2,8 +2,9 @@
 //!
 //! An image consists of areas (features, brokers, topics, configs), and only
 //! [`ClusterImage::replay`] changes them. A clone copies one pointer per area. Changing a clone
-//! copies that area's map of pointers and the affected topic or broker. This is cheap enough to
-//! publish a new image after every log entry.
+//! copies that area's map of pointers and the affected topic or broker. Of the topics, configs and
+//! ACLs, it copies only one chunk of the map. This is cheap enough to publish a new image after every
+//! log entry.
 
 use std::sync::Arc;
 
@@ -328,7 +329,7 @@ impl ClusterImage {
         let restored = self.restorations.topic(id);
 
         let state = TopicState {
-            topic: Arc::clone(&self.topics.shared()[&topic.name]),
+            topic: Arc::clone(self.topics.shared().get(&topic.name).expect("it was just found")),
             configs: self.configs.of(&ConfigResource::topic(topic.name.as_str())).clone(),
             mirror: self.mirrors.topic(id).cloned(),
             former_names: restored.map(|topic| topic.former_names.clone()).unwrap_or_default(),

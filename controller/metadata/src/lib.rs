@@ -29,6 +29,7 @@ mod reassignment;
 mod reassignment_event;
 pub mod record;
 mod redaction;
+mod shared_map;
 mod summary;
 mod topic_name;
 mod trash_event;

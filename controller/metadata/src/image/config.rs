@@ -1,14 +1,13 @@
 //! The dynamic configuration in the image. The keys and their meaning are defined in
 //! [`config`](crate::config).
 
-use std::collections::BTreeMap;
-
 use protocol::BrokerId;
 
 use crate::{
     MetadataVersion,
     config::{Layers, Overrides},
     record::ConfigRecord,
+    shared_map::SharedMap,
 };
 
 /// The type of a configuration resource.
@@ -106,14 +105,14 @@ impl ConfigResource {
 /// Dynamic values, by resource and key.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Configs {
-    by_resource: BTreeMap<ConfigResource, Overrides>,
+    by_resource: SharedMap<ConfigResource, Overrides>,
 }
 
 /// Shows only the keys of a broker, which accepts any key, and so any password.
 impl std::fmt::Debug for Configs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let mut map = f.debug_map();
-        for (resource, values) in &self.by_resource {
+        for (resource, values) in self.by_resource.iter() {
             match resource.kind {
                 ResourceType::Broker => map.entry(resource, &values.keys()),
                 _ => map.entry(resource, values),
@@ -165,7 +164,7 @@ impl Configs {
 
     /// The names and overrides of one type's resources, in order of name.
     pub fn of_type(&self, kind: ResourceType) -> impl Iterator<Item = (&str, &Overrides)> {
-        let from_first = self.by_resource.range(ConfigResource { kind, name: String::new() }..);
+        let from_first = self.by_resource.iter_from(&ConfigResource { kind, name: String::new() });
         from_first
             .take_while(move |(resource, _)| resource.kind == kind)
             .map(|(resource, values)| (resource.name.as_str(), values))
@@ -173,14 +172,17 @@ impl Configs {
 
     /// Drops the resources that `level` cannot store.
     pub(super) fn downgrade(&mut self, level: MetadataVersion) {
-        self.by_resource.retain(|resource, _| resource.kind.since() <= level);
+        let too_new = self.resources().filter(|resource| resource.kind.since() > level);
+        for resource in too_new.cloned().collect::<Vec<_>>() {
+            self.by_resource.remove(&resource);
+        }
     }
 
     pub(super) fn set(&mut self, record: &ConfigRecord) {
         let kind = ResourceType::from_code(record.resource_type)
             .unwrap_or_else(|| panic!("unsupported config resource type {}", record.resource_type));
         let resource = ConfigResource { kind, name: record.resource_name.clone() };
-        let values = self.by_resource.entry(resource.clone()).or_default();
+        let mut values = self.by_resource.remove(&resource).unwrap_or_default();
         match &record.value {
             Some(value) => {
                 values.insert(record.name.clone(), value.clone());
@@ -189,8 +191,8 @@ impl Configs {
                 values.remove(&record.name);
             }
         }
-        if values.is_empty() {
-            self.by_resource.remove(&resource);
+        if !values.is_empty() {
+            self.by_resource.insert(resource, values);
         }
     }
 
@@ -202,7 +204,7 @@ impl Configs {
         self.by_resource.iter().flat_map(|(resource, values)| resource.records(values))
     }
 
-    pub(crate) fn shared(&self) -> &BTreeMap<ConfigResource, Overrides> {
+    pub(crate) fn shared(&self) -> &SharedMap<ConfigResource, Overrides> {
         &self.by_resource
     }
 }

@@ -1,20 +1,20 @@
 //! The topics in the image.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::{BrokerId, PartitionIndex, TopicId, TopicName};
 
 use super::Partition;
-use crate::record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+use crate::{
+    record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord},
+    shared_map::SharedMap,
+};
 
 /// The topics, by name and by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topics {
-    by_name: BTreeMap<TopicName, Arc<Topic>>,
-    names: BTreeMap<TopicId, TopicName>,
+    by_name: SharedMap<TopicName, Arc<Topic>>,
+    names: SharedMap<TopicId, TopicName>,
 }
 
 /// One topic with its partitions.
@@ -115,7 +115,7 @@ impl Topics {
 
     pub(super) fn add(&mut self, record: &TopicRecord) {
         let TopicRecord { name, topic_id: id } = record.clone();
-        assert!(!self.by_name.contains_key(&name), "topic {name} already exists");
+        assert!(self.by_name.get(&name).is_none(), "topic {name} already exists");
         assert!(id != TopicId::ZERO, "topic {name} has no id");
         let taken = self.names.insert(id, name.clone());
         assert_eq!(taken, None, "topic {name} has a duplicate id");
@@ -155,9 +155,9 @@ impl Topics {
     /// See [`Partition::at_level`].
     pub(super) fn set_level(&mut self, level: crate::MetadataVersion) {
         let changes = |partition: &Arc<Partition>| partition.at_level(level) != **partition;
-        for topic in self.by_name.values_mut().filter(|topic| topic.partitions.iter().any(changes))
-        {
-            for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|of| changes(of)) {
+        let changing = self.iter().filter(|topic| topic.partitions.iter().any(changes));
+        for id in changing.map(|topic| topic.id).collect::<Vec<_>>() {
+            for partition in self.topic_mut(id).partitions.iter_mut().filter(|of| changes(of)) {
                 *partition = Arc::new(partition.at_level(level));
             }
         }
@@ -177,7 +177,7 @@ impl Topics {
         Arc::make_mut(self.by_name.get_mut(name).expect("every topic id maps to a topic"))
     }
 
-    pub(crate) fn shared(&self) -> &BTreeMap<TopicName, Arc<Topic>> {
+    pub(crate) fn shared(&self) -> &SharedMap<TopicName, Arc<Topic>> {
         &self.by_name
     }
 }
