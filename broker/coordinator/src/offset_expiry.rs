@@ -16,7 +16,7 @@ pub(crate) enum OffsetExpiry {
 }
 
 impl OffsetExpiry {
-    /// The rule for a group that only stores offsets.
+    /// The rule for a group that only stores offsets. No rule expires an offset earlier.
     pub(crate) fn since_commit() -> Self {
         Self::SinceCommit { except: BTreeSet::new() }
     }

@@ -2,7 +2,7 @@
 //!
 //! A partition with a pending offset does not expire, and neither does its group (KAFKA-19163).
 
-use std::{ops::Bound, time::Duration};
+use std::{cell::LazyCell, ops::Bound, time::Duration};
 
 use protocol::{GroupId, TopicPartition};
 
@@ -11,6 +11,7 @@ use crate::{
     committed_offsets::{CommittedOffsets, only_pending, tombstone},
     effects::EffectsBuilder,
     group::Group,
+    offset_expiry::OffsetExpiry,
 };
 
 /// The progress of an expiration round. Each step handles one page of one group's offsets, so that
@@ -66,7 +67,9 @@ impl Groups {
 
         let group = &self.groups[group_id];
         let cursor = self.expiry_round.cursor.take();
-        let expiry = group.offset_expiry();
+        // The group's rule lists its subscribed topics, and most pages have no offset that needs it.
+        let expiry = LazyCell::new(|| group.offset_expiry());
+        let earliest_expiry = OffsetExpiry::since_commit();
         let retention = self.config.offsets_retention;
         let cursor = cursor.filter(|cursor| cursor.group_id == *group_id);
         let page =
@@ -76,10 +79,10 @@ impl Groups {
         let mut may_have_offsets_left = cursor.is_some();
         let pending = offsets.pending();
         for (partition, committed) in page.offsets {
-            let topic = &partition.topic;
-            let is_expired =
-                expiry.is_expired(topic, &committed, retention, effects.now.expiry_time)
-                    && !pending.contains(group_id, &partition);
+            let (topic, now) = (&partition.topic, effects.now.expiry_time);
+            let is_expired = earliest_expiry.is_expired(topic, &committed, retention, now)
+                && expiry.is_expired(topic, &committed, retention, now)
+                && !pending.contains(group_id, &partition);
             if is_expired {
                 effects.append(tombstone(group_id, partition));
             } else {
