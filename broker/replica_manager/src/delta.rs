@@ -439,7 +439,13 @@ impl ReplicaManager {
 
         let mut configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
-        for partition in self.partitions.hosted.load().values() {
+        let partitions: Vec<_> = match configs.candidate_topics() {
+            Some(topics) => {
+                topics.into_iter().flat_map(|id| self.partitions.of_topic_id(id)).collect()
+            }
+            None => self.partitions.all(),
+        };
+        for partition in &partitions {
             let Some(config) = configs.get(partition) else { continue };
             partition.configure(config);
 
@@ -481,6 +487,21 @@ impl<'a> ChangedConfigs<'a> {
         let affects_all = |resource| affects_all_topics(resource, config.node_id);
         let all_topics = delta.configs.keys().any(affects_all);
         Self { config, image, delta, all_topics, last: None }
+    }
+
+    /// The only topics for which [`Self::get`] can return a configuration; `None` if it can for all.
+    fn candidate_topics(&self) -> Option<BTreeSet<TopicId>> {
+        if self.all_topics {
+            return None;
+        }
+
+        let Delta { configs, remote_logs, mirror_topics, .. } = self.delta;
+        let resources = configs.keys().filter(|resource| resource.kind == ResourceType::Topic);
+        let names = resources.map(|resource| resource.name.as_str());
+        let configured = names
+            .chain([topic_config::DEPENDENT_TOPIC])
+            .filter_map(|name| Some(self.image.topics().get(name)?.id));
+        Some(configured.chain(remote_logs.iter().chain(mirror_topics).copied()).collect())
     }
 
     /// The configuration of a partition's topic, if it may have changed.

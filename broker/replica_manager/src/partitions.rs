@@ -75,9 +75,12 @@ impl Partitions {
 
     /// The hosted partitions of the topic that has this name in the image.
     pub fn of_topic(&self, image: &ClusterImage, name: &str) -> Vec<Arc<Partition>> {
-        let Some(topic) = image.topics().get(name) else { return Vec::new() };
+        image.topics().get(name).map(|topic| self.of_topic_id(topic.id)).unwrap_or_default()
+    }
 
-        let keys = (topic.id, PartitionIndex(0))..=(topic.id, PartitionIndex(i32::MAX));
+    /// The hosted partitions of one topic.
+    pub(crate) fn of_topic_id(&self, id: TopicId) -> Vec<Arc<Partition>> {
+        let keys = (id, PartitionIndex(0))..=(id, PartitionIndex(i32::MAX));
         self.hosted.load().range(keys).map(|(_, partition)| Arc::clone(partition)).collect()
     }
 

@@ -52,9 +52,12 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     resolved
 }
 
+/// The one topic whose configuration depends on that of others.
+pub const DEPENDENT_TOPIC: &str = "__transaction_state";
+
 /// Whether the configuration of any other topic can change this one's.
 pub fn depends_on_other_topics(topic: &str) -> bool {
-    topic == "__transaction_state"
+    topic == DEPENDENT_TOPIC
 }
 
 fn has_synced_topic(image: &ClusterImage) -> bool {

@@ -40,7 +40,7 @@ impl ClusterImage {
         let mut creator = TopicCreator {
             image: self,
             placer: ReplicaPlacer::new(self),
-            by_collision_key: self.names_by_collision_key(),
+            by_collision_key: BTreeMap::new(),
             partitions_left: PARTITIONS_PER_REQUEST_MAX,
             ids: BTreeSet::new(),
             restorer: Restorer::new(self, context.cluster_id),
@@ -71,18 +71,13 @@ impl ClusterImage {
         }
         decision
     }
-
-    /// The existing topic names that contain `.` or `_`, by collision key.
-    fn names_by_collision_key(&self) -> BTreeMap<String, TopicName> {
-        let key = |name: &TopicName| Some((collision_key(name.as_str())?, name.clone()));
-        self.topics().iter().filter_map(|topic| key(&topic.name)).collect()
-    }
 }
 
 /// The state shared by the topics of one request, which are created in order.
 struct TopicCreator<'a> {
     image: &'a ClusterImage,
     placer: ReplicaPlacer,
+    /// The request's earlier topics.
     by_collision_key: BTreeMap<String, TopicName>,
     partitions_left: usize,
     ids: BTreeSet<TopicId>,
@@ -157,7 +152,10 @@ impl TopicCreator<'_> {
             ));
         }
         self.image.check_no_kept_logs(name)?;
-        match collision_key(name.as_str()).and_then(|key| self.by_collision_key.get(&key)) {
+
+        let Some(key) = collision_key(name.as_str()) else { return Ok(()) };
+        let existing = self.image.topics().with_collision_key(&key);
+        match existing.or_else(|| self.by_collision_key.get(&key)) {
             None => Ok(()),
             Some(other) => Err(Refusal::new(
                 ErrorCode::InvalidTopicException,

@@ -8,6 +8,7 @@ use super::Partition;
 use crate::{
     record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord},
     shared_map::SharedMap,
+    topic_name::collision_key,
 };
 
 /// The topics, by name and by id.
@@ -15,6 +16,8 @@ use crate::{
 pub struct Topics {
     by_name: SharedMap<TopicName, Arc<Topic>>,
     names: SharedMap<TopicId, TopicName>,
+    /// The names that can collide, each after its collision key. Restored topics may share a key.
+    by_collision_key: SharedMap<(String, TopicName), ()>,
 }
 
 /// One topic with its partitions.
@@ -113,12 +116,23 @@ impl Topics {
         self.by_name.is_empty()
     }
 
+    /// The name of a topic that has this [`collision_key`].
+    pub(crate) fn with_collision_key(&self, key: &str) -> Option<&TopicName> {
+        let first = (key.to_owned(), TopicName::default());
+        let ((found, name), ()) = self.by_collision_key.iter_from(&first).next()?;
+        (found == key).then_some(name)
+    }
+
     pub(super) fn add(&mut self, record: &TopicRecord) {
         let TopicRecord { name, topic_id: id } = record.clone();
         assert!(self.by_name.get(&name).is_none(), "topic {name} already exists");
         assert!(id != TopicId::ZERO, "topic {name} has no id");
         let taken = self.names.insert(id, name.clone());
         assert_eq!(taken, None, "topic {name} has a duplicate id");
+
+        if let Some(key) = collision_key(name.as_str()) {
+            self.by_collision_key.insert((key, name.clone()), ());
+        }
         self.by_name.insert(name.clone(), Arc::new(Topic { name, id, partitions: Vec::new() }));
     }
 
@@ -169,6 +183,9 @@ impl Topics {
         let name =
             self.names.remove(&id).unwrap_or_else(|| panic!("removal of unknown topic {id}"));
         self.by_name.remove(&name).expect("every topic id maps to a topic");
+        if let Some(key) = collision_key(name.as_str()) {
+            self.by_collision_key.remove(&(key, name.clone()));
+        }
         name
     }
 
