@@ -1,20 +1,23 @@
 //! The topics in the image.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::{BrokerId, PartitionIndex, TopicId, TopicName};
 
 use super::Partition;
-use crate::record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+use crate::{
+    record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord},
+    shared_map::SharedMap,
+    topic_name::collision_key,
+};
 
 /// The topics, by name and by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topics {
-    by_name: BTreeMap<TopicName, Arc<Topic>>,
-    names: BTreeMap<TopicId, TopicName>,
+    by_name: SharedMap<TopicName, Arc<Topic>>,
+    names: SharedMap<TopicId, TopicName>,
+    /// The names that can collide, each after its collision key. Restored topics may share a key.
+    by_collision_key: SharedMap<(String, TopicName), ()>,
 }
 
 /// One topic with its partitions.
@@ -113,12 +116,23 @@ impl Topics {
         self.by_name.is_empty()
     }
 
+    /// The name of a topic that has this [`collision_key`].
+    pub(crate) fn with_collision_key(&self, key: &str) -> Option<&TopicName> {
+        let first = (key.to_owned(), TopicName::default());
+        let ((found, name), ()) = self.by_collision_key.iter_from(&first).next()?;
+        (found == key).then_some(name)
+    }
+
     pub(super) fn add(&mut self, record: &TopicRecord) {
         let TopicRecord { name, topic_id: id } = record.clone();
-        assert!(!self.by_name.contains_key(&name), "topic {name} already exists");
+        assert!(self.by_name.get(&name).is_none(), "topic {name} already exists");
         assert!(id != TopicId::ZERO, "topic {name} has no id");
         let taken = self.names.insert(id, name.clone());
         assert_eq!(taken, None, "topic {name} has a duplicate id");
+
+        if let Some(key) = collision_key(name.as_str()) {
+            self.by_collision_key.insert((key, name.clone()), ());
+        }
         self.by_name.insert(name.clone(), Arc::new(Topic { name, id, partitions: Vec::new() }));
     }
 
@@ -155,9 +169,9 @@ impl Topics {
     /// See [`Partition::at_level`].
     pub(super) fn set_level(&mut self, level: crate::MetadataVersion) {
         let changes = |partition: &Arc<Partition>| partition.at_level(level) != **partition;
-        for topic in self.by_name.values_mut().filter(|topic| topic.partitions.iter().any(changes))
-        {
-            for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|of| changes(of)) {
+        let changing = self.iter().filter(|topic| topic.partitions.iter().any(changes));
+        for id in changing.map(|topic| topic.id).collect::<Vec<_>>() {
+            for partition in self.topic_mut(id).partitions.iter_mut().filter(|of| changes(of)) {
                 *partition = Arc::new(partition.at_level(level));
             }
         }
@@ -169,6 +183,9 @@ impl Topics {
         let name =
             self.names.remove(&id).unwrap_or_else(|| panic!("removal of unknown topic {id}"));
         self.by_name.remove(&name).expect("every topic id maps to a topic");
+        if let Some(key) = collision_key(name.as_str()) {
+            self.by_collision_key.remove(&(key, name.clone()));
+        }
         name
     }
 
@@ -177,7 +194,7 @@ impl Topics {
         Arc::make_mut(self.by_name.get_mut(name).expect("every topic id maps to a topic"))
     }
 
-    pub(crate) fn shared(&self) -> &BTreeMap<TopicName, Arc<Topic>> {
+    pub(crate) fn shared(&self) -> &SharedMap<TopicName, Arc<Topic>> {
         &self.by_name
     }
 }
