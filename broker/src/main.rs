@@ -139,6 +139,9 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
         .thread_keep_alive(IDLE_THREAD_TIMEOUT)
         .build()
         .map_err(Error::Process)?;
+    if cli.runs_node() {
+        base::runtime::watchdog::start().map_err(Error::Process)?;
+    }
     let log = logging.clone();
     let process = Process {
         quorum_runtime: quorum.handle().clone(),

@@ -38,6 +38,11 @@ pub fn install(model: Arc<dyn DeviceModel>) {
     MODEL.set(Some(model));
 }
 
+/// Whether this thread runs a simulation, which has no other threads.
+pub fn is_simulated() -> bool {
+    MODEL.with_borrow(Option::is_some)
+}
+
 /// Marks a state that the node's other threads can see, although this task does not yield. A
 /// simulation lets other tasks run here. In production it does nothing.
 pub async fn preemption_point() {
@@ -86,7 +91,7 @@ fn spawn_boxed(job: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResu
 }
 
 /// Runs a job and waits for its result. A panic in the job continues in the caller.
-pub(crate) async fn run<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn run<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> T {
     match spawn(job).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => panic!("a blocking job panicked"),

@@ -1,4 +1,4 @@
-//! The lowest layer: injected I/O, the blocking pool, cooperative yielding, shutdown signals and
+//! The lowest layer: injected I/O, the blocking pool, long work and its watchdog, shutdown signals and
 //! observer hooks. It is independent of the Kafka APIs.
 
 pub mod blocking;
@@ -9,12 +9,14 @@ pub(crate) mod line_limit;
 pub mod log;
 pub mod log_levels;
 pub mod observer;
+pub mod offload;
 #[cfg(feature = "object-stores")] // Which the console's feature includes.
 pub mod priority;
 mod shutdown;
 mod supervisor;
 mod timer;
 mod token_bucket;
+pub mod watchdog;
 mod yield_budget;
 
 pub use env::Env;

@@ -74,6 +74,9 @@ metrics! {
         REQUEST_PHASE_DURATION: Histogram = "ottla_request_phase_duration_seconds" { request, phase };
         /// Requests that reached `ottla.request.slow.ms`, whether or not they were logged.
         SLOW_REQUESTS: Counter = "ottla_slow_requests" { request };
+        /// The times that one request or task has occupied an async worker for 300 ms or more. The log
+        /// names it.
+        BLOCKED_WORKERS: Counter = "ottla_blocked_workers";
     }
 
     "Every node: connections" {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use base::error::Error;
+use base::{error::Error, runtime::watchdog};
 use protocol::sync::Mutex;
 use tokio::{sync::Notify, task::JoinHandle};
 
@@ -21,7 +21,7 @@ impl CriticalTasks {
         future: impl Future<Output = Result<(), Error>> + Send + 'static,
     ) -> JoinHandle<()> {
         let critical_tasks = self.clone();
-        let running = tokio::spawn(future);
+        let running = tokio::spawn(watchdog::watched(task, Box::pin(future)));
         tokio::spawn(async move {
             if let Err(error) = running.await.unwrap_or(Err(Error::Bug(task))) {
                 critical_tasks.failure.lock().get_or_insert(error);

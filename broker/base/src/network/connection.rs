@@ -35,6 +35,7 @@ use crate::{
     runtime::{
         Shutdown, Timer,
         log::{debug, warn},
+        watchdog::WatchedRequest,
     },
 };
 
@@ -228,7 +229,7 @@ impl<H: Handler> Connection<H> {
             tokio::select! {
                 biased;
                 () = &mut shutdown_requested, if self.is_reading => self.is_reading = false,
-                handled = poll_in_place(&mut self.starting), if self.starting.is_some() => {
+                handled = poll_in_place(&mut self.starting, self.peer), if self.starting.is_some() => {
                     let trace = self.starting.take().expect("it was just polled").trace;
                     self.on_started(handled, trace);
                 }
@@ -443,9 +444,17 @@ async fn await_front<T>(queue: &mut VecDeque<InFlight<T>>) -> T {
 }
 
 /// Polls the future in `slot`, which stays there if this call is cancelled.
-async fn poll_in_place<T>(slot: &mut Option<InFlight<T>>) -> T {
+async fn poll_in_place<T>(slot: &mut Option<InFlight<T>>, peer: SocketAddr) -> T {
     poll_fn(|cx| match slot {
-        Some(request) => request.future.as_mut().poll(cx),
+        Some(InFlight { future, trace }) => {
+            let request = WatchedRequest {
+                api: trace.request.kind.key(),
+                correlation_id: trace.request.correlation_id,
+                client_id: trace.request.client_id.as_deref(),
+                peer,
+            };
+            request.poll(|| future.as_mut().poll(cx))
+        }
         None => Poll::Pending,
     })
     .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::{task::JoinHandle, time::sleep};
 
-use super::Shutdown;
+use super::{Shutdown, watchdog};
 use crate::runtime::log::error;
 
 /// Runs tasks until a shutdown signal, and restarts those that panic. The partition that caused the
@@ -37,7 +37,7 @@ impl Supervisor {
         let Self { until, restart_backoff } = self.clone();
         tokio::spawn(async move {
             loop {
-                let mut running = tokio::spawn(task());
+                let mut running = tokio::spawn(watchdog::watched(name, task()));
                 tokio::select! {
                     biased;
                     () = until.requested() => {

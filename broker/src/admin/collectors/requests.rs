@@ -1,7 +1,10 @@
 //! Request and connection metrics. An API has latency series once it has been used, and an error
 //! code once it has been returned.
 
-use base::metrics::{ListenerMetrics, Metrics, Phase, RequestKind, Requests, count};
+use base::{
+    metrics::{ListenerMetrics, Metrics, Phase, RequestKind, Requests, count},
+    runtime::watchdog,
+};
 use protocol::ApiKey;
 
 use crate::admin::{
@@ -62,4 +65,5 @@ fn write_times(requests: &Requests, page: &mut Exposition) {
     for (kind, _) in &used {
         slow.sample(&[kind.name()], requests.slow(*kind));
     }
+    page.family(&catalog::BLOCKED_WORKERS).value(watchdog::blocked_workers());
 }
