@@ -36,7 +36,7 @@ use std::{
 use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
     config::BrokerConfig,
-    runtime::Env,
+    runtime::{Env, offload, watchdog},
 };
 use client::net::Net;
 use metadata::{
@@ -146,7 +146,8 @@ struct Task(JoinHandle<()>);
 
 impl Task {
     fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self(tokio::spawn(task))
+        let movable = offload::movable(Box::pin(task));
+        Self(tokio::spawn(watchdog::watched("mirror", Box::pin(movable))))
     }
 }
 

@@ -23,6 +23,11 @@ pub trait DeviceModel: Send + Sync {
     /// Runs a job, and returns the delay that stands for its device I/O.
     fn run(&self, job: &mut dyn FnMut()) -> BoxFuture<'static, ()>;
 
+    /// Returns the time of a long computation, which in production leaves the async workers.
+    fn long_work(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Returns the time for which the current task's thread is preempted.
     fn preemption(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
@@ -38,9 +43,9 @@ pub fn install(model: Arc<dyn DeviceModel>) {
     MODEL.set(Some(model));
 }
 
-/// Whether this thread runs a simulation, which has no other threads.
-pub fn is_simulated() -> bool {
-    MODEL.with_borrow(Option::is_some)
+/// In a simulation, the delay that stands for a long computation on another thread.
+pub fn simulated_long_work() -> Option<BoxFuture<'static, ()>> {
+    MODEL.with_borrow(Clone::clone).map(|model| model.long_work())
 }
 
 /// Marks a state that the node's other threads can see, although this task does not yield. A

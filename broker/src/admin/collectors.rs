@@ -23,7 +23,13 @@ mod trash;
 
 use std::sync::Arc;
 
-use base::{cluster::BrokerChannel, runtime::build_info};
+use base::{
+    cluster::BrokerChannel,
+    runtime::{
+        build_info,
+        offload::{self, Lane},
+    },
+};
 use futures_util::future::join;
 use protocol::BrokerId;
 
@@ -62,6 +68,10 @@ pub(super) async fn scrape(
     let shares = Box::pin(ShareMetrics::collect(broker, &leaders.records));
     let (groups, shares) = join(groups, shares).await;
     let process = ProcessMetrics::collect().await;
+    let transaction_stats = broker.transactions.stats().await;
+
+    // The page has several series for each partition.
+    offload::leave_worker(Lane::Listings).await;
     let mut page = Exposition::new(format).filtered(filter);
     let BrokerId(id) = broker.id();
     let build = [build_info::VERSION, &id.to_string(), build_info::commit()];
@@ -76,7 +86,7 @@ pub(super) async fn scrape(
         mirrors::write(broker, &mut page);
         groups.write(&mut page);
         shares.write(broker, &mut page);
-        transactions::write(broker, &mut page);
+        transactions::write(broker, &transaction_stats, &mut page);
         telemetry::write(&broker.metrics.telemetry, &mut page);
     }
     if let Ok(controller) = broker.controller() {

@@ -36,7 +36,10 @@ mod trash;
 use std::{sync::Arc, time::Duration};
 
 use base::{
-    runtime::build_info,
+    runtime::{
+        build_info,
+        offload::{self, Lane},
+    },
     security::{Operation, Resource},
 };
 use hyper::{
@@ -174,6 +177,10 @@ impl Console {
         }
         if matches!(route, "degraded" | "topics" | "topic") {
             source.find_unreachable().await;
+        }
+        // These routes start with a pass over all partitions.
+        if matches!(route, "cluster" | "degraded" | "topics") {
+            offload::leave_worker(Lane::Listings).await;
         }
         match route {
             "node" => Ok(self.node(source, request)),

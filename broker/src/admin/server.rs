@@ -14,7 +14,10 @@ use std::{
     time::Duration,
 };
 
-use base::{runtime::Shutdown, security::ListenerTls};
+use base::{
+    runtime::{Shutdown, offload, watchdog},
+    security::ListenerTls,
+};
 use client::net::{Listener, Stream};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -148,7 +151,7 @@ pub(super) async fn accept<S: Service>(
         let (routes, permits, closing) =
             (Arc::clone(&routes), Arc::clone(&permits), closing.clone());
         let tls = tls.clone();
-        tokio::spawn(async move {
+        let serving = offload::movable(Box::pin(async move {
             let has_request = AtomicBool::new(false);
             tokio::select! {
                 biased;
@@ -163,7 +166,8 @@ pub(super) async fn accept<S: Service>(
                 }
             }
             drop(permit);
-        });
+        }));
+        tokio::spawn(watchdog::watched("HTTP request", Box::pin(serving)));
     }
 }
 

@@ -24,7 +24,10 @@ use super::shared::{
     share_access::{self, Failure, failure},
     topic_access,
 };
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 pub(super) async fn alter(
     broker: Arc<Broker>,
@@ -127,7 +130,8 @@ async fn try_delete(
     share_access::authorize(broker, context, Operation::Delete, group_id.as_str())?;
     let coordinator = broker.groups.shard_for(&broker.image(), &group_id).map_err(failure)?;
     coordinator.confirm_leadership().await.map_err(failure)?;
-    let known = coordinator.serve(|shard, _| shard.groups().share_partitions(&group_id));
+    let known =
+        coordinator.serve(Work::Long, |shard, _| shard.groups().share_partitions(&group_id)).await;
     let known = known.and_then(|result| result).map_err(failure)?;
     let response = |topic_name: TopicName| {
         let topic = find_topic(broker, context, &topic_name).map(|topic| topic.id);

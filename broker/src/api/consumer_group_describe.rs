@@ -12,7 +12,10 @@ use protocol::{
 };
 
 use super::shared::group_access::coordinator_of;
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 const HIDDEN_TOPICS: &str = "The group is assigned a topic that the client may not describe.";
 
@@ -24,8 +27,12 @@ pub(super) async fn handle(
     let mut groups = Vec::new();
     // Duplicates are skipped: a description can be a thousand times larger than its group id.
     let mut seen = BTreeSet::new();
-    for group_id in request.group_ids.into_iter().filter(|group| seen.insert(group.clone())) {
-        let described = describe(&broker, &context, &group_id);
+    for group_id in request.group_ids {
+        if !seen.insert(group_id.clone()) {
+            continue;
+        }
+
+        let described = describe(&broker, &context, &group_id).await;
         let mut described = described.unwrap_or_else(|error_code| DescribedGroup {
             error_code,
             error_message: (error_code == ErrorCode::TopicAuthorizationFailed)
@@ -42,7 +49,7 @@ pub(super) async fn handle(
     ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
 }
 
-fn describe(
+async fn describe(
     broker: &Broker,
     context: &RequestContext,
     group: &GroupId,
@@ -51,7 +58,9 @@ fn describe(
         return Err(ErrorCode::UnsupportedVersion);
     }
     let coordinator = coordinator_of(broker, context, group, Operation::Describe)?;
-    let described = coordinator.serve(|shard, _| shard.groups().describe_consumer_group(group))?;
+    let described = coordinator
+        .serve(Work::Long, |shard, _| shard.groups().describe_consumer_group(group))
+        .await?;
     let may_describe =
         |topic: &TopicName| context.allows(broker, Operation::Describe, Resource::Topic(topic));
     if !assigned_topics(&described).all(may_describe) {

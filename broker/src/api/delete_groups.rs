@@ -10,7 +10,10 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -68,6 +71,7 @@ async fn submit(
         context,
         &group,
         delete,
+        Work::Long,
         |all, request_id, offsets, now| all.delete_groups(request_id, groups, offsets, now),
     );
     match result.await? {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base::{
     network::ListenerKind,
+    runtime::offload::{self, Lane},
     security::{Operation, Resource},
 };
 use protocol::{
@@ -46,6 +47,8 @@ async fn describe(
         // Without an active controller, the ACLs in force here are still the best answer.
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
+
+    offload::leave_worker(Lane::Listings).await;
     let resources =
         authorizer.with_acls(|acls| DescribeAclsResource::group(acls.matching(&filter)));
     let not_loaded = "This controller has not loaded the current ACLs yet.";

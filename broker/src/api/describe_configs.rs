@@ -17,6 +17,7 @@ use ::metadata::{
 use base::{
     config::{describe_broker, describe_cluster_default, group_layers, to_wire, topic_config},
     network::ListenerKind,
+    runtime::offload::{self, Lane},
     security::Operation,
 };
 use protocol::{
@@ -47,6 +48,8 @@ pub(super) async fn handle(
     if reads_metadata && !bug!(DescribeConfigsSkipsReadBarrier) {
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
+
+    offload::leave_worker(Lane::Listings).await;
     // Duplicates are skipped: a result is much larger than its entry in the request.
     let mut seen = BTreeSet::new();
     let mut named = 0;

@@ -9,7 +9,10 @@ use protocol::{
 };
 
 use super::shared::group_access::coordinator_of;
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -19,9 +22,16 @@ pub(super) async fn handle(
     let mut groups = Vec::new();
     // Duplicates are skipped: a description can be a thousand times larger than its group id.
     let mut seen = BTreeSet::new();
-    for group_id in request.groups.into_iter().filter(|group| seen.insert(group.clone())) {
-        let mut described = describe(&broker, &context, &group_id).unwrap_or_else(|error_code| {
-            DescribedGroup { error_code, group_id: group_id.clone(), ..Default::default() }
+    for group_id in request.groups {
+        if !seen.insert(group_id.clone()) {
+            continue;
+        }
+
+        let described = describe(&broker, &context, &group_id).await;
+        let mut described = described.unwrap_or_else(|error_code| DescribedGroup {
+            error_code,
+            group_id: group_id.clone(),
+            ..Default::default()
         });
         if request.include_authorized_operations && described.error_code.is_none() {
             let group = Resource::Group(group_id.as_str());
@@ -32,11 +42,13 @@ pub(super) async fn handle(
     DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
 }
 
-fn describe(
+async fn describe(
     broker: &Broker,
     context: &RequestContext,
     group: &GroupId,
 ) -> Result<DescribedGroup, ErrorCode> {
     let coordinator = coordinator_of(broker, context, group, Operation::Describe)?;
-    coordinator.serve(|shard, _| shard.groups().describe_group(context.api_version, group))
+    coordinator
+        .serve(Work::Long, |shard, _| shard.groups().describe_group(context.api_version, group))
+        .await
 }

@@ -25,6 +25,7 @@ use super::shared::{
 };
 use crate::{
     api::{Broker, RequestContext},
+    coordinators::runtime::Work,
     share_partitions::PartitionKey,
 };
 
@@ -57,7 +58,8 @@ async fn describe(
     let coordinator = broker.groups.shard_for(&image, &group_id).map_err(failure)?;
     coordinator.confirm_leadership().await.map_err(failure)?;
     // As in Kafka, an unknown group has no offsets, and no error.
-    let known = coordinator.serve(|shard, _| shard.groups().share_partitions(&group_id));
+    let known =
+        coordinator.serve(Work::Long, |shard, _| shard.groups().share_partitions(&group_id)).await;
     let known: BTreeSet<PartitionKey> = known.map_err(failure)?.into_iter().flatten().collect();
     let mut wanted = BTreeMap::<TopicName, BTreeSet<PartitionIndex>>::new();
     match topics {

@@ -27,13 +27,13 @@ pub(super) async fn handle(
         budget.maybe_yield().await;
         // Duplicates are skipped: each would repeat all of the transaction's partitions.
         if seen.insert(id.clone()) {
-            response.transaction_states.push(describe(&broker, &context, id));
+            response.transaction_states.push(describe(&broker, &context, id).await);
         }
     }
     response
 }
 
-fn describe(
+async fn describe(
     broker: &Broker,
     context: &RequestContext,
     transactional_id: TransactionalId,
@@ -43,7 +43,7 @@ fn describe(
     {
         return TransactionState { error_code, transactional_id, ..TransactionState::default() };
     }
-    let mut state = broker.transactions.describe(transactional_id);
+    let mut state = broker.transactions.describe(transactional_id).await;
     (state.topics)
         .retain(|it| context.may_see(broker, Operation::Describe, Resource::Topic(&it.topic)));
     state

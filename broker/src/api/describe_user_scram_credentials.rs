@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use base::security::{Operation, Resource};
+use base::{
+    runtime::offload::{self, Lane},
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     api::describe_user_scram_credentials::{
@@ -31,5 +34,7 @@ pub(super) async fn handle(
     }
     // Includes every acknowledged change. Without an active controller, the local image must do.
     let _ = broker.read_barrier.wait(Instant::now()).await;
+
+    offload::leave_worker(Lane::Listings).await;
     broker.image().describe_user_scram_credentials(&request)
 }

@@ -22,6 +22,7 @@ use base::{
         AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handled,
         Handler, LoginLimits, MemoryPermit, Outcome, StartedRequest,
     },
+    runtime::offload::{self, Lane},
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -33,7 +34,7 @@ use super::{
     request_context::ConnectionState,
     sasl_authenticate,
     shared::{listing, login::Login, throttling::Meter},
-    table::Api,
+    table::{Api, Placement},
 };
 
 /// The limit on the elements of all arrays in a request. A Fetch names some hundred thousand partitions
@@ -296,7 +297,13 @@ impl Call {
                 let memory = &self.broker.socket_server.response_memory;
                 listing::within_budget(memory, || Box::pin(self.copy().serve(api))).await
             };
-            return Ok(StartedRequest { summary, handling: Box::pin(serving) });
+            let handling = Box::pin(offload::movable(Box::pin(serving)));
+            return Ok(StartedRequest { summary, handling });
+        }
+
+        if api.placement != Placement::Worker {
+            let handling = Box::pin(offload::movable(Box::pin(self.serve(api))));
+            return Ok(StartedRequest { summary, handling });
         }
 
         Ok(StartedRequest { summary, handling: Box::pin(self.serve(api)) })
@@ -317,6 +324,10 @@ impl Call {
     async fn serve(self, api: &Api) -> Handled {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
+
+        if let Some(lane) = api.first_lane(context.connection.kind, bytes.len()) {
+            offload::leave_worker(lane).await;
+        }
 
         // No quota applies to the requests of a login.
         let meter = if context.is_part_of_login(api.key) {
@@ -348,6 +359,10 @@ impl Call {
             Some(meter) => meter.finish(api.key, reply, waits),
             None => reply,
         };
+
+        if api.placement == Placement::Listing {
+            offload::leave_worker(Lane::Listings).await;
+        }
 
         let encode = move |response: Box<dyn AnyResponse>| {
             EncodedResponse::new(correlation_id, version, &*response)

@@ -9,7 +9,10 @@ use protocol::{
 };
 
 use super::shared::group_access::coordinator_of;
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -20,7 +23,7 @@ pub(super) async fn handle(
     let result = async {
         let coordinator = coordinator?;
         coordinator.confirm_leadership().await?;
-        coordinator.serve(|shard, now| shard.groups().heartbeat(&request, now))
+        coordinator.serve(Work::Short, |shard, now| shard.groups().heartbeat(&request, now)).await
     };
     result.await.unwrap_or_else(|error_code| HeartbeatResponse {
         error_code: match error_code {

@@ -4,7 +4,10 @@
 use std::sync::Arc;
 
 use ::metadata::{ClusterImage, ResourceType};
-use base::security::{Operation, Resource};
+use base::{
+    runtime::offload::{self, Lane},
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     api::{
@@ -48,6 +51,8 @@ pub(super) async fn handle(
         return failure(ErrorCode::UnsupportedVersion);
     }
     let _is_current = broker.read_barrier.wait(Instant::now()).await;
+
+    offload::leave_worker(Lane::Listings).await;
     let image = broker.image();
     let resources = TYPES.into_iter().filter(|code| wanted.contains(code)).flat_map(|code| {
         let resource = move |resource_name| ConfigResource { resource_name, resource_type: code };

@@ -8,7 +8,10 @@ use protocol::{
     api::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup},
 };
 
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -23,7 +26,10 @@ pub(super) async fn handle(
     let mut response = ListGroupsResponse::default();
     for coordinator in broker.groups.shards() {
         let listed = coordinator
-            .serve(|shard, _| shard.groups().list_groups(&request).collect::<Vec<ListedGroup>>());
+            .serve(Work::Long, |shard, _| {
+                shard.groups().list_groups(&request).collect::<Vec<ListedGroup>>()
+            })
+            .await;
         match listed {
             Ok(groups) => response.groups.extend(groups.into_iter().filter(may_describe)),
             // The shard's new coordinator lists its groups.

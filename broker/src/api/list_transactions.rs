@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use base::security::{Operation, Resource};
+use base::{
+    runtime::offload::{self, Lane},
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse},
@@ -24,6 +27,8 @@ pub(super) async fn handle(
 
     let _turn = broker.socket_server.listing_turn().await;
     let mut response = broker.transactions.list(request).await;
+
+    offload::leave_worker(Lane::Listings).await;
     response.transaction_states.retain(|state| {
         let id = Resource::TransactionalId(state.transactional_id.as_str());
         is_from_broker || context.may_see(&broker, Operation::Describe, id)

@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{ClusterImage, Partition, Topic};
-use base::security::{Operation, Resource};
+use base::{
+    runtime::offload::{self, Lane},
+    security::{Operation, Resource},
+};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName,
     api::metadata::{
@@ -32,6 +35,13 @@ pub(super) async fn handle(
     {
         auto_creation::create_missing(&broker, &context, names).await;
     }
+
+    // Every client waits for small responses, so only the large ones queue with the listings.
+    let is_large = requested.is_large(&broker.image());
+    if is_large {
+        offload::leave_worker(Lane::Listings).await;
+    }
+
     let image = broker.image();
     let builder =
         ResponseBuilder { broker: &broker, context: &context, image: &image, request: &request };
@@ -134,6 +144,21 @@ impl RequestedTopics {
             || Self::Invalid(deduplicate(ids)),
             |names| Self::ByName(deduplicate(names.into_iter())),
         )
+    }
+
+    /// Whether the response has too many topics and partitions to be built on an async worker.
+    fn is_large(&self, image: &ClusterImage) -> bool {
+        let topics = image.topics();
+        let items = |topic: Option<&Topic>| 1 + topic.map_or(0, Topic::partition_count);
+
+        match self {
+            Self::All => offload::is_large(topics.iter().map(|topic| items(Some(topic)))),
+            Self::ByName(names) => {
+                offload::is_large(names.iter().map(|name| items(topics.get(name.as_str()))))
+            }
+            Self::ById(ids) => offload::is_large(ids.iter().map(|id| items(topics.by_id(*id)))),
+            Self::Invalid(ids) => offload::is_large([ids.len()]),
+        }
     }
 }
 

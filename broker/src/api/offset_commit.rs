@@ -15,7 +15,10 @@ use protocol::{
 };
 
 use super::shared::{group_access, topic_access};
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 /// The first version that names topics by id.
 const TOPIC_ID_FROM: i16 = 10;
@@ -132,6 +135,7 @@ async fn commit(
         context,
         &group,
         Operation::Read,
+        Work::Short,
         |groups, request_id, offsets, now| {
             groups.offset_commit(request_id, version, request, offsets, now)
         },

@@ -14,7 +14,10 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -55,6 +58,7 @@ pub(super) async fn handle(
         &context,
         &group,
         delete,
+        Work::Long,
         |groups, request_id, offsets, now| groups.offset_delete(request_id, request, offsets, now),
     );
     let mut response = match result.await {

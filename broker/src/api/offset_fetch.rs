@@ -12,7 +12,10 @@ use std::{
     sync::Arc,
 };
 
-use base::security::{Operation, Resource};
+use base::{
+    runtime::offload::{self, Lane},
+    security::{Operation, Resource},
+};
 use metadata::{ClusterImage, MetadataVersion};
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
@@ -30,7 +33,7 @@ use crate::{
     api::{Broker, RequestContext},
     coordinators::{
         group::{GroupShard, OffsetsView},
-        runtime::Shard,
+        runtime::{Shard, Work},
     },
 };
 
@@ -137,8 +140,13 @@ impl OffsetReader<'_> {
             let at = |&partition| TopicPartition { topic: name.clone(), partition };
             partitions.extend(topic.partition_indexes.iter().map(at));
         }
+        let is_large = offload::is_large([partitions.len()]);
         let read = view.read(group.clone(), Some(partitions)).await;
         let committed = read.map_err(|fault| on_store_error(view, fault))?;
+
+        if is_large {
+            offload::leave_worker(Lane::LargeRequests).await;
+        }
         let result = |name: &Result<TopicName, ErrorCode>, partition| {
             let at = match name.clone() {
                 Ok(topic) => TopicPartition { topic, partition },
@@ -182,7 +190,12 @@ impl OffsetReader<'_> {
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
         let mut topics = BTreeMap::<TopicName, Vec<OffsetFetchResponsePartition>>::new();
         let read = view.read(group.clone(), None).await;
-        for (at, committed) in read.map_err(|fault| on_store_error(view, fault))? {
+        let offsets = read.map_err(|fault| on_store_error(view, fault))?;
+
+        if offload::is_large([offsets.len()]) {
+            offload::leave_worker(Lane::Listings).await;
+        }
+        for (at, committed) in offsets {
             if unstable.contains(&at) || !matches_current_topic(image, &at, &committed) {
                 continue;
             }
@@ -221,7 +234,7 @@ impl OffsetReader<'_> {
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
         coordinator.confirm_leadership_since(self.arrived_at).await?;
 
-        if self.may_miss_undelete(&coordinator, requested)? {
+        if self.may_miss_undelete(&coordinator, requested).await? {
             let barrier = self.broker.read_barrier.wait_unless_quorum_is_down(self.arrived_at);
             barrier.await.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
         }
@@ -229,18 +242,19 @@ impl OffsetReader<'_> {
         coordinator.await_returning_offsets(group_id).await?;
 
         coordinator.wait_for_view().await?;
-        coordinator.serve(|shard, _| {
+        let reading = coordinator.serve(Work::Short, |shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
             let unstable = match self.require_stable {
                 true => shard.unstable_partitions(group_id),
                 false => BTreeSet::new(),
             };
             Ok(GroupOffsets { image, view: shard.view().clone(), unstable })
-        })?
+        });
+        reading.await?
     }
 
     /// Whether an undelete that this broker does not know yet could change the response.
-    fn may_miss_undelete(
+    async fn may_miss_undelete(
         &self,
         coordinator: &Shard<GroupShard>,
         requested: &OffsetFetchRequestGroup,
@@ -259,12 +273,16 @@ impl OffsetReader<'_> {
         }
 
         // A deleted topic may have replaced the one that has the name here.
+        if !names().any(|name| image.deleted_topics().by_name(name).next().is_some()) {
+            return Ok(false);
+        }
+
         let group = &requested.group_id;
-        Ok(names().any(|name| image.deleted_topics().by_name(name).next().is_some())
-            && coordinator.serve(|shard, _| {
-                let groups = shard.groups();
-                groups.has_parked_offsets(group) || !groups.are_offsets_settled(group)
-            })?)
+        let checking = coordinator.serve(Work::Short, |shard, _| {
+            let groups = shard.groups();
+            groups.has_parked_offsets(group) || !groups.are_offsets_settled(group)
+        });
+        checking.await
     }
 }
 

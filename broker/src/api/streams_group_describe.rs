@@ -14,7 +14,10 @@ use super::shared::{
     share_access::Failure,
     streams_access::{self, failure},
 };
-use crate::api::{Broker, RequestContext};
+use crate::{
+    api::{Broker, RequestContext},
+    coordinators::runtime::Work,
+};
 
 const HIDDEN_TOPICS: &str = "The group's topology has a topic that the client may not describe.";
 
@@ -25,19 +28,22 @@ pub(super) async fn handle(
 ) -> StreamsGroupDescribeResponse {
     // Duplicates are skipped: a description can be a thousand times larger than its group id.
     let mut seen = BTreeSet::new();
-    let distinct = request.group_ids.iter().filter(|group| seen.insert(*group));
-    let groups = distinct.map(|group| {
-        describe(&broker, &context, &request, group).unwrap_or_else(
-            |(error_code, error_message)| {
-                let group_id = group.clone();
-                DescribedGroup { error_code, error_message, group_id, ..Default::default() }
-            },
-        )
-    });
-    StreamsGroupDescribeResponse { groups: groups.collect(), ..Default::default() }
+    let mut groups = Vec::new();
+    for group in &request.group_ids {
+        if !seen.insert(group) {
+            continue;
+        }
+
+        let described = describe(&broker, &context, &request, group).await;
+        groups.push(described.unwrap_or_else(|(error_code, error_message)| {
+            let group_id = group.clone();
+            DescribedGroup { error_code, error_message, group_id, ..Default::default() }
+        }));
+    }
+    StreamsGroupDescribeResponse { groups, ..Default::default() }
 }
 
-fn describe(
+async fn describe(
     broker: &Broker,
     context: &RequestContext,
     request: &StreamsGroupDescribeRequest,
@@ -45,10 +51,10 @@ fn describe(
 ) -> Result<DescribedGroup, Failure> {
     streams_access::authorize(broker, context, Operation::Describe, group)?;
     let coordinator = broker.groups.shard_for(&broker.image(), group).map_err(failure)?;
-    let described = coordinator.serve(|shard, _| {
+    let described = coordinator.serve(Work::Long, |shard, _| {
         shard.groups().describe_streams_group(group, request.include_topology_description)
     });
-    let mut described = described.and_then(|result| result).map_err(failure)?;
+    let mut described = described.await.and_then(|result| result).map_err(failure)?;
     let subtopologies = described.topology.iter().flat_map(|it| it.subtopologies.iter().flatten());
     let mut topics = subtopologies.flat_map(|it| {
         let internal = it.repartition_source_topics.iter().chain(&it.state_changelog_topics);

@@ -26,7 +26,8 @@ use super::shared::{
 use crate::{
     api::{Broker, RequestContext},
     coordinators::{
-        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
+        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, runtime::Work,
+        share::SHARE_STATE_TOPIC,
     },
 };
 
@@ -56,7 +57,7 @@ pub(super) async fn handle(
         status.status_detail.push_str(&detail);
     }
     if !allowed.is_empty() {
-        start_creation(broker, context, request.group_id, allowed);
+        start_creation(broker, context, request.group_id, allowed).await;
     }
     response
 }
@@ -108,15 +109,17 @@ fn check_topics(
 }
 
 /// Creates the topics in a task, unless the group's last attempt is running or has just failed.
-fn start_creation(
+async fn start_creation(
     broker: Arc<Broker>,
     context: RequestContext,
     group: GroupId,
     topics: Vec<TopicInfo>,
 ) {
     let Ok(coordinator) = broker.groups.shard_for(&broker.image(), &group) else { return };
-    if coordinator.serve(|shard, now| shard.groups().begin_topic_creation(&group, now)) != Ok(true)
-    {
+    let is_begun = coordinator
+        .serve(Work::Short, |shard, now| shard.groups().begin_topic_creation(&group, now))
+        .await;
+    if is_begun != Ok(true) {
         return;
     }
     tokio::spawn(async move {
@@ -133,8 +136,9 @@ fn start_creation(
             Some(error) => warn!(group = id, error, "cannot create a Streams group's topics"),
         }
         // If this fails, the next attempt starts after the time limit, or on the next coordinator.
-        let _unavailable =
-            coordinator.serve(|shard, now| shard.groups().end_topic_creation(&group, error, now));
+        let _unavailable = coordinator
+            .serve(Work::Short, |shard, now| shard.groups().end_topic_creation(&group, error, now))
+            .await;
     });
 }
 

@@ -3,7 +3,7 @@
 
 use std::{ops::RangeInclusive, sync::Arc};
 
-use base::{metrics::Waiting, network::ListenerKind};
+use base::{metrics::Waiting, network::ListenerKind, runtime::offload::Lane};
 use bytes::Bytes;
 use protocol::{ApiKey, Request};
 
@@ -11,6 +11,9 @@ use super::{
     dispatch::{Arguments, Started},
     *,
 };
+
+/// The limit on the size of a request that an async worker decodes: some hundred names.
+const REQUEST_BYTES_ON_WORKER_MAX: usize = 16 << 10;
 
 /// A served API.
 #[derive(Debug)]
@@ -27,9 +30,22 @@ pub(super) struct Api {
     pub(super) releases_memory: bool,
     /// Whether a small request can have a response of any size, and may be served twice.
     pub(super) is_listing: bool,
+    pub(super) placement: Placement,
     /// How the time counts for which the handler is suspended, unless it reports its own waits.
     pub(super) waiting: Waiting,
     pub(super) start: Start,
+}
+
+/// Where a request is decoded, and its response encoded. A handler that has waited for something
+/// resumes on an async worker, and leaves it again itself before long work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// On the worker, which the handler yields in time. Records and replication wait in no lane.
+    Worker,
+    /// A large request is decoded on the blocking pool.
+    BySize,
+    /// On the blocking pool, in the lane of the listings.
+    Listing,
 }
 
 type Start = fn(Arguments) -> Started;
@@ -61,12 +77,15 @@ macro_rules! api {
 static APIS: &[Api] = &[
     // Versions 0 to 2 are advertised but refused: without them, an old librdkafka disables
     // compression (KAFKA-18659).
-    Api { versions: 0..=13, ..api!(with_frame produce::handle, Brokers).waiting_locally() },
-    api!(fetch::handle, Brokers).releasing_memory().long_polling(),
+    Api {
+        versions: 0..=13,
+        ..api!(with_frame produce::handle, Brokers).on_worker().waiting_locally()
+    },
+    api!(fetch::handle, Brokers).on_worker().releasing_memory().long_polling(),
     api!(list_offsets::handle, Brokers).waiting_locally(),
-    api!(metadata::handle, Brokers).listing(),
+    api!(metadata::handle, Brokers).listing().mostly_small(),
     api!(offset_commit::handle, Brokers),
-    api!(offset_fetch::handle, Brokers).listing(),
+    api!(offset_fetch::handle, Brokers).listing().mostly_small(),
     api!(find_coordinator::handle, Brokers),
     api!(join_group::handle, Brokers).releasing_memory().long_polling(),
     api!(heartbeat::handle, Brokers),
@@ -80,11 +99,11 @@ static APIS: &[Api] = &[
     api!(delete_topics::handle, Both).forwardable(),
     api!(delete_records::handle, Brokers).releasing_memory(),
     api!(init_producer_id::handle, Brokers),
-    api!(offset_for_leader_epoch::handle, Brokers),
+    api!(offset_for_leader_epoch::handle, Brokers).on_worker(),
     api!(add_partitions_to_txn::handle, Brokers),
     api!(add_offsets_to_txn::handle, Brokers),
     api!(end_txn::handle, Brokers),
-    api!(write_txn_markers::handle, Brokers),
+    api!(write_txn_markers::handle, Brokers).on_worker(),
     api!(txn_offset_commit::handle, Brokers),
     api!(describe_acls::handle, Both).listing(),
     api!(alter_acls::create, Both).forwardable(),
@@ -130,7 +149,7 @@ static APIS: &[Api] = &[
     api!(describe_topic_partitions::handle, Brokers).listing(),
     api!(share_group_heartbeat::handle, Brokers),
     api!(share_group_describe::handle, Brokers).listing(),
-    api!(share_fetch::fetch, Brokers).releasing_memory().long_polling(),
+    api!(share_fetch::fetch, Brokers).on_worker().releasing_memory().long_polling(),
     api!(share_fetch::acknowledge, Brokers),
     api!(voter_changes::add, Both).forwardable(),
     api!(voter_changes::remove, Both).forwardable(),
@@ -196,6 +215,7 @@ impl Api {
             is_forwardable: false,
             releases_memory: false,
             is_listing: false,
+            placement: Placement::BySize,
             waiting: Waiting::Remote,
             start,
         }
@@ -210,7 +230,27 @@ impl Api {
     }
 
     const fn listing(self) -> Self {
-        Self { is_listing: true, ..self }
+        Self { is_listing: true, placement: Placement::Listing, ..self }
+    }
+
+    /// For a listing that ordinary clients wait for. Its handler leaves the worker for a large response.
+    const fn mostly_small(self) -> Self {
+        Self { placement: Placement::BySize, ..self }
+    }
+
+    const fn on_worker(self) -> Self {
+        Self { placement: Placement::Worker, ..self }
+    }
+
+    /// The lane in which a request of this size starts, unless it starts on the worker. Raft messages
+    /// and heartbeats, which come to a controller listener, never wait behind clients' requests.
+    pub(super) fn first_lane(&self, kind: ListenerKind, request_bytes: usize) -> Option<Lane> {
+        let is_large = kind == ListenerKind::Broker && request_bytes > REQUEST_BYTES_ON_WORKER_MAX;
+        match self.placement {
+            Placement::Listing => Some(Lane::Listings),
+            Placement::BySize if is_large => Some(Lane::LargeRequests),
+            Placement::BySize | Placement::Worker => None,
+        }
     }
 
     const fn waiting_locally(self) -> Self {
@@ -269,6 +309,28 @@ mod tests {
         let mut known: Vec<_> = ApiKey::ALL.iter().map(|key| *key as i16).collect();
         known.sort_unstable();
         assert_eq!(APIS.iter().map(|api| api.key as i16).collect::<Vec<_>>(), known);
+    }
+
+    #[test]
+    fn only_listings_and_large_requests_of_clients_wait_in_a_lane() {
+        let (broker, controller) = (ListenerKind::Broker, ListenerKind::Controller);
+        let (small, large) = (REQUEST_BYTES_ON_WORKER_MAX, REQUEST_BYTES_ON_WORKER_MAX + 1);
+
+        for (kind, key, bytes, expected) in [
+            (broker, ApiKey::Produce, large, None),
+            (broker, ApiKey::Fetch, large, None),
+            (broker, ApiKey::OffsetForLeaderEpoch, large, None),
+            (controller, ApiKey::AlterPartition, large, None),
+            (broker, ApiKey::Metadata, small, None),
+            (broker, ApiKey::OffsetFetch, small, None),
+            (broker, ApiKey::Metadata, large, Some(Lane::LargeRequests)),
+            (broker, ApiKey::ConsumerGroupHeartbeat, large, Some(Lane::LargeRequests)),
+            (broker, ApiKey::ListGroups, small, Some(Lane::Listings)),
+            (controller, ApiKey::DescribeAcls, small, Some(Lane::Listings)),
+        ] {
+            let api = Api::find(kind, key as i16).unwrap();
+            assert_eq!(api.first_lane(kind, bytes), expected, "{key:?}");
+        }
     }
 
     #[test]

@@ -120,8 +120,10 @@ impl GroupCoordinator {
 
     /// Has the offsets follow the topics that the last image has deleted, undeleted or purged.
     pub(crate) fn deleted_topics_changed(&self, topics: &BTreeSet<TopicId>) {
+        let topics = Arc::new(topics.clone());
         for shard in self.shards() {
-            shard.notify(|shard, now| shard.groups().deleted_topics_changed(topics, now));
+            let topics = Arc::clone(&topics);
+            shard.notify(move |shard, now| shard.groups().deleted_topics_changed(&topics, now));
         }
     }
 

@@ -19,7 +19,7 @@ mod view_update;
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use arc_swap::ArcSwap;
-use base::runtime::blocking;
+use base::runtime::{blocking, offload, watchdog};
 use metadata::ClusterImage;
 use protocol::{ErrorCode, PartitionIndex, TopicName, TopicPartition, sync::Mutex};
 use replica_manager::partition::Partition;
@@ -30,8 +30,8 @@ use tracing::error;
 pub(crate) use lease::Lease;
 pub(super) use log_chunk::LogChunk;
 pub(crate) use log_chunk::LogEntry;
-pub(crate) use shard::Shard;
 pub(super) use shard::ShardContext;
+pub(crate) use shard::{Shard, Work};
 pub(crate) use state_machine::{BatchKind, Effects, RawRecord, StateMachine};
 pub(crate) use view::{Keyspace, View};
 use view_stores::ViewStores;
@@ -125,7 +125,9 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
             shards.entry(index).or_insert_with(|| {
                 let shard =
                     Shard::new(Arc::clone(partition), self.config.clone(), self.context.clone());
-                let task = tokio::spawn(run_shard(Arc::clone(&shard), Arc::clone(&self.stores)));
+                let running = run_shard(Arc::clone(&shard), Arc::clone(&self.stores));
+                let movable = offload::movable(Box::pin(running));
+                let task = tokio::spawn(watchdog::watched(M::TOPIC, Box::pin(movable)));
                 tasks.running.push((Arc::clone(&shard), task));
                 shard
             });

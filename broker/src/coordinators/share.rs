@@ -23,7 +23,7 @@ use replica_manager::partition::Partition;
 use shard::ShareShard;
 use tokio::time::timeout;
 
-use super::runtime::{CoordinatorRuntime, ShardContext};
+use super::runtime::{CoordinatorRuntime, ShardContext, Work};
 
 /// The topic that holds the state of share-partitions.
 pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
@@ -73,7 +73,9 @@ impl ShareCoordinator {
         let shard =
             self.runtime.shard_for(&self.cluster.metadata.image(), &coordinator_key(key))?;
         let decided = shard
-            .submit(|shard, request_id, now| shard.decide(request_id, key, request, now))
+            .submit(Work::Short, |shard, request_id, now| {
+                shard.decide(request_id, key, request, now)
+            })
             .await??;
         if decided.needs_sync {
             shard.sync().await?;

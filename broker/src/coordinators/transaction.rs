@@ -32,7 +32,7 @@ use tokio::sync::Semaphore;
 
 use super::{
     markers::MarkerSender,
-    runtime::{CoordinatorRuntime, Shard, ShardContext},
+    runtime::{CoordinatorRuntime, Shard, ShardContext, Work},
 };
 pub(crate) use coordinator::transaction::ConnectionId;
 use shard::{OutcomeCounts, TransactionShard, TransactionShardConfig};
@@ -182,8 +182,11 @@ impl TransactionCoordinator {
         .await
     }
 
-    pub(crate) fn describe(&self, id: TransactionalId) -> TransactionState {
-        let found = self.shard_for(&id).and_then(|shard| shard.serve(|shard, _| shard.get(&id))?);
+    pub(crate) async fn describe(&self, id: TransactionalId) -> TransactionState {
+        let found = match self.shard_for(&id) {
+            Ok(shard) => shard.serve(Work::Short, |shard, _| shard.get(&id)).await.flatten(),
+            Err(error) => Err(error),
+        };
         match found.and_then(|found| found.ok_or(ErrorCode::TransactionalIdNotFound)) {
             Ok(metadata) => metadata.describe(id),
             Err(error_code) => {
@@ -192,7 +195,7 @@ impl TransactionCoordinator {
         }
     }
 
-    pub(crate) fn stats(&self) -> TransactionStats {
+    pub(crate) async fn stats(&self) -> TransactionStats {
         let mut stats = TransactionStats {
             commits: self.outcomes.commits.load(Ordering::Relaxed),
             aborts: self.outcomes.aborts.load(Ordering::Relaxed),
@@ -200,12 +203,13 @@ impl TransactionCoordinator {
             ..TransactionStats::default()
         };
         for shard in self.runtime.shards() {
-            shard.notify(|shard, _| {
+            let counting = shard.inspect(|shard| {
                 let open = shard.open_counts();
                 stats.ongoing += open.ongoing;
                 stats.prepared += open.prepared;
                 stats.oldest_open = stats.oldest_open.into_iter().chain(shard.oldest_open()).min();
             });
+            counting.await;
         }
         stats
     }
@@ -243,7 +247,11 @@ impl TransactionCoordinator {
 
     async fn submit(&self, id: TransactionalId, request: Request) -> Result<Response, ErrorCode> {
         let shard = self.shard_for(&id)?;
-        shard.submit(|shard, request_id, now| shard.handle(request_id, id, request, now)).await
+        shard
+            .submit(Work::Short, |shard, request_id, now| {
+                shard.handle(request_id, id, request, now)
+            })
+            .await
     }
 
     fn shard_for(&self, id: &TransactionalId) -> Result<Arc<Shard<TransactionShard>>, ErrorCode> {

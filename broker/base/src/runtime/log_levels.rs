@@ -38,6 +38,7 @@ const LOGGERS: &[&str] = &[
     "broker.replica_manager.log_dirs",
     "broker.replica_manager.partition",
     "broker.replica_manager.replica_fetcher",
+    "broker.runtime.watchdog",
     "broker.security.audit",
     "client",
     "controller",

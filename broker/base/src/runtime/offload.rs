@@ -4,19 +4,17 @@
 //! the blocking pool until it next waits for something, and resumes on a worker. The work can borrow
 //! from the future, and nothing that waits occupies a thread.
 //!
-//! A simulation has no threads. There, long work only takes some simulated time now and then.
+//! A simulation has no threads. There, long work stays in place and may take simulated time.
 
 use std::{
     cell::Cell,
     future::poll_fn,
     ops::ControlFlow,
     task::{Context, Poll, Waker},
-    time::Duration,
 };
 
 use futures_util::future::BoxFuture;
-use protocol::rarely;
-use tokio::{sync::Semaphore, time::sleep};
+use tokio::sync::Semaphore;
 
 use super::blocking;
 
@@ -27,9 +25,6 @@ const ITEMS_ON_WORKER_MAX: usize = 1000;
 const COORDINATOR_THREADS_MAX: usize = 4;
 const LISTING_THREADS_MAX: usize = 2;
 const LARGE_REQUEST_THREADS_MAX: usize = 2;
-
-/// Long enough for other requests to arrive meanwhile.
-const SIMULATED_WORK_TIME: Duration = Duration::from_millis(10);
 
 /// A kind of long work. Each has its own threads and its own queue, in order of arrival, so that a
 /// flood of one kind neither delays the others nor takes the CPUs from the workers.
@@ -128,11 +123,8 @@ fn poll_in_place<T>(
 /// Continues on the blocking pool, until the caller next waits. It does nothing there, or outside of
 /// [`movable`].
 pub async fn leave_worker(lane: Lane) {
-    if blocking::is_simulated() {
-        if rarely!("long work takes time") {
-            sleep(SIMULATED_WORK_TIME).await;
-        }
-        return;
+    if let Some(delay) = blocking::simulated_long_work() {
+        return delay.await;
     }
 
     let moving = poll_fn(|cx| match PLACE.get() {
@@ -170,10 +162,10 @@ pub fn is_large(parts: impl IntoIterator<Item = usize>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::{sync::mpsc, thread};
+    use std::{sync::mpsc, thread, time::Duration};
 
     use futures_util::{StreamExt as _, stream::FuturesUnordered};
-    use tokio::sync::oneshot;
+    use tokio::{sync::oneshot, time::sleep};
 
     use super::*;
 

@@ -52,7 +52,10 @@ thread_local! {
 /// The subject of a poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Work {
-    Request { api_key: i16, correlation_id: i32 },
+    Request {
+        api_key: i16,
+        correlation_id: i32,
+    },
     /// An index into [`TASK_NAMES`].
     Task(u32),
 }

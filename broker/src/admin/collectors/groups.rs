@@ -29,7 +29,7 @@ use crate::{
     api::Broker,
     coordinators::{
         group::{GroupShard, OffsetsView},
-        runtime::Shard,
+        runtime::{Shard, Work},
     },
 };
 
@@ -88,7 +88,8 @@ impl GroupMetrics {
         let mut groups = Self { rebalances, ..Self::default() };
         let shards = broker.groups.shards();
         wait_for_views(&shards).await;
-        let (found, image) = (coordinated_groups(&shards), broker.cluster.metadata.owned_image());
+        let found = coordinated_groups(&shards).await;
+        let image = broker.cluster.metadata.owned_image();
         for (group, _) in &found {
             let key = (Arc::clone(&group.group_type), Arc::clone(&group.group_state));
             *groups.by_type_and_state.entry(key).or_default() += 1;
@@ -150,18 +151,18 @@ pub(in crate::admin) async fn wait_for_views(shards: &[Arc<Shard<GroupShard>>]) 
 }
 
 /// Each group, with the view that holds its offsets.
-pub(in crate::admin) fn coordinated_groups(
+pub(in crate::admin) async fn coordinated_groups(
     shards: &[Arc<Shard<GroupShard>>],
 ) -> Vec<(ListedGroup, OffsetsView)> {
     let mut found = Vec::new();
     for coordinator in shards {
-        let listed = coordinator.serve(|shard, _| {
+        let listed = coordinator.serve(Work::Long, |shard, _| {
             let all = ListGroupsRequest::default();
             let groups: Vec<_> = shard.groups().list_groups(&all).collect();
             (groups, shard.view().clone())
         });
         // Skip a shard that another broker coordinates, or that is still loading.
-        let Ok((listed, view)) = listed else { continue };
+        let Ok((listed, view)) = listed.await else { continue };
         found.extend(listed.into_iter().map(|group| (group, view.clone())));
     }
     found

@@ -4,7 +4,7 @@
 //! The group's coordinator reports the backlog, because a leader loads a share-partition only for a
 //! consumer, and an autoscaler needs the lag most when there is none.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use base::{cluster::BrokerChannel, metrics::count};
 use metadata::ClusterImage;
@@ -19,6 +19,7 @@ use crate::{
         share_age::{self, Backlog},
     },
     api::Broker,
+    coordinators::runtime::Work,
 };
 
 /// The limit on one metric's series. Those that sort first by group id are reported.
@@ -40,7 +41,7 @@ pub(super) struct ShareMetrics {
 impl ShareMetrics {
     pub(super) async fn collect(broker: &Broker, leaders: &BrokerChannel) -> Self {
         let image = broker.cluster.metadata.owned_image();
-        let keys = coordinated_partitions(broker, &image);
+        let keys = coordinated_partitions(broker, &image).await;
         if keys.is_empty() {
             return Self::default();
         }
@@ -105,7 +106,7 @@ fn with_labels(group: &GroupId, at: &TopicPartition, write: impl FnOnce(&[&str])
 }
 
 /// The partitions of the share groups that this broker coordinates, in topics that exist.
-pub(in crate::admin) fn coordinated_partitions(
+pub(in crate::admin) async fn coordinated_partitions(
     broker: &Broker,
     image: &ClusterImage,
 ) -> Vec<ShareSnapshotKey> {
@@ -113,17 +114,29 @@ pub(in crate::admin) fn coordinated_partitions(
         ListGroupsRequest { types_filter: vec!["share".to_owned()], ..Default::default() };
     let mut groups = Vec::new();
     for coordinator in broker.groups.shards() {
-        let listed =
-            coordinator.serve(|shard, _| shard.groups().list_groups(&request).collect::<Vec<_>>());
+        let listing = coordinator
+            .serve(Work::Long, |shard, _| shard.groups().list_groups(&request).collect::<Vec<_>>());
         // Skip a shard that another broker coordinates, or that is still loading.
-        groups.extend(listed.into_iter().flatten().map(|it| (it.group_id, coordinator.clone())));
+        let listed = listing.await.unwrap_or_default();
+        groups.extend(listed.into_iter().map(|group| (group.group_id, Arc::clone(&coordinator))));
     }
     groups.sort_by(|(a, _), (b, _)| a.cmp(b));
-    let keys = groups.into_iter().flat_map(|(group_id, coordinator)| {
-        let partitions = coordinator.serve(|shard, _| shard.groups().share_partitions(&group_id));
-        partitions.into_iter().flatten().flatten().map(move |(topic_id, partition)| {
-            ShareSnapshotKey { group_id: group_id.clone(), topic_id, partition }
-        })
-    });
-    keys.filter(|key| image.topics().by_id(key.topic_id).is_some()).take(SERIES_MAX).collect()
+
+    let mut keys = Vec::new();
+    for (group_id, coordinator) in groups {
+        if keys.len() >= SERIES_MAX {
+            break;
+        }
+
+        let listing =
+            coordinator.serve(Work::Long, |shard, _| shard.groups().share_partitions(&group_id));
+        let partitions = listing.await.flatten().unwrap_or_default();
+        for (topic_id, partition) in partitions {
+            if image.topics().by_id(topic_id).is_some() {
+                keys.push(ShareSnapshotKey { group_id: group_id.clone(), topic_id, partition });
+            }
+        }
+    }
+    keys.truncate(SERIES_MAX);
+    keys
 }

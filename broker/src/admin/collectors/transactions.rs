@@ -5,10 +5,10 @@ use std::{sync::atomic::Ordering, time::Duration};
 use crate::{
     admin::{catalog, exposition::Exposition},
     api::Broker,
+    coordinators::transaction::TransactionStats,
 };
 
-pub(super) fn write(broker: &Broker, page: &mut Exposition) {
-    let stats = broker.transactions.stats();
+pub(super) fn write(broker: &Broker, stats: &TransactionStats, page: &mut Exposition) {
     page.family(&catalog::TRANSACTIONS_ONGOING).value(stats.ongoing);
     page.family(&catalog::TRANSACTIONS_PREPARED).value(stats.prepared);
     let age = stats.oldest_open.map_or(0, |since| broker.env.clock.now().0.saturating_sub(since.0));

@@ -9,7 +9,10 @@ mod traffic;
 
 use std::{sync::Arc, time::Duration};
 
-use base::metrics::history::TICK_MS;
+use base::{
+    metrics::history::TICK_MS,
+    runtime::{offload, watchdog},
+};
 use client::env::Clock;
 use tokio::time::sleep;
 
@@ -29,14 +32,15 @@ pub(super) fn start(broker: &Arc<Broker>) -> Arc<History> {
     tokio::spawn(Arc::clone(&history).run(metrics, clock, broker.shutdown.closing.clone()));
     if broker.config.roles.broker {
         let broker = Arc::clone(broker);
-        tokio::spawn(async move {
+        let sampling = offload::movable(Box::pin(async move {
             tokio::select! {
                 biased;
                 () = broker.shutdown.closing.requested() => {}
                 () = traffic::run(&broker) => {}
                 () = Box::pin(lag::run(&broker)) => {}
             }
-        });
+        }));
+        tokio::spawn(watchdog::watched("console history", Box::pin(sampling)));
     }
     history
 }

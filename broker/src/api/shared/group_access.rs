@@ -12,7 +12,7 @@ use crate::{
     api::{Broker, RequestContext},
     coordinators::{
         group::{AppendedOffsets, GroupShard, OFFSETS_TOPIC},
-        runtime::Shard,
+        runtime::{Shard, Work},
     },
 };
 
@@ -87,7 +87,8 @@ impl fmt::Debug for MemberRights {
     }
 }
 
-/// Submits a request to the group's coordinator, and waits for its response.
+/// Submits a member's request to the group's coordinator, and waits for its response. Any such request
+/// may start a rebalance or compute an assignment, so it leaves the async worker.
 ///
 /// Errors: as [`coordinator_of`], and COORDINATOR_LOAD_IN_PROGRESS.
 pub(in crate::api) async fn submit(
@@ -99,7 +100,7 @@ pub(in crate::api) async fn submit(
 ) -> Result<Response, ErrorCode> {
     let coordinator = coordinator_of(broker, context, group, operation)?;
     coordinator
-        .submit(|shard, request_id, now| {
+        .submit(Work::Long, |shard, request_id, now| {
             shard.decide(|groups, offsets| request(groups, request_id, offsets, now))
         })
         .await
@@ -113,11 +114,12 @@ pub(in crate::api) async fn submit_for_offsets(
     context: &RequestContext,
     group: &GroupId,
     operation: Operation,
+    work: Work,
     request: impl FnOnce(&mut Groups, RequestId, &AppendedOffsets<'_>, Now) -> Effects,
 ) -> Result<Response, ErrorCode> {
     let coordinator = coordinator_of(broker, context, group, operation)?;
     coordinator
-        .submit_when_settled(group, |shard, request_id, now| {
+        .submit_when_settled(group, work, |shard, request_id, now| {
             shard.decide(|groups, offsets| request(groups, request_id, offsets, now))
         })
         .await

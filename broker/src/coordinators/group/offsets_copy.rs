@@ -6,7 +6,7 @@ use coordinator::{CopyConflict, Groups, Now, RequestId, Response};
 use protocol::{ErrorCode, GroupId, TopicId, api::list_groups::ListGroupsRequest};
 
 use super::{AppendedOffsets, GroupShard, ShardTerm};
-use crate::coordinators::runtime::{Effects, Shard};
+use crate::coordinators::runtime::{Effects, Shard, Work};
 
 impl Shard<GroupShard> {
     /// Runs a `copy` of offsets or start offsets, and waits for the commit. `may_write` is called
@@ -22,7 +22,7 @@ impl Shard<GroupShard> {
         may_write: impl FnOnce() -> bool,
         copy: impl FnOnce(&Groups, RequestId, &AppendedOffsets<'_>, Now) -> coordinator::Effects,
     ) -> Result<Option<CopyConflict>, ErrorCode> {
-        let response = self.submit_when_settled(group, |shard, request_id, now| {
+        let response = self.submit_when_settled(group, Work::Long, |shard, request_id, now| {
             let refusal = if self.term() != Some(term) {
                 ErrorCode::NotCoordinator
             } else if may_write() {
@@ -52,7 +52,9 @@ impl Shard<GroupShard> {
     ) -> Result<BTreeSet<(GroupId, TopicId)>, ErrorCode> {
         self.confirm_leadership().await?;
         let all = ListGroupsRequest::default();
-        if self.serve(|shard, _| shard.groups().list_groups(&all).next().is_none())? {
+        let is_empty =
+            self.serve(Work::Short, |shard, _| shard.groups().list_groups(&all).next().is_none());
+        if is_empty.await? {
             return Ok(BTreeSet::new());
         }
         let reading = self.read_all_offsets(term, move |offsets| {

@@ -36,7 +36,7 @@ impl Shard<GroupShard> {
         + 'static,
     ) -> Option<T> {
         self.wait_for_view().await.ok()?;
-        let view = self.loaded_view(term)?;
+        let view = self.loaded_view(term).await?;
         let reading = blocking::spawn(move || {
             let report = |error: &store::Error| view.report_failure(error);
             view.0.end_offset().inspect_err(report).ok().filter(|end| *end > Offset(0))?;
@@ -48,21 +48,20 @@ impl Shard<GroupShard> {
         });
         let result = reading.await.expect("reading offsets does not panic");
         // The view of a shard that has resigned may have been reset during the scan.
-        self.loaded_view(term).and(result)
+        self.loaded_view(term).await.and(result)
     }
 
     /// The leader epoch of the last record in the view, and the offset after it. `None` unless this broker is the
     /// coordinator.
     pub(crate) async fn view_position(&self, term: ShardTerm) -> Option<(LeaderEpoch, Offset)> {
-        let view = self.loaded_view(term)?;
+        let view = self.loaded_view(term).await?;
         let read = view.0.on_pool(View::stamp).await;
         let stamp = read.inspect_err(|error| view.report_failure(error)).ok()?;
-        self.loaded_view(term).map(|_| (stamp.leader_epoch, stamp.offset))
+        self.loaded_view(term).await.map(|_| (stamp.leader_epoch, stamp.offset))
     }
 
-    fn loaded_view(&self, term: ShardTerm) -> Option<OffsetsView> {
-        let mut view = None;
-        self.notify(|shard, _| view = Some(shard.view().clone()));
+    async fn loaded_view(&self, term: ShardTerm) -> Option<OffsetsView> {
+        let view = self.inspect(|shard| shard.view().clone()).await;
         view.filter(|_| self.term() == Some(term))
     }
 }

@@ -7,6 +7,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use base::runtime::offload;
 use coordinator::{GroupConfig, Groups, Now, RequestId, Response, ShareStateStep, Write};
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition,
@@ -83,7 +84,8 @@ impl GroupShard {
         if let Some((group, shard)) = effects.share_state_due.take().zip(self.shard.upgrade()) {
             let sender = Arc::clone(&self.share_state);
             // After a failure, the group's timer starts another attempt.
-            tokio::spawn(async move { sender.apply(&shard, &group, ShareStateStep::List).await });
+            let applying = async move { sender.apply(&shard, &group, ShareStateStep::List).await };
+            tokio::spawn(offload::movable(Box::pin(applying)));
         }
 
         let producer_id = effects.write.as_ref().and_then(|write| write.moved_transaction);

@@ -18,7 +18,10 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::GroupShard;
-use crate::coordinators::{runtime::Shard, share::ShareCoordinator};
+use crate::coordinators::{
+    runtime::{Shard, Work},
+    share::ShareCoordinator,
+};
 
 /// The limit on one attempt's requests in flight.
 const REQUESTS_IN_FLIGHT_MAX: Limit = limit!(16, 1..=2);
@@ -96,7 +99,7 @@ async fn take_step(
     group_id: &GroupId,
     step: ShareStateStep,
 ) -> Result<ShareStateChanges, ErrorCode> {
-    let response = shard.submit(|shard, request_id, now| {
+    let response = shard.submit(Work::Long, |shard, request_id, now| {
         shard.decide(|groups, _| groups.step_share_state(request_id, group_id, &step, now))
     });
     match response.await? {

@@ -11,7 +11,7 @@ use protocol::{
 use replica_manager::partition::{Partition, TransactionMarker, VerificationGuard};
 
 use super::GroupCoordinator;
-use crate::coordinators::runtime::BatchKind;
+use crate::coordinators::runtime::{BatchKind, Work};
 
 impl GroupCoordinator {
     /// The hosted `__consumer_offsets` partition of a group.
@@ -46,7 +46,7 @@ impl GroupCoordinator {
         let kind = BatchKind::Transactional { producer_id, producer_epoch, protocol, verification };
         let shard = self.shard_for(image, &request.group_id)?;
         let group = request.group_id.clone();
-        let response = shard.submit_when_settled(&group, |shard, request_id, now| {
+        let response = shard.submit_when_settled(&group, Work::Short, |shard, request_id, now| {
             let effects = shard.with_offsets(|groups, offsets| {
                 groups.txn_offset_commit(request_id, version, request, offsets, now)
             })?;
@@ -70,7 +70,7 @@ impl GroupCoordinator {
         marker: TransactionMarker,
     ) -> Result<(), ErrorCode> {
         let shard = self.runtime.shard(partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let response = shard.submit(|shard, request_id, now| {
+        let response = shard.submit(Work::Short, |shard, request_id, now| {
             let effects = shard.groups().write_txn_marker(request_id, now);
             Ok(shard.effects(effects, BatchKind::Marker(marker)))
         });

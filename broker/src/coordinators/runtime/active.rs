@@ -25,7 +25,7 @@ const BACKGROUND_TIMERS_MAX: Limit = limit!(16, 1..=2);
 #[derive(Debug)]
 pub(super) struct ActiveCoordinator<M: StateMachine> {
     pub(super) machine: M,
-    pub(super) leader_epoch: LeaderEpoch,
+    leader_epoch: LeaderEpoch,
     partition: Arc<Partition>,
     /// In log order, and so in the order of their timeouts.
     pending: VecDeque<PendingWrite<M::Write>>,
@@ -153,21 +153,19 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         M::WRITES_WAIT_FOR_VIEW || !self.view_waiters.is_empty()
     }
 
-    /// Times out late writes, and fires the state machine's timers that are due.
-    pub(super) fn fire_timers(&mut self, now: Now) -> Result<(), store::Error> {
+    /// Times out late writes, and fires the state machine's timers that were due at `due_by`.
+    pub(super) fn fire_timers(&mut self, due_by: Duration, now: Now) -> Result<(), store::Error> {
         if let Some(error) = self.store_error.take() {
             return Err(error);
         }
-        while self.pending.front().is_some_and(|first| first.times_out_at <= now.elapsed)
+        while self.pending.front().is_some_and(|first| first.times_out_at <= due_by)
             && let Some(late) = self.pending.pop_front()
         {
             let effects = self.machine.timed_out(late.write, now);
             self.perform(effects, now);
         }
         let mut background_timers = 0;
-        while self.machine.deadline() <= now.elapsed
-            && background_timers < BACKGROUND_TIMERS_MAX.get()
-        {
+        while self.machine.deadline() <= due_by && background_timers < BACKGROUND_TIMERS_MAX.get() {
             background_timers += usize::from(!self.machine.has_urgent_timer(now));
             let effects = self.machine.fire_timer(now)?;
             self.perform(effects, now);

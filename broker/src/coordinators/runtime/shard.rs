@@ -1,12 +1,17 @@
 //! One partition of a coordinator's topic on this broker.
 //!
 //! The shard's task applies committed records to the view, and loads or unloads the state machine as
-//! the leadership changes. Requests run on their own tasks, under the lock of the shard's state.
+//! the leadership changes. Requests run on their own tasks, under the shard's lock.
+//!
+//! The lock is asynchronous and fair: a request that waits for it occupies no thread, and requests run
+//! in order of arrival. A future that waits for it must be polled whenever it is woken, since the lock
+//! is handed to it. Timers and [`Work::Long`] run off the async workers.
 
 use std::{
+    fmt,
     pin::pin,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -14,17 +19,21 @@ use std::{
 
 use base::{
     cluster::ActiveController,
-    runtime::{Shutdown, Timer, blocking},
+    runtime::{
+        Shutdown, Timer, blocking,
+        offload::{self, Lane},
+    },
 };
 use controller::cluster_clock::ClusterClock;
 use coordinator::{Now, RequestId};
 use protocol::{
-    ErrorCode, Offset, bug, limit, records::BatchError, sometimes, sync::Mutex, variation::Limit,
+    ErrorCode, LeaderEpoch, Offset, bug, limit, records::BatchError, sometimes, sync::Mutex,
+    variation::Limit,
 };
 use replica_manager::partition::{CommitState, FetchWaiter, Partition};
 use storage::{EpochEnd, FirstBatch};
 use tokio::{
-    sync::Notify,
+    sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard, Notify},
     time::{Instant, timeout},
 };
 use tracing::{error, info, warn};
@@ -76,7 +85,12 @@ pub(crate) struct Shard<M: StateMachine> {
     lease: Lease,
     /// The origin of [`Now::elapsed`].
     started_at: Instant,
-    state: Mutex<CoordinatorState<M>>,
+    /// Locked only for a copy, so that it can be read during long work.
+    state: Mutex<CoordinatorState>,
+    /// The shard's lock. It holds a coordinator from its load until it has resigned.
+    loaded: AsyncMutex<Option<Box<Loaded<M>>>>,
+    /// The next holder of the shard's lock takes all, so they are those of one piece of work at most.
+    notices: Mutex<Vec<Notice<M>>>,
     /// Wakes the requests that wait for the state to change.
     state_changed: Notify,
     /// The end of those waits. It is cleared when the shard becomes active.
@@ -88,14 +102,51 @@ pub(crate) struct Shard<M: StateMachine> {
     stop: Shutdown,
 }
 
-#[derive(Debug)]
-enum CoordinatorState<M: StateMachine> {
+#[derive(Clone, Copy, Debug)]
+enum CoordinatorState {
     /// This broker does not lead the partition, or its view has failed.
     Inactive,
     /// This broker leads. Until the view is complete, it lacks records of earlier leaders.
     Loading { is_view_complete: bool },
-    /// This broker is the coordinator. The shard's task sleeps until `wake_at`.
-    Active { coordinator: Box<ActiveCoordinator<M>>, wake_at: Duration },
+    /// This broker is the coordinator.
+    Active { leader_epoch: LeaderEpoch },
+}
+
+#[derive(Debug)]
+struct Loaded<M: StateMachine> {
+    coordinator: ActiveCoordinator<M>,
+    /// The shard's task sleeps until then.
+    wake_at: Duration,
+    /// Set during each call to the coordinator, and so still set after a panic.
+    is_in_call: bool,
+}
+
+/// How long a call to the state machine may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// Its cost follows the size of the request. It runs on the async worker.
+    Short,
+    /// Its cost may grow with the state, such as a group's members and topics. It leaves the worker,
+    /// if the caller runs in [`offload::movable`].
+    Long,
+}
+
+/// An event from a caller that does not wait for the shard's lock.
+struct Notice<M>(Box<NoticeFn<M>>);
+
+type NoticeFn<M> = dyn FnOnce(&mut M, Now) + Send;
+
+impl<M> fmt::Debug for Notice<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Notice")
+    }
+}
+
+/// The high watermark, and the time just before it was read.
+#[derive(Clone, Copy, Debug)]
+struct Observed {
+    high_watermark: Offset,
+    at: Duration,
 }
 
 /// The reason why a shard must reopen its view.
@@ -127,6 +178,8 @@ impl<M: StateMachine> Shard<M> {
             context,
             started_at: Instant::now(),
             state: Mutex::new(CoordinatorState::Inactive),
+            loaded: AsyncMutex::new(None),
+            notices: Mutex::new(Vec::new()),
             state_changed: Notify::new(),
             start_deadline: Mutex::default(),
             has_refused: AtomicBool::new(false),
@@ -165,10 +218,13 @@ impl<M: StateMachine> Shard<M> {
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
     pub(crate) async fn submit(
         &self,
+        work: Work,
         request: impl FnOnce(&mut M, RequestId, Now) -> Result<Effects<M>, store::Error>,
     ) -> Result<M::Response, ErrorCode> {
         self.confirm_leadership().await?;
-        let response = self.with_active(|coordinator, now| coordinator.submit(now, request))?;
+        let submitting =
+            self.with_active(work, |coordinator, now| coordinator.submit(now, request));
+        let response = submitting.await?;
 
         // The sender is dropped without a response after a store error or a panic.
         response.await.map_err(|_| ErrorCode::NotCoordinator)
@@ -180,11 +236,15 @@ impl<M: StateMachine> Shard<M> {
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
-    pub(crate) fn serve<R>(&self, request: impl FnOnce(&mut M, Now) -> R) -> Result<R, ErrorCode> {
+    pub(crate) async fn serve<R>(
+        &self,
+        work: Work,
+        request: impl FnOnce(&mut M, Now) -> R,
+    ) -> Result<R, ErrorCode> {
         if !self.lease.is_confirmed_within_session() {
             return Err(self.refuse());
         }
-        self.with_active(|coordinator, now| request(&mut coordinator.machine, now))
+        self.with_active(work, |coordinator, now| request(&mut coordinator.machine, now)).await
     }
 
     /// Waits until the view holds every write that was acknowledged before this call.
@@ -192,7 +252,8 @@ impl<M: StateMachine> Shard<M> {
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, also after the commit timeout; NOT_COORDINATOR.
     pub(crate) async fn wait_for_view(&self) -> Result<(), ErrorCode> {
-        let applied = self.with_active(|coordinator, _| coordinator.wait_for_view())?;
+        let applied =
+            self.with_active(Work::Short, |coordinator, _| coordinator.wait_for_view()).await?;
         let Some(applied) = applied.filter(|_| !bug!(OffsetFetchReadsLaggingView)) else {
             return Ok(());
         };
@@ -208,41 +269,98 @@ impl<M: StateMachine> Shard<M> {
     /// Passes the result of a task to the loaded state machine, which may not be the one that started
     /// the task. The event may write records. No client would retry it, so it is accepted while the
     /// leadership is in doubt.
-    pub(in crate::coordinators) fn submit_event(
+    pub(in crate::coordinators) async fn submit_event(
         &self,
         event: impl FnOnce(&mut M, Now) -> Result<Effects<M>, store::Error>,
     ) {
-        let _inactive = self.with_active(|coordinator, now| coordinator.submit_event(now, event));
+        let submitting =
+            self.with_active(Work::Short, |coordinator, now| coordinator.submit_event(now, event));
+        let _inactive = submitting.await;
     }
 
-    /// Passes a broker-internal event to the state machine, if it is loaded.
-    pub(in crate::coordinators) fn notify(&self, event: impl FnOnce(&mut M, Now)) {
-        let _inactive = self.with_active(|coordinator, now| event(&mut coordinator.machine, now));
-    }
-
-    /// Runs `work` under the state's lock, if this broker is the coordinator.
-    fn with_active<R>(
+    /// Takes a short look at the state machine, if it is loaded. The leadership may be in doubt.
+    pub(in crate::coordinators) async fn inspect<R>(
         &self,
-        work: impl FnOnce(&mut ActiveCoordinator<M>, Now) -> R,
-    ) -> Result<R, ErrorCode> {
-        let mut state = self.state();
-        // The clock is read under the lock, so that the state machine's time never steps back.
-        let now = self.now();
+        read: impl FnOnce(&mut M) -> R,
+    ) -> Option<R> {
+        self.with_active(Work::Short, |coordinator, _| read(&mut coordinator.machine)).await.ok()
+    }
 
-        match &mut *state {
+    /// Passes a broker-internal event to the state machine, if it is loaded. It does not wait, but the
+    /// event precedes every later request.
+    pub(in crate::coordinators) fn notify(&self, event: impl FnOnce(&mut M, Now) + Send + 'static) {
+        if !matches!(self.state(), CoordinatorState::Inactive) {
+            self.notices.lock().push(Notice(Box::new(event)));
+            self.deadline_moved.notify_one();
+        }
+    }
+
+    /// Runs `call` under the shard's lock, if this broker is the coordinator.
+    async fn with_active<R>(
+        &self,
+        work: Work,
+        call: impl FnOnce(&mut ActiveCoordinator<M>, Now) -> R,
+    ) -> Result<R, ErrorCode> {
+        self.require_active()?;
+        let mut slot = self.lock(work).await;
+
+        // The coordinator may have been deposed during the wait.
+        self.require_active()?;
+        let loaded = slot.as_deref_mut().ok_or(ErrorCode::NotCoordinator)?;
+        let result = self.call(loaded, call);
+
+        // The call may have set a deadline that the shard's task would sleep through.
+        if loaded.coordinator.deadline() < loaded.wake_at {
+            self.deadline_moved.notify_one();
+        }
+        Ok(result)
+    }
+
+    fn require_active(&self) -> Result<(), ErrorCode> {
+        match self.state() {
             CoordinatorState::Inactive => Err(ErrorCode::NotCoordinator),
             CoordinatorState::Loading { .. } => Err(ErrorCode::CoordinatorLoadInProgress),
-            CoordinatorState::Active { coordinator, wake_at } => {
-                coordinator.machine.refresh();
-                let result = work(coordinator, now);
-
-                // The work may have set a deadline that the shard's task would sleep through.
-                if coordinator.deadline() < *wake_at {
-                    self.deadline_moved.notify_one();
-                }
-                Ok(result)
-            }
+            CoordinatorState::Active { .. } => Ok(()),
         }
+    }
+
+    /// Waits for the shard's lock, and leaves the async worker if the work calls for that. If a holder
+    /// of the lock has panicked, the coordinator is loaded again.
+    async fn lock(&self, work: Work) -> AsyncMutexGuard<'_, Option<Box<Loaded<M>>>> {
+        let mut slot = self.loaded.lock().await;
+
+        if slot.take_if(|loaded| loaded.is_in_call).is_some() {
+            error!(partition = %self.partition.name(), "coordinator panicked; reloading it");
+            self.set_state(CoordinatorState::Inactive);
+            self.deadline_moved.notify_one();
+        }
+
+        let is_long = work == Work::Long || !self.notices.lock().is_empty();
+        if is_long && self.require_active().is_ok() {
+            offload::leave_worker(Lane::Coordinators).await;
+        }
+        slot
+    }
+
+    /// Calls the coordinator, after it has seen the latest metadata and all notices.
+    fn call<R>(
+        &self,
+        loaded: &mut Loaded<M>,
+        call: impl FnOnce(&mut ActiveCoordinator<M>, Now) -> R,
+    ) -> R {
+        // The clock is read under the lock, so that the state machine's time never steps back.
+        let now = self.now();
+        // Taken before the refresh, which then shows every change that they announce.
+        let notices = std::mem::take(&mut *self.notices.lock());
+
+        loaded.is_in_call = true;
+        loaded.coordinator.machine.refresh();
+        for Notice(event) in notices {
+            event(&mut loaded.coordinator.machine, now);
+        }
+        let result = call(&mut loaded.coordinator, now);
+        loaded.is_in_call = false;
+        result
     }
 
     /// Requires that this coordinator's [`Lease`] covers a request that arrives now.
@@ -259,7 +377,7 @@ impl<M: StateMachine> Shard<M> {
     async fn wait_until_started(&self) {
         use CoordinatorState::{Inactive, Loading};
         let is_starting = || {
-            let is_due = matches!(*self.state(), Inactive | Loading { is_view_complete: true });
+            let is_due = matches!(self.state(), Inactive | Loading { is_view_complete: true });
             is_due && self.partition.is_leader()
         };
 
@@ -300,8 +418,8 @@ impl<M: StateMachine> Shard<M> {
         &self,
         is_confirmed: impl Future<Output = bool>,
     ) -> Result<(), ErrorCode> {
-        let leader_epoch = match &*self.state() {
-            CoordinatorState::Active { coordinator, .. } => coordinator.leader_epoch,
+        let leader_epoch = match self.state() {
+            CoordinatorState::Active { leader_epoch } => leader_epoch,
             CoordinatorState::Loading { .. } if self.lease.is_confirmed_within_session() => {
                 sometimes!("a request arrives while its coordinator loads");
                 return Err(ErrorCode::CoordinatorLoadInProgress);
@@ -330,7 +448,7 @@ impl<M: StateMachine> Shard<M> {
     pub(super) async fn run(self: Arc<Self>, stores: Arc<ViewStores>) {
         while !self.stop.is_requested() {
             let result = self.run_with_view(&stores).await;
-            self.transition(CoordinatorState::Inactive);
+            self.transition(CoordinatorState::Inactive).await;
             self.set_view_loading(false);
 
             if let Err(error) = result {
@@ -377,11 +495,13 @@ impl<M: StateMachine> Shard<M> {
 
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(wake_bytes);
+            let observed_at = self.started_at.elapsed();
             let log = self.partition.commit_state(&waiter, applied.leader_epoch, applied.offset);
+            let observed = Observed { high_watermark: log.high_watermark, at: observed_at };
 
             if self.partition.log_dir().path() != log_dir {
                 // The log has moved. The view is rebuilt beside it, so that this disk can be removed.
-                self.transition(CoordinatorState::Inactive);
+                self.transition(CoordinatorState::Inactive).await;
                 view.on_pool(|view| view.reset(Offset(0))).await?;
                 break;
             }
@@ -394,7 +514,7 @@ impl<M: StateMachine> Shard<M> {
             known_removed_before = removed_before;
             if may_miss_tombstones {
                 sometimes!("a view is older than its log's removed tombstones");
-                self.transition(CoordinatorState::Inactive);
+                self.transition(CoordinatorState::Inactive).await;
             }
 
             // The view is also invalid if the log no longer has the records that it applied, or if
@@ -412,14 +532,14 @@ impl<M: StateMachine> Shard<M> {
             }
 
             self.load_or_resign(view, &log, applied.offset).await?;
-            let mut wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+            let mut wake_at = self.advance(observed, applied.offset, &mut schedule).await?;
 
             // Apply one chunk per round. It may complete the view that a new leader or a reader awaits.
             if schedule.is_due() {
                 self.set_view_loading(true);
                 applied = self.apply_next(view, applied, &log).await?;
                 self.load_or_resign(view, &log, applied.offset).await?;
-                wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+                wake_at = self.advance(observed, applied.offset, &mut schedule).await?;
                 self.set_view_loading(schedule.is_due());
             }
 
@@ -503,8 +623,8 @@ impl<M: StateMachine> Shard<M> {
         applied: Offset,
     ) -> Result<(), store::Error> {
         let leading_epoch = log.leadership.map(|leadership| leadership.epoch);
-        let active_epoch = match &*self.state() {
-            CoordinatorState::Active { coordinator, .. } => Some(coordinator.leader_epoch),
+        let active_epoch = match self.state() {
+            CoordinatorState::Active { leader_epoch } => Some(leader_epoch),
             _ => None,
         };
 
@@ -514,7 +634,7 @@ impl<M: StateMachine> Shard<M> {
             None => leading_epoch.is_none(),
         };
         if must_resign {
-            self.transition(CoordinatorState::Inactive);
+            self.transition(CoordinatorState::Inactive).await;
         }
 
         // Only a leader without a coordinator for its epoch has to load one.
@@ -529,7 +649,7 @@ impl<M: StateMachine> Shard<M> {
         // Any record in the log may have been acknowledged: by an earlier leader, or by an earlier
         // coordinator on this broker in the same epoch. So the view must first reach the log end.
         let is_view_complete = applied >= log_end_offset || bug!(CoordinatorServesBeforeLoad);
-        self.transition(CoordinatorState::Loading { is_view_complete });
+        self.transition(CoordinatorState::Loading { is_view_complete }).await;
         if !is_view_complete {
             return Ok(());
         }
@@ -542,14 +662,19 @@ impl<M: StateMachine> Shard<M> {
         });
         let machine = loading.await.expect("loading a coordinator does not panic")?;
 
-        let coordinator = Box::new(ActiveCoordinator::new(
+        let coordinator = ActiveCoordinator::new(
             machine,
             Arc::clone(&self.partition),
             leader_epoch,
             applied,
             self.context.commit_timeout,
-        ));
-        self.transition(CoordinatorState::Active { coordinator, wake_at: Duration::ZERO });
+        );
+        let loaded = Box::new(Loaded { coordinator, wake_at: Duration::ZERO, is_in_call: false });
+        let mut slot = self.loaded.lock().await;
+        *slot = Some(loaded);
+        self.set_state(CoordinatorState::Active { leader_epoch });
+        drop(slot);
+
         *self.start_deadline.lock() = None;
         info!(partition = %self.partition.name(), %leader_epoch, "coordinator loaded");
         Ok(())
@@ -557,52 +682,77 @@ impl<M: StateMachine> Shard<M> {
 
     /// Completes committed writes, fires due timers, and schedules the next write to the view. Returns
     /// the time of the next call.
-    fn advance(
+    ///
+    /// The wait for the lock may be long. Only the deadlines that had passed at `observed` count, so
+    /// that no write times out that has been committed since, and no member expires whose heartbeat
+    /// waits for the lock.
+    async fn advance(
         &self,
-        high_watermark: Offset,
+        observed: Observed,
         applied: Offset,
         schedule: &mut ApplySchedule,
     ) -> Result<Instant, store::Error> {
-        let mut state = self.state();
-        let now = self.now();
-        let mut reschedule = |is_awaited| {
-            *schedule = schedule.next(applied, high_watermark, is_awaited, now.elapsed);
-            schedule.deadline()
-        };
+        let Observed { high_watermark, at: observed_at } = observed;
+        let mut slot = self.lock(Work::Short).await;
 
         // A shard that is not active has only its view to schedule. A loading one waits for it.
-        let is_loading = matches!(*state, CoordinatorState::Loading { .. });
-        let CoordinatorState::Active { coordinator, wake_at } = &mut *state else {
-            let apply_at = reschedule(is_loading);
+        let Some(loaded) = slot.as_deref_mut() else {
+            self.notices.lock().clear();
+            let is_loading = matches!(self.state(), CoordinatorState::Loading { .. });
+            let now = self.started_at.elapsed();
+            *schedule = schedule.next(applied, high_watermark, is_loading, now);
             // A change of the replica's role wakes the task sooner.
-            return Ok(self.started_at + apply_at.min(now.elapsed + RETRY_BACKOFF));
+            return Ok(self.started_at + schedule.deadline().min(now + RETRY_BACKOFF));
         };
 
-        coordinator.machine.refresh();
-        coordinator.advance(high_watermark, applied, now);
+        self.call(loaded, |coordinator, now| coordinator.advance(high_watermark, applied, now));
 
-        // The state machine learns of refused requests before its timers fire: a refused heartbeat
-        // must not expire its member.
-        let has_refused = self.has_refused.swap(false, Ordering::Relaxed);
-        if has_refused {
-            coordinator.machine.requests_were_refused(now);
+        let is_timer_due = loaded.coordinator.deadline() <= observed_at;
+        if is_timer_due || self.has_refused.load(Ordering::Relaxed) {
+            offload::leave_worker(Lane::Coordinators).await;
+            self.call(loaded, |coordinator, now| {
+                // The state machine learns of refused requests before its timers fire: a refused
+                // heartbeat must not expire its member.
+                if self.has_refused.swap(false, Ordering::Relaxed) {
+                    coordinator.machine.requests_were_refused(now);
+                }
+                coordinator.fire_timers(observed_at, now)
+            })?;
         }
-        coordinator.fire_timers(now)?;
 
-        let deadline = coordinator.deadline();
-        let apply_at = reschedule(coordinator.awaits_view());
-        *wake_at = deadline.min(apply_at).min(now.elapsed + SLEEP_MAX);
-        Ok(self.started_at + *wake_at)
+        let now = self.started_at.elapsed();
+        *schedule = schedule.next(applied, high_watermark, loaded.coordinator.awaits_view(), now);
+        let wake_at = loaded.coordinator.deadline().min(schedule.deadline()).min(now + SLEEP_MAX);
+        loaded.wake_at = wake_at;
+        drop(slot);
+
+        // Background timers may stay due for many rounds, and other shards need the thread too.
+        offload::return_to_worker().await;
+        Ok(self.started_at + wake_at)
     }
 
-    /// Changes the state. An active coordinator resigns.
-    fn transition(&self, next: CoordinatorState<M>) {
-        let previous = std::mem::replace(&mut *self.state(), next);
-        self.state_changed.notify_waiters();
-        if let CoordinatorState::Active { coordinator, .. } = previous {
-            info!(partition = %self.partition.name(), "coordinator resigned");
-            coordinator.resign();
+    /// Changes to a state that is not active. An active coordinator resigns.
+    async fn transition(&self, next: CoordinatorState) {
+        // The state changes first, so that the requests that wait for the lock fail without their work.
+        let previous = self.set_state(next);
+        if !matches!(previous, CoordinatorState::Active { .. }) {
+            return;
         }
+
+        let loaded = self.lock(Work::Short).await.take();
+        if let Some(loaded) = loaded {
+            // Freeing a large state takes long.
+            offload::leave_worker(Lane::Coordinators).await;
+            info!(partition = %self.partition.name(), "coordinator resigned");
+            loaded.coordinator.resign();
+        }
+    }
+
+    /// Returns the previous state.
+    fn set_state(&self, next: CoordinatorState) -> CoordinatorState {
+        let previous = std::mem::replace(&mut *self.state.lock(), next);
+        self.state_changed.notify_waiters();
+        previous
     }
 
     fn now(&self) -> Now {
@@ -613,12 +763,7 @@ impl<M: StateMachine> Shard<M> {
         }
     }
 
-    /// Locks the state. If a holder of the lock has panicked, the coordinator is loaded again.
-    fn state(&self) -> MutexGuard<'_, CoordinatorState<M>> {
-        self.state.lock_or_reset(|state| {
-            error!(partition = %self.partition.name(), "coordinator panicked; reloading it");
-            *state = CoordinatorState::Inactive;
-            self.deadline_moved.notify_one();
-        })
+    fn state(&self) -> CoordinatorState {
+        *self.state.lock()
     }
 }

@@ -27,7 +27,7 @@ use super::{
     unknown_outcome,
 };
 use crate::coordinators::runtime::{
-    Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
+    Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate, Work,
 };
 
 /// How much of the log a response holds.
@@ -130,7 +130,7 @@ pub(super) async fn append(
     records: Vec<RawRecord>,
     is_appended: &mut bool,
 ) -> Result<(), ErrorCode> {
-    let appending = shard.submit(|_, id, _| {
+    let appending = shard.submit(Work::Short, |_, id, _| {
         // A change that has timed out may still be uncommitted, and so is not in the state.
         let leadership = log_after(shard.partition(), position, &FetchWaiter::new(1))
             .ok()

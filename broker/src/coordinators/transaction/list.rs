@@ -13,7 +13,10 @@ use protocol::{
 };
 
 use super::{TransactionCoordinator, shard::TransactionShard, view::TransactionsView};
-use crate::coordinators::{internal_topics::TRANSACTIONS_TOPIC, runtime::Shard};
+use crate::coordinators::{
+    internal_topics::TRANSACTIONS_TOPIC,
+    runtime::{Shard, Work},
+};
 
 /// How many requests may read the idle ids at once. Each may list millions of them.
 pub(super) const FULL_SCANS_MAX: usize = 2;
@@ -95,7 +98,7 @@ impl TransactionCoordinator {
             let mut after = None;
             loop {
                 // Asking for each page notices a resignation, after which the view may be rebuilt.
-                let view = shard.serve(|shard, _| shard.view().clone());
+                let view = shard.serve(Work::Short, |shard, _| shard.view().clone()).await;
                 let view = view.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
                 let filter = Arc::clone(filter);
                 let reading = blocking::spawn(move || {

@@ -66,10 +66,11 @@ impl<M: StateMachine> MarkerTasks<M> {
             let Some(shard) = shard.upgrade().filter(|_| is_written) else { return };
             // A state machine is dropped before the next is loaded, which after a store error is in the
             // same epoch. The next one has tasks of its own.
-            shard.submit_event(|machine, now| match resigned.is_requested() {
+            let submitting = shard.submit_event(|machine, now| match resigned.is_requested() {
                 true => Ok(Effects::default()),
                 false => Ok(written(machine, &id, now)),
             });
+            submitting.await;
         });
     }
 }

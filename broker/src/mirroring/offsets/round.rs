@@ -25,7 +25,7 @@ use super::{
 use crate::{
     coordinators::{
         group::{GroupShard, OFFSETS_TOPIC, ShardTerm, partition_for},
-        runtime::Shard,
+        runtime::{Shard, Work},
         share::{SHARE_STATE_TOPIC, share_version},
     },
     mirroring::{
@@ -193,7 +193,8 @@ impl<'a> Round<'a> {
                 let unread = |error| local(format!("{OFFSETS_TOPIC}-{}: {error}", term.partition));
                 let plain = shard.groups_with_copies(*term, topics).await.map_err(unread)?;
                 let shared = shard
-                    .serve(|shard, _| shard.groups().share_groups_with_copies())
+                    .serve(Work::Long, |shard, _| shard.groups().share_groups_with_copies())
+                    .await
                     .map_err(unread)?;
                 for ((group, topic), is_share) in shared
                     .into_iter()

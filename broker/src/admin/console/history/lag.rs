@@ -9,12 +9,16 @@ use base::{
 };
 use futures_util::future::join;
 use metadata::health;
-use protocol::{GroupId, Offset, PartitionIndex, TopicId, share_record::ShareSnapshotKey};
+use protocol::{
+    GroupId, Offset, PartitionIndex, TopicId, api::list_groups::ListedGroup,
+    share_record::ShareSnapshotKey,
+};
 
 use super::next_tick;
 use crate::{
     admin::collectors::{groups, shares},
     api::Broker,
+    coordinators::group::OffsetsView,
 };
 
 /// How long a sample waits for leaders or share coordinators. The lag is unknown without them.
@@ -73,9 +77,17 @@ pub(super) async fn run(broker: &Arc<Broker>) {
 
 /// Returns a sample, and its cost in reads.
 async fn collect(broker: &Arc<Broker>) -> (LagSample, usize) {
-    groups::wait_for_views(&broker.groups.shards()).await;
+    let shards = broker.groups.shards();
+    groups::wait_for_views(&shards).await;
+    let listed = groups::coordinated_groups(&shards).await;
+    let image = broker.cluster.metadata.owned_image();
+    let share_keys = match listed.is_empty() {
+        true => Vec::new(),
+        false => shares::coordinated_partitions(broker, &image).await,
+    };
+
     let own = Arc::clone(broker);
-    let reading = blocking::spawn(move || read_local(&own));
+    let reading = blocking::spawn(move || read_local(&own, listed, share_keys));
     let Local { committed, share_keys, is_limited, reads } = reading.await.unwrap_or_default();
 
     let remote: BTreeSet<_> =
@@ -103,8 +115,11 @@ async fn collect(broker: &Arc<Broker>) -> (LagSample, usize) {
 }
 
 /// Blocks.
-fn read_local(broker: &Broker) -> Local {
-    let listed = groups::coordinated_groups(&broker.groups.shards());
+fn read_local(
+    broker: &Broker,
+    listed: Vec<(ListedGroup, OffsetsView)>,
+    mut share_keys: Vec<ShareSnapshotKey>,
+) -> Local {
     if listed.is_empty() {
         return Local::default();
     }
@@ -113,7 +128,6 @@ fn read_local(broker: &Broker) -> Local {
     let mut offsets = groups::read_offsets(listed, |at| {
         topic(&at.topic).is_some_and(|it| it.partition(at.partition).is_some())
     });
-    let mut share_keys = shares::coordinated_partitions(broker, &image);
     let reads = group_count + offsets.len() + READS_PER_SHARE_PARTITION * share_keys.len();
     let is_limited = drop_cut_group(&mut offsets, groups::LAG_SERIES_MAX, |it| &it.0)
         | drop_cut_group(&mut share_keys, shares::SERIES_MAX, |it| &it.group_id);
