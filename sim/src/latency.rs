@@ -61,6 +61,8 @@ struct State {
     slow_lookup: Duration,
     /// The longest pause of a task at a preemption point.
     preemption_max: Duration,
+    /// The time of each piece of work that leaves the async workers.
+    long_work: Duration,
     /// The device completes no operation before this time.
     stalled_until: Option<Instant>,
     /// The process is paused until this time, because a worker waits for the device.
@@ -103,6 +105,11 @@ impl Latency {
     /// Pauses a task for up to this long at each of its preemption points.
     pub(crate) fn preempt(&self, at_most: Duration) {
         self.state.lock().preemption_max = at_most;
+    }
+
+    /// Makes each piece of work that leaves the async workers, such as an assignment, take this long.
+    pub(crate) fn slow_down_long_work(&self, by: Duration) {
+        self.state.lock().long_work = by;
     }
 
     /// Stalls the device for `time`.
@@ -187,6 +194,9 @@ fn time_until(moment: Option<Instant>) -> Duration {
     moment.map_or(Duration::ZERO, |moment| moment.saturating_duration_since(Instant::now()))
 }
 
+/// Long enough for other requests to queue for a shard's lock, and short enough for the queue to drain.
+const RARE_LONG_WORK: Duration = Duration::from_millis(10);
+
 /// The blocking pools of all machines.
 struct Pool;
 
@@ -226,6 +236,13 @@ impl DeviceModel for Pool {
         Self::wait(
             |machine| if rarely!("a job is finished late") { time + machine.pause() } else { time },
         )
+    }
+
+    fn long_work(&self) -> BoxFuture<'static, ()> {
+        Self::wait(|machine| match machine.state.lock().long_work {
+            Duration::ZERO if rarely!("long work takes time") => RARE_LONG_WORK,
+            time => time,
+        })
     }
 
     fn preemption(&self) -> BoxFuture<'static, ()> {

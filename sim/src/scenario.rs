@@ -28,6 +28,7 @@ mod interim_leader;
 mod journal;
 mod late_requests;
 mod log_dir_moves;
+mod long_work;
 mod min_isr;
 mod mirror_checks;
 mod mirror_sources;
@@ -243,6 +244,9 @@ scenarios! {
         coordinators::offset_fetch_returns_the_last_acknowledged_commit,
         rebalances::groups_in_every_state_survive_coordinator_failover,
         reassignment::committed_offsets_move_with_their_partition,
+    }
+    LONG_WORK on (long_work::with_short_commit_timeout) {
+        long_work::write_committed_during_long_work_does_not_time_out,
     }
     OFFSETS_LOG on (offsets_log::three_brokers_with_min_isr_one) {
         offsets_log::coordinator_matches_offsets_log_after_truncation,

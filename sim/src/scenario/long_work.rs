@@ -1,0 +1,56 @@
+//! Scenarios of long work under the lock of a coordinator's shard.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures_util::future::join_all;
+use protocol::{ErrorCode, Offset, api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest};
+
+use super::group_fixture::{GroupFixture, three_brokers_with_groups};
+use crate::{cluster_spec::ClusterSpec, world::World};
+
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The joins together hold the shard's lock for twice the commit timeout.
+const JOINS: u32 = 8;
+
+pub(super) fn with_short_commit_timeout() -> ClusterSpec {
+    three_brokers_with_groups()
+        .with(format!("offsets.commit.timeout.ms={}", COMMIT_TIMEOUT.as_millis()))
+}
+
+/// The shard's task waits behind the joins for longer than the commit timeout. Their records are
+/// committed meanwhile, so none of them may time out.
+pub(super) async fn write_committed_during_long_work_does_not_time_out(world: World) -> Result<()> {
+    let fixture = GroupFixture::start(world.clone()).await?;
+    let coordinator = world.leader(&fixture.offsets_partition).await?;
+
+    // A connection starts one request at a time, so each member has its own.
+    let mut joins = Vec::new();
+    for index in 0..JOINS {
+        let pool = fixture.pool(coordinator.id()).await?;
+        pool.connection(coordinator.id()).await?;
+
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: format!("group-{index}").as_str().into(),
+            member_id: "member".into(),
+            rebalance_timeout_ms: 10_000,
+            subscribed_topic_names: Some(vec![fixture.partition.topic.clone()]),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        let broker = coordinator.id();
+        joins.push(async move {
+            let response = pool.connection(broker).await?.call(&request).await?;
+            anyhow::Ok(response.error_code)
+        });
+    }
+
+    coordinator.latency().slow_down_long_work(2 * COMMIT_TIMEOUT / JOINS);
+    let errors = join_all(joins).await.into_iter().collect::<Result<Vec<_>>>()?;
+    coordinator.latency().slow_down_long_work(Duration::ZERO);
+    ensure!(errors.iter().all(|error| *error == ErrorCode::None), "the joins got {errors:?}");
+
+    fixture.commit(Offset(1)).await?;
+    fixture.expect_committed(Offset(1)).await
+}
