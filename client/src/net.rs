@@ -3,9 +3,12 @@
 //! Only the `tcp` module uses sockets. The simulator supplies its own streams, with resets, stalls
 //! and delays.
 
+mod buffers;
 mod secure;
 #[cfg(target_os = "linux")]
 mod sendfile;
+#[cfg(target_os = "linux")]
+mod socket_options;
 mod tcp;
 
 use std::{
@@ -19,6 +22,7 @@ use std::{
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use buffers::{BufferUsage, SocketBuffers};
 pub use secure::Login;
 pub(crate) use secure::{CredentialError, NoTls, SecureNet};
 pub use tcp::Tcp;
@@ -51,6 +55,13 @@ pub trait Listener: Send + fmt::Debug {
         Box::pin(async move { accepting.await.map(|(stream, peer)| (stream, peer, None)) })
     }
 
+    /// Like [`Listener::accept_with_file_sender`], with the connection's [`SocketBuffers`] if the
+    /// network has those.
+    fn accept_with_buffers(&mut self) -> BoxFuture<'_, io::Result<AcceptedWithBuffers>> {
+        let accepting = self.accept_with_file_sender();
+        Box::pin(async move { accepting.await.map(|accepted| (accepted, None)) })
+    }
+
     /// The bound address, including a port that the system chose.
     fn local_addr(&self) -> SocketAddr;
 }
@@ -58,6 +69,9 @@ pub trait Listener: Send + fmt::Debug {
 /// A new connection, its peer address, and its file sender. It stays open until both its stream and
 /// its sender are dropped.
 pub type Accepted = (Stream, SocketAddr, Option<Box<dyn FileSender>>);
+
+/// A new connection, and the handle of its buffers.
+pub type AcceptedWithBuffers = (Accepted, Option<Box<dyn SocketBuffers>>);
 
 /// Writes parts of files to a connection without copying them, in order with the writes to its
 /// [`Stream`]. Only the task that writes to the stream may use it.

@@ -109,6 +109,7 @@ pub use system::read_text;
 use endpoints::Endpoints;
 #[cfg(feature = "cli")]
 pub use jvm_options::has_jvm_trust_store;
+use memory::explicit_size;
 use security::Security;
 use sources::{FOREVER, Settings};
 
@@ -212,6 +213,10 @@ pub struct BrokerConfig {
 
     /// The size limit of a request.
     pub socket_request_bytes_max: usize,
+    /// The unsent bytes of a connection whose throughput needs no more. `None` for an even part.
+    pub socket_send_buffer_bytes: Option<u64>,
+    /// The same for the receive buffer.
+    pub socket_receive_buffer_bytes: Option<u64>,
     /// The connection limit of each listener.
     pub connections_max: usize,
     /// The connection limit of each IP address.
@@ -484,6 +489,8 @@ impl BrokerConfig {
             remote_storage: RemoteStorageConfig::from_settings(settings, roles, memory)?,
 
             socket_request_bytes_max: settings.count("socket.request.max.bytes")?,
+            socket_send_buffer_bytes: explicit_size(settings, "socket.send.buffer.bytes"),
+            socket_receive_buffer_bytes: explicit_size(settings, "socket.receive.buffer.bytes"),
             connections_max: settings.count("max.connections")?,
             connections_per_ip_max: settings.count("max.connections.per.ip")?,
             connections_per_ip_overrides: rules::connections_per_ip(

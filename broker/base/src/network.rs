@@ -13,6 +13,7 @@ mod listener;
 mod memory_budget;
 mod response;
 mod response_writer;
+mod socket_memory;
 mod socket_server;
 
 pub use attachments::{Attachments, Part};
@@ -24,4 +25,5 @@ pub use handler::{
 pub use listener::Acceptor;
 pub use memory_budget::{MemoryBudget, MemoryPermit};
 pub use response::{AnyResponse, EncodedResponse, ErrorCounts};
+pub use socket_memory::SocketMemory;
 pub use socket_server::SocketServer;

@@ -59,6 +59,8 @@ pub(super) fn start(
     let Broker { env, dynamic_config, metrics, shutdown, .. } = &**broker;
     tasks.extend(broker.replicas.start(env, dynamic_config, metrics, &shutdown.draining));
     tasks.push(super::dynamic_config::start_resolver(broker));
+    let socket_memory = Arc::clone(&broker.socket_server.socket_memory);
+    tasks.push(supervisor.spawn("socket buffers", move || Arc::clone(&socket_memory).run()));
     let read_barrier = broker.read_barrier.clone();
     tasks.push(supervisor.spawn("read barrier", move || read_barrier.clone().run()));
     if !config.roles.controller {

@@ -6,8 +6,12 @@ use std::{
     io::{self, ErrorKind, IoSlice},
     num::NonZeroUsize,
     ops::Range,
+    os::fd::{AsRawFd, RawFd},
     pin::Pin,
-    sync::{Arc, MutexGuard},
+    sync::{
+        Arc, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, ready},
 };
 
@@ -18,22 +22,37 @@ use system_tokio::{
     net::TcpStream,
 };
 
-use super::{FileSender, Stream};
+use super::{FileSender, SocketBuffers, Stream, socket_options::SocketOptions};
 
-/// Makes a stream and a file sender of one socket.
-pub(super) fn share(stream: TcpStream) -> (Stream, Box<dyn FileSender>) {
-    let socket = Arc::new(Mutex::new(stream));
-    (Box::new(SharedSocket(Arc::clone(&socket))), Box::new(SharedSocket(socket)))
+/// Makes a stream, a file sender and a handle of the buffers of one socket.
+pub(super) fn share(stream: TcpStream) -> (Stream, Box<dyn FileSender>, Box<dyn SocketBuffers>) {
+    let socket = Arc::new(Socket {
+        descriptor: stream.as_raw_fd(),
+        stream: Mutex::new(stream),
+        is_active: AtomicBool::new(false),
+    });
+    let buffers = Box::new(SocketOptions::new(&socket));
+    (Box::new(SharedSocket(Arc::clone(&socket))), Box::new(SharedSocket(socket)), buffers)
+}
+
+#[derive(Debug)]
+pub(super) struct Socket {
+    stream: Mutex<TcpStream>,
+    /// The descriptor of `stream`, for options that are set without its lock.
+    pub(super) descriptor: RawFd,
+    /// Set at each read and write.
+    pub(super) is_active: AtomicBool,
 }
 
 /// One task uses both handles, so the lock is never contended. It gives the stream exclusive access,
 /// with which tokio needs no second read to learn that the socket is empty.
 #[derive(Debug)]
-struct SharedSocket(Arc<Mutex<TcpStream>>);
+struct SharedSocket(Arc<Socket>);
 
 impl SharedSocket {
     fn stream(&self) -> MutexGuard<'_, TcpStream> {
-        self.0.lock()
+        self.0.is_active.store(true, Ordering::Relaxed);
+        self.0.stream.lock()
     }
 
     fn poll_send(

@@ -160,10 +160,15 @@ impl Listener for TcpAcceptor {
 
     #[cfg(target_os = "linux")]
     fn accept_with_file_sender(&mut self) -> BoxFuture<'_, io::Result<super::Accepted>> {
+        self.accept_with_buffers().map(|result| result.map(|(accepted, _)| accepted)).boxed()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn accept_with_buffers(&mut self) -> BoxFuture<'_, io::Result<super::AcceptedWithBuffers>> {
         async move {
             let (stream, from) = self.accept_socket().await?;
-            let (stream, sender) = super::sendfile::share(stream);
-            Ok((stream, from, Some(sender)))
+            let (stream, sender, buffers) = super::sendfile::share(stream);
+            Ok(((stream, from, Some(sender)), Some(buffers)))
         }
         .boxed()
     }

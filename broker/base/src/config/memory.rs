@@ -1,6 +1,6 @@
 //! The node's one memory budget, of which each large buffer and cache gets a share.
 //!
-//! The shares add up to three quarters of the memory beyond [`RESERVED_BYTES`]. The rest is for the state
+//! The shares add up to seven eighths of the memory beyond [`RESERVED_BYTES`]. The rest is for the state
 //! that grows with partitions, producers and connections, and for the page cache.
 
 use std::collections::BTreeMap;
@@ -21,6 +21,7 @@ const FETCHED_DIVISOR: u64 = 128;
 pub enum Share {
     Requests,
     Responses,
+    Sockets,
     ReadBuffers,
     UnreplicatedBatches,
     Validation,
@@ -32,9 +33,10 @@ pub enum Share {
 }
 
 impl Share {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Requests,
         Self::Responses,
+        Self::Sockets,
         Self::ReadBuffers,
         Self::UnreplicatedBatches,
         Self::Validation,
@@ -50,6 +52,7 @@ impl Share {
         match self {
             Self::Requests => "requests",
             Self::Responses => "responses",
+            Self::Sockets => "sockets",
             Self::ReadBuffers => "read_buffers",
             Self::UnreplicatedBatches => "unreplicated_batches",
             Self::Validation => "validation",
@@ -75,6 +78,7 @@ impl Share {
     fn of(self, budget: u64) -> u64 {
         let (divisor, mib_max) = match self {
             Self::Requests | Self::Responses => (8, 512),
+            Self::Sockets => (8, 2048),
             Self::RemoteCache => (8, 256),
             Self::ReadBuffers => (16, 256),
             Self::UnreplicatedBatches | Self::Validation | Self::RemoteUploads => (16, 1024),
@@ -91,6 +95,11 @@ fn divisible(budget: u64) -> u64 {
     budget.saturating_sub(RESERVED_BYTES).max(RESERVED_BYTES / 2)
 }
 
+/// The value of a key that is set and positive. Otherwise the size follows from the budget.
+pub(super) fn explicit_size(settings: &Settings, key: &str) -> Option<u64> {
+    u64::try_from(settings.number(key)).ok().filter(|bytes| *bytes > 0 && settings.is_set(key))
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryShares {
     /// `ottla.memory.bytes`.
@@ -105,9 +114,7 @@ impl MemoryShares {
         settings: &mut Settings,
         available: Option<u64>,
     ) -> Result<Self, ConfigError> {
-        let positive = |key: &str| {
-            u64::try_from(settings.number(key)).ok().filter(|it| *it > 0 && settings.is_set(key))
-        };
+        let positive = |key: &str| explicit_size(settings, key);
         let overrides =
             Share::ALL.into_iter().filter_map(|it| Some((it, positive(it.key()?)?))).collect();
         let shares = Self { configured: positive(KEY), available, overrides };
@@ -186,7 +193,7 @@ mod tests {
             let Loaded { config, warnings } = load(sets, mib);
             assert_eq!(
                 Share::ALL.map(|it| config.memory.bytes(it) >> 20),
-                [24, 24, 12, 12, 12, 12, 24, 6, 12, 6]
+                [24, 24, 24, 12, 12, 12, 12, 24, 6, 12, 6]
             );
             assert_eq!(
                 (

@@ -87,9 +87,9 @@ impl Acceptor {
                 () = server.dynamic.changed_from(&values) => continue,
                 () = quotas.released(), if is_full => continue,
                 () = async { sleep(delay).await }, if !delay.is_zero() => continue,
-                accepted = self.listener.accept_with_file_sender(), if !is_full && delay.is_zero() => accepted,
+                accepted = self.listener.accept_with_buffers(), if !is_full && delay.is_zero() => accepted,
             };
-            let (stream, peer, file_sender) = match accepted {
+            let ((stream, peer, file_sender), buffers) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     warn!(listener = self.name, %error, "accept failed");
@@ -116,6 +116,10 @@ impl Acceptor {
             own_rate.record(limits.own_rate_max, Instant::now());
             if limits.broker_rate_max.is_some() {
                 server.creation_rate.record(limits.broker_rate_max, Instant::now());
+            }
+            // No client can shrink the buffers of the quorum's few connections.
+            if let Some(buffers) = buffers.filter(|_| self.kind == ListenerKind::Broker) {
+                server.socket_memory.admit(buffers);
             }
             let file_sender = file_sender.filter(|_| self.tls.is_none());
             let mut context = ConnectionContext {

@@ -7,7 +7,10 @@ use std::sync::{
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::{ListenerKind, MemoryBudget, address_rates::AddressRates, creation_rate::CreationRate};
+use super::{
+    ListenerKind, MemoryBudget, SocketMemory, address_rates::AddressRates,
+    creation_rate::CreationRate,
+};
 use crate::{
     config::{
         BrokerConfig, Share,
@@ -50,6 +53,7 @@ pub struct SocketServer {
     login_memory: MemoryBudget,
     controller_login_memory: MemoryBudget,
     pub response_memory: MemoryBudget,
+    pub socket_memory: Arc<SocketMemory>,
     coordinator_listings: Arc<Semaphore>,
 }
 
@@ -67,6 +71,7 @@ impl SocketServer {
             static_limits: Arc::new(dynamic.values().connections.clone()),
             creation_rate: Arc::default(),
             address_rates: AddressRates::new(quotas),
+            socket_memory: Arc::new(SocketMemory::new(&config)),
             dynamic,
             config,
             metrics,

@@ -19,6 +19,7 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
         let bytes = match share {
             Share::Requests => count(server.request_memory(ListenerKind::Broker).used_bytes()),
             Share::Responses => count(server.response_memory.used_bytes()),
+            Share::Sockets => server.socket_memory.used_bytes(),
             Share::ReadBuffers => count(storage::idle_buffer_bytes()),
             Share::Validation => count(replicas.batch_validator.used_bytes()),
             Share::RemoteCache => replicas.remote.as_ref().map_or(0, |it| it.cached_bytes()),

@@ -15,12 +15,14 @@ metadata::config_keys! {
     /// are supported.
     "listener.security.protocol.map": String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         low;
-    /// The socket send buffer, in bytes; -1 uses the operating system's default.
-    "socket.send.buffer.bytes": Int = "102400",
-        high, ignored("the operating system sizes socket buffers");
-    /// The socket receive buffer, in bytes; -1 uses the operating system's default.
-    "socket.receive.buffer.bytes": Int = "102400",
-        high, ignored("the operating system sizes socket buffers");
+    /// The unsent bytes that the kernel holds for a client, unless its throughput needs more. Bytes in
+    /// flight do not count. If the key is unset or -1, connections get even parts of a share of
+    /// `ottla.memory.bytes`. No value exceeds that part.
+    "socket.send.buffer.bytes": Int = "102400", high;
+    /// The receive buffer of a client's connection, in bytes, unless its throughput needs more. If the
+    /// key is unset or -1, connections get even parts of a share of `ottla.memory.bytes`. No value
+    /// exceeds that part.
+    "socket.receive.buffer.bytes": Int = "102400", high;
     /// The size limit of a request, in bytes. A larger request closes its connection.
     "socket.request.max.bytes": Int = "104857600", at_least(1), high;
     /// The length of a listener's accept queue.

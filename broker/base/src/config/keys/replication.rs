@@ -17,7 +17,7 @@ metadata::config_keys! {
     "replica.socket.timeout.ms": Int = "30000", high;
     /// The receive buffer of a follower's socket, in bytes.
     "replica.socket.receive.buffer.bytes": Int = "65536",
-        high, ignored("the operating system sizes socket buffers");
+        high, ignored("the operating system sizes this buffer, which holds one response at most");
     /// The per-partition size limit of a follower's fetch, in bytes. The first batch is returned
     /// even if it is larger.
     "replica.fetch.max.bytes": Int = "1048576", at_least(0);
