@@ -81,6 +81,7 @@ mod schema_validation;
 mod secure_client;
 mod segment_files;
 mod share_groups;
+mod socket_buffers;
 mod stalled_disk;
 mod stalled_partition;
 mod start_faults;
