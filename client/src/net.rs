@@ -1,9 +1,10 @@
 //! The injected network interface: listeners, connections and byte streams.
 //!
-//! Only the `tcp` module uses sockets. The simulator supplies its own streams, with resets, stalls
-//! and delays.
+//! Only [`Tcp`] and [`TcpWithFallback`] use sockets. The simulator supplies its own streams, with
+//! resets, stalls and delays.
 
 mod buffers;
+mod resolver;
 mod secure;
 #[cfg(target_os = "linux")]
 mod sendfile;
@@ -23,9 +24,10 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use buffers::{BufferUsage, SocketBuffers};
+pub use resolver::Resolver;
 pub use secure::Login;
 pub(crate) use secure::{CredentialError, NoTls, SecureNet};
-pub use tcp::Tcp;
+pub use tcp::{Tcp, TcpWithFallback};
 
 /// A network on which to listen and connect.
 pub trait Net: Send + Sync + fmt::Debug + 'static {
@@ -40,6 +42,11 @@ pub trait Net: Send + Sync + fmt::Debug + 'static {
     /// after [`Net::connect`]. [`Env::with_security`](crate::Env::with_security) supplies one, and a
     /// network that wraps another must pass it on.
     fn login(&self, _host: &str, _port: u16) -> Option<Login> {
+        None
+    }
+
+    /// The resolver of a network that remembers the addresses of host names.
+    fn resolver(&self) -> Option<&Resolver> {
         None
     }
 }
