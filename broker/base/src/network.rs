@@ -11,8 +11,10 @@ mod frame_reader;
 mod handler;
 mod listener;
 mod memory_budget;
+mod read_reservation;
 mod response;
 mod response_writer;
+mod size_classes;
 mod socket_server;
 
 pub use attachments::{Attachments, Part};
@@ -23,5 +25,7 @@ pub use handler::{
 };
 pub use listener::Acceptor;
 pub use memory_budget::{MemoryBudget, MemoryPermit};
+pub use read_reservation::ReadReservation;
 pub use response::{AnyResponse, EncodedResponse, ErrorCounts};
+pub use size_classes::SizeClass;
 pub use socket_server::SocketServer;

@@ -36,7 +36,7 @@ use base::{
 pub use committed::CommitState;
 pub(crate) use dropping::RemovedLog;
 pub use fetch::{
-    read::{FetchOrigin, LogReadInfo, ReadSpec},
+    read::{FetchOrigin, LogReadInfo, OwnRead, ReadSpec},
     records::{LocatedRecords, ReadShortcuts, Records},
 };
 pub(crate) use follower::{FetchBlocked, FetchOutcome, changed_partitions::ChangedPartitions};

@@ -12,6 +12,8 @@ pub enum StoredBatches {
     Buffer(Bytes),
     /// Batches that were not copied. The first one has records.
     Parts { parts: Vec<Part>, next_offset: Offset },
+    /// No batches, because the first has this size, for which the read has reserved no memory.
+    TooLarge(usize),
 }
 
 impl StoredBatches {
@@ -19,6 +21,23 @@ impl StoredBatches {
         match self {
             Self::Buffer(bytes) => bytes.len(),
             Self::Parts { parts, .. } => parts.iter().map(Part::len).sum(),
+            Self::TooLarge(_) => 0,
+        }
+    }
+
+    /// The size without the batches that are still in their file.
+    pub fn bytes_in_memory(&self) -> usize {
+        match self {
+            Self::Parts { parts, .. } => parts.iter().map(Part::bytes_in_memory).sum(),
+            Self::Buffer(_) | Self::TooLarge(_) => self.size_in_bytes(),
+        }
+    }
+
+    /// The size of a first batch that must have its memory reserved before it is read.
+    pub fn too_large(&self) -> Option<usize> {
+        match self {
+            Self::TooLarge(bytes) => Some(*bytes),
+            Self::Buffer(_) | Self::Parts { .. } => None,
         }
     }
 
@@ -30,6 +49,7 @@ impl StoredBatches {
                 Some(last.next_offset())
             }
             Self::Parts { next_offset, .. } => Some(*next_offset),
+            Self::TooLarge(_) => None,
         }
     }
 
@@ -57,6 +77,7 @@ impl From<Fetched> for StoredBatches {
             Fetched::File(range) => {
                 Self::Parts { next_offset: range.next_offset(), parts: vec![range.into()] }
             }
+            Fetched::TooLarge(bytes) => Self::TooLarge(bytes),
         }
     }
 }

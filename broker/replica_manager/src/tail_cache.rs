@@ -6,7 +6,7 @@
 
 use std::{collections::VecDeque, ops::Range};
 
-use base::network::{MemoryBudget, MemoryPermit, Part};
+use base::network::{MemoryBudget, MemoryPermit, Part, SizeClass};
 use bytes::{Bytes, BytesMut};
 use protocol::{Offset, limit, variation::Limit};
 use storage::FirstBatch;
@@ -42,7 +42,7 @@ impl UnreplicatedBatches {
     ) {
         let is_shared = batch.len() * REQUEST_PER_SHARED_BATCH_MAX >= request_bytes;
         let held_bytes = if is_shared { request_bytes.max(batch.len()) } else { batch.len() };
-        if let Some(memory) = budget.try_acquire(held_bytes, &MemoryPermit::default()) {
+        if let Some(memory) = budget.try_acquire(SizeClass::of(held_bytes), held_bytes) {
             let bytes = if is_shared { batch.freeze() } else { Bytes::copy_from_slice(&batch) };
             self.0.push_back(Kept { offsets, bytes, _memory: memory });
         }
@@ -74,7 +74,7 @@ impl UnreplicatedBatches {
         while next_offset < offsets.end {
             let kept = self.0.get(end).filter(|kept| kept.offsets.start == next_offset)?;
             size += kept.bytes.len();
-            let fits = size <= bytes_max || (end == start && first == FirstBatch::Whole);
+            let fits = size <= bytes_max || (end == start && first.allows(size));
             if !fits || kept.offsets.end > offsets.end {
                 break;
             }

@@ -6,7 +6,8 @@
 //! per connection waits at a time, since responses are sent in order.
 //!
 //! All connections share one memory budget for responses. As it fills, responses shrink, down to
-//! the one batch that a consumer needs to make progress. Then consumers take turns.
+//! the one batch that a consumer needs to make progress. Then consumers take turns. Batches that are
+//! sent from their file take none of it.
 
 mod partition_read;
 mod pass;

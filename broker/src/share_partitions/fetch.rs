@@ -3,7 +3,7 @@
 use std::{ops::Range, pin::pin, sync::Arc};
 
 use base::{
-    network::{MemoryBudget, MemoryPermit},
+    network::{MemoryBudget, MemoryPermit, ReadReservation},
     runtime::YieldBudget,
 };
 use bytes::Bytes;
@@ -11,16 +11,14 @@ use coordinator::share::{AcquireLimits, SharePartition};
 use futures_util::{FutureExt as _, future::select_all};
 use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords, bug};
 use replica::ServedBy;
-use replica_manager::partition::{FetchIsolation, FetchWaiter, PendingRead};
+use replica_manager::partition::{FetchIsolation, FetchWaiter, OwnRead, PendingRead};
+use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
 
 use super::{
     Attachment, GroupSettings, PartitionKey, SharePartitionHandle, SharePartitionManager,
     ShareSession, read::LogRead,
 };
-
-/// A response may use at most the free response memory divided by this, as for Fetch.
-const FREE_MEMORY_DIVISOR: usize = 8;
 
 /// The limits of one fetch.
 #[derive(Clone, Copy, Debug)]
@@ -206,12 +204,19 @@ impl Fetch<'_> {
         offset: Offset,
         end: Offset,
     ) -> usize {
-        match handle.try_read(offset, self.limits.bytes_min, self.isolation).await {
-            Ok(Ok(read)) if read.end_offset().is_none_or(|read_end| read_end >= end) => {
-                read.bytes.len()
-            }
-            _ => self.limits.bytes_min,
-        }
+        // Records that the memory has no space for count as enough.
+        let bytes_min = self.limits.bytes_min;
+        let mut reservation = ReadReservation::new(self.memory);
+        let bytes_max = reservation.reserve(bytes_min);
+        let Ok(OwnRead::Batches(bytes, aborted)) =
+            handle.try_read(offset, bytes_max, 0, self.isolation).await
+        else {
+            return bytes_min;
+        };
+
+        let read = LogRead::new(bytes, aborted);
+        let has_more = read.end_offset().is_some_and(|read_end| read_end < end);
+        if has_more { bytes_min } else { read.bytes.len() }
     }
 
     async fn acquire(
@@ -236,10 +241,12 @@ impl Fetch<'_> {
             return Ok(None);
         };
         let offsets = wanted.start..wanted.end.min(end);
-        let Some((read, permit)) = self.read_in_turn(handle, offsets, &mut record_bytes).await?
+        let mut reservation = ReadReservation::new(self.memory);
+        let Some(read) = self.read(handle, offsets, &mut record_bytes, &mut reservation).await?
         else {
             return Ok(None);
         };
+        let permit = reservation.keep(read.bytes.len());
         let acquire = |it: &mut SharePartition, now| match self.session.has_ended() {
             true => Vec::new(),
             false => {
@@ -270,66 +277,61 @@ impl Fetch<'_> {
         Ok(Some(Fetched { records, acquired, permit }))
     }
 
-    /// Like [`Self::read`], within the response memory. No buffer is held during the wait for that.
-    async fn read_in_turn(
-        &mut self,
-        handle: &SharePartitionHandle,
-        offsets: Range<Offset>,
-        record_bytes: &mut usize,
-    ) -> Result<Option<(LogRead, MemoryPermit)>, ErrorCode> {
-        let mut turn = None;
-        loop {
-            let read = self.read(handle, offsets.clone(), record_bytes).await?;
-            let bytes = read.bytes.len();
-            if turn.is_some()
-                || bytes <= self.memory.free_bytes().max(MemoryBudget::WITHOUT_TURN_BYTES)
-            {
-                return Ok(Some((read, self.memory.settle(turn.unwrap_or_default(), bytes))));
-            }
-            drop(read);
-            if !self.limits.acquire.has_other_records {
-                turn = self.memory.take_turn(self.limits.received_at.elapsed()).await;
-            }
-            if turn.is_none() {
-                return Ok(None);
-            }
-        }
-    }
-
     /// Reads the batches of `offsets`, and few others. Only a read's size can be limited, so that is
     /// estimated from the last read's bytes per record, and raised if it falls short.
+    ///
+    /// `None` if the first batch does not fit the response memory, and this fetch gets no turn for it.
     async fn read(
         &mut self,
         handle: &SharePartitionHandle,
         offsets: Range<Offset>,
         record_bytes: &mut usize,
-    ) -> Result<LogRead, ErrorCode> {
+        reservation: &mut ReadReservation<'_>,
+    ) -> Result<Option<LogRead>, ErrorCode> {
         let span = |from: Offset, to: Offset| usize::try_from(to.0 - from.0).unwrap_or(0).max(1);
-        let bytes_max = self.limits.bytes_max.min(self.memory.free_bytes() / FREE_MEMORY_DIVISOR);
+        let bytes_max = self.limits.bytes_max.min(reservation.response_bytes_max());
         let estimate = record_bytes.saturating_mul(span(offsets.start, offsets.end));
         let mut bytes = estimate.saturating_add(estimate / 2).min(bytes_max);
-        let mut read = LogRead::new(Bytes::new(), Vec::new());
+        let mut read = LogRead::default();
         loop {
-            let _reserved = self.memory.acquire_up_to(bytes);
-            let reading = pin!(handle.try_read(offsets.start, bytes, self.isolation));
-            let reads = &handle.partition.log_dir().consumer_reads;
-            let Some(result) = reads.unless_stalled(self.memory, reading).await else {
-                return Ok(read);
+            let reserved = reservation.reserve_first(bytes);
+            let result = {
+                let limit = bytes.min(reserved);
+                let reading = pin!(handle.try_read(offsets.start, limit, reserved, self.isolation));
+                let reads = &handle.partition.log_dir().consumer_reads;
+                reads.unless_stalled(self.memory, FirstBatch::UpTo(reserved), reading).await
             };
-            read = match result? {
-                Ok(read) => read,
-                Err(download) => {
+            read = match result.transpose()? {
+                Some(OwnRead::Batches(bytes, aborted)) => LogRead::new(bytes, aborted),
+                Some(OwnRead::Pending(download)) => {
                     self.downloads.push(download);
-                    return Ok(read);
+                    return Ok(Some(read));
                 }
+                // A response that has records holds memory, and so must not wait for more.
+                Some(OwnRead::TooLarge(_)) if self.limits.acquire.has_other_records => {
+                    return Ok(None);
+                }
+                Some(OwnRead::TooLarge(batch_bytes)) => {
+                    read = LogRead::default();
+                    let waited = self.limits.received_at.elapsed();
+                    if reservation.take_turn(batch_bytes, waited).await {
+                        continue;
+                    }
+                    return Ok(None);
+                }
+                None => return Ok(Some(read)),
             };
+
             let Some((first, end)) = read.batches.first().zip(read.end_offset()) else {
-                return Ok(read);
+                return Ok(Some(read));
             };
             *record_bytes = read.bytes.len().div_ceil(span(first.offsets.start, end));
-            if end >= offsets.end || bytes >= bytes_max {
-                return Ok(read);
+            // With no more memory or a first batch at the limit, a larger read would return the same.
+            let is_at_limit = bytes.max(read.bytes.len()) >= bytes_max || reserved < bytes;
+            if end >= offsets.end || is_at_limit {
+                return Ok(Some(read));
             }
+
             let estimate = record_bytes.saturating_mul(span(first.offsets.start, offsets.end));
             bytes = estimate.max(bytes).max(read.bytes.len()).saturating_mul(4).min(bytes_max);
         }

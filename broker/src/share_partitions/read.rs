@@ -8,7 +8,7 @@ use protocol::{
     ErrorCode, Offset, api::fetch::AbortedTransaction, fetching::AbortedTransactions,
     records::Batches,
 };
-use replica_manager::partition::{FetchIsolation, PendingRead};
+use replica_manager::partition::{FetchIsolation, OwnRead};
 
 use super::SharePartitionHandle;
 
@@ -75,17 +75,16 @@ impl SharePartitionHandle {
         Ok(LogRead::new(bytes, aborted))
     }
 
-    /// Like [`Self::read`], without waiting for the object store.
+    /// Like [`Self::read`], without waiting for the object store, and without a first batch above both
+    /// size limits.
     pub(super) async fn try_read(
         &self,
         offset: Offset,
         bytes_max: usize,
+        first_bytes_max: usize,
         isolation: FetchIsolation,
-    ) -> Result<Result<LogRead, PendingRead>, ErrorCode> {
-        let read = self
-            .partition
-            .try_read_batches(self.current_epoch()?, offset, bytes_max, isolation)
-            .await?;
-        Ok(read.map(|(bytes, aborted)| LogRead::new(bytes, aborted)))
+    ) -> Result<OwnRead, ErrorCode> {
+        let epoch = self.current_epoch()?;
+        self.partition.try_read_batches(epoch, offset, bytes_max, first_bytes_max, isolation).await
     }
 }

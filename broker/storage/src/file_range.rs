@@ -5,7 +5,7 @@ use std::{any::Any, ops::Range, sync::Arc};
 use bytes::Bytes;
 use protocol::{
     Offset,
-    records::{Batches, validate},
+    records::{BatchError, BatchHeader, Crc32c, HEADER_SIZE},
 };
 
 use crate::{
@@ -19,11 +19,17 @@ use crate::{
     segment_file::{ReadMode, SegmentFile},
 };
 
+/// The position in a batch from which its CRC covers it.
+const CRC_COVERS_FROM: usize = 21;
+
+/// The read size for the bytes before a part, which only the check needs.
+const SKIPPED_READ_BYTES_MAX: usize = 256 << 10;
+
 /// Whole, committed batches in a `.log` file. Their bytes never change, not even after this is
 /// dropped: a deleted file is held open, and a truncation replaces the file with a copy.
 ///
 /// Their pages may be evicted while a slow client reads the response. So the sender calls
-/// [`FileRange::sendable`] before each send, and falls back on [`FileRange::read`].
+/// [`FileRange::sendable`] before each send, and falls back on [`FileRange::read_part`].
 #[derive(Debug)]
 pub struct FileRange {
     pub(crate) log: Arc<SegmentFile>,
@@ -32,6 +38,26 @@ pub struct FileRange {
     /// From the first batch's base offset to the offset after the last batch.
     pub(crate) offsets: Range<Offset>,
     pub(crate) epochs: LeaderEpochCache,
+}
+
+/// The progress of verifying a [`FileRange`] that is read in parts.
+#[derive(Debug, Default)]
+pub struct RangeCheck {
+    /// The bytes of the range that were read.
+    checked: usize,
+    /// The offset after the last batch whose header was read.
+    next_offset: Option<Offset>,
+    /// The start of a header that continues in the next part.
+    header: Vec<u8>,
+    batch: Option<PartialBatch>,
+}
+
+/// A batch whose header was read, but not its last byte.
+#[derive(Debug)]
+struct PartialBatch {
+    bytes_left: usize,
+    stored_crc: u32,
+    crc: Crc32c,
 }
 
 impl FileRange {
@@ -65,21 +91,24 @@ impl FileRange {
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Io`], [`Error::LogDirOffline`].
     pub fn read(&self) -> Result<Bytes, Error> {
-        self.log.dir().ensure_online()?;
-        let (position, size) = (self.positions.start, self.size_in_bytes());
-        let mut buffer = ReadBuffer::with_size(size);
-        let read = self.log.read_through(
-            self.held.file(),
-            ReadMode::Blocking,
-            &mut buffer[..size],
-            position,
-        )?;
-        let bytes = buffer.into_bytes(0..read.expect("a blocking read always completes"));
-        self.verify(&bytes).map_err(|reason| {
-            self.log.pages().forget_from(position);
-            corrupt(&self.log, position, &reason)
-        })?;
-        Ok(bytes)
+        self.read_part(0..self.size_in_bytes(), &mut RangeCheck::default())
+    }
+
+    /// Reads a part that follows those of earlier calls with the same `check`. Blocks.
+    ///
+    /// A batch is verified by the call that reads its end. So the bytes of earlier calls must be of no
+    /// use to their receiver until it has the last part.
+    ///
+    /// # Errors
+    /// As [`FileRange::read`].
+    pub fn read_part(&self, part: Range<usize>, check: &mut RangeCheck) -> Result<Bytes, Error> {
+        assert!(check.checked <= part.start, "the parts must be read in order");
+        assert!(part.end <= self.size_in_bytes(), "the part must lie within the range");
+
+        while check.checked < part.start {
+            self.read_next((part.start - check.checked).min(SKIPPED_READ_BYTES_MAX), check)?;
+        }
+        self.read_next(part.len(), check)
     }
 
     /// Whether dropping this may wait for the device, because its file was removed meanwhile.
@@ -88,24 +117,92 @@ impl FileRange {
         self.held.is_unlinked()
     }
 
-    fn verify(&self, bytes: &[u8]) -> Result<(), String> {
-        let (mut size, mut next_offset) = (0, self.offsets.start);
-        for batch in Batches::new(bytes) {
-            let (header, batch) = batch.map_err(|error| error.to_string())?;
-            validate(batch).map_err(|error| error.to_string())?;
-            check_epoch(&self.epochs, &header)?;
-            if header.base_offset < next_offset || (size == 0 && header.base_offset != next_offset)
-            {
-                break;
+    /// Reads the `size` bytes that `check` needs next.
+    fn read_next(&self, size: usize, check: &mut RangeCheck) -> Result<Bytes, Error> {
+        self.log.dir().ensure_online()?;
+        let mut buffer = ReadBuffer::with_size(size);
+        let read = self.log.read_through(
+            self.held.file(),
+            ReadMode::Blocking,
+            &mut buffer[..size],
+            self.positions.start + check.checked as u64,
+        )?;
+        let bytes = buffer.into_bytes(0..read.expect("a blocking read always completes"));
+
+        let verified = match bytes.len() == size {
+            true => self.verify(&bytes, check),
+            false => Err("the file ends before the batches".to_owned()),
+        };
+        verified.map_err(|reason| {
+            self.log.pages().forget_from(self.positions.start);
+            corrupt(&self.log, self.positions.start, &reason)
+        })?;
+        Ok(bytes)
+    }
+
+    /// Continues `check` with the next bytes.
+    fn verify(&self, mut bytes: &[u8], check: &mut RangeCheck) -> Result<(), String> {
+        check.checked += bytes.len();
+        while !bytes.is_empty() {
+            let mut batch = match check.batch.take() {
+                Some(batch) => batch,
+                None => {
+                    let missing = HEADER_SIZE - check.header.len();
+                    let (header, rest) = bytes.split_at(missing.min(bytes.len()));
+                    check.header.extend_from_slice(header);
+                    bytes = rest;
+                    if check.header.len() < HEADER_SIZE {
+                        break;
+                    }
+                    self.begin_batch(check)?
+                }
+            };
+
+            let (records, rest) = bytes.split_at(batch.bytes_left.min(bytes.len()));
+            batch.crc.update(records);
+            batch.bytes_left -= records.len();
+            bytes = rest;
+
+            if batch.bytes_left > 0 {
+                check.batch = Some(batch);
+            } else if batch.crc.value() != batch.stored_crc {
+                let (stored, computed) = (batch.stored_crc, batch.crc.value());
+                return Err(BatchError::Crc { stored, computed }.to_string());
             }
-            (size, next_offset) = (size + batch.len(), header.next_offset());
         }
-        match (size, next_offset) == (self.size_in_bytes(), self.offsets.end) {
-            true => Ok(()),
-            false => Err(format!(
-                "the batches no longer have the offsets {}..{}",
-                self.offsets.start, self.offsets.end
-            )),
+
+        let ends_with_last_batch = check.batch.is_none()
+            && check.header.is_empty()
+            && check.next_offset == Some(self.offsets.end);
+        if check.checked == self.size_in_bytes() && !ends_with_last_batch {
+            return Err(self.wrong_offsets());
         }
+        Ok(())
+    }
+
+    /// Checks the fields outside the CRC in the complete header of `check`.
+    fn begin_batch(&self, check: &mut RangeCheck) -> Result<PartialBatch, String> {
+        let header = BatchHeader::parse(&check.header).map_err(|error| error.to_string())?;
+        check_epoch(&self.epochs, &header)?;
+        let is_in_order = match check.next_offset {
+            Some(next_offset) => header.base_offset >= next_offset,
+            None => header.base_offset == self.offsets.start,
+        };
+        if !is_in_order {
+            return Err(self.wrong_offsets());
+        }
+
+        let mut crc = Crc32c::default();
+        crc.update(&check.header[CRC_COVERS_FROM..]);
+        check.header.clear();
+        check.next_offset = Some(header.next_offset());
+
+        let bytes_left = header.size_in_bytes().saturating_sub(HEADER_SIZE);
+        Ok(PartialBatch { bytes_left, stored_crc: header.crc, crc })
+    }
+
+    fn wrong_offsets(&self) -> String {
+        let Range { start, end } = self.offsets;
+        format!("the batches no longer have the offsets {start}..{end}")
     }
 }

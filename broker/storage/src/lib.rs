@@ -36,7 +36,7 @@ pub use cleaner::{CleanedSegment, Cleaner, CleanerStep, LogToClean};
 pub use config::{LogConfig, RecoveryConfig};
 pub use deleted_files::DeletedFiles;
 pub use error::Error;
-pub use file_range::FileRange;
+pub use file_range::{FileRange, RangeCheck};
 pub use journal::{Journal, JournalSync};
 pub use leader_epoch_cache::{EpochEnd, EpochEntry, LeaderEpochCache};
 pub use log::{

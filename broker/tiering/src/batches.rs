@@ -29,7 +29,7 @@ pub fn select_batches(chunk: &[u8], limits: &BatchLimits) -> Option<(Range<usize
             selected = end..end;
             continue;
         }
-        let is_exempt = next_offset.is_none() && limits.first_batch == FirstBatch::Whole;
+        let is_exempt = next_offset.is_none() && limits.first_batch.allows(batch.len());
         if header.next_offset() > limits.offsets.end
             || (end - selected.start > limits.bytes_max && !is_exempt)
         {
@@ -38,6 +38,15 @@ pub fn select_batches(chunk: &[u8], limits: &BatchLimits) -> Option<(Range<usize
         (selected.end, next_offset) = (end, Some(header.next_offset()));
     }
     Some((selected, next_offset?))
+}
+
+/// The size of the first batch, if only [`FirstBatch::UpTo`] keeps it from being selected.
+#[must_use]
+pub fn too_large_first_batch(chunk: &[u8], limits: &BatchLimits) -> Option<usize> {
+    let FirstBatch::UpTo(first_bytes_max) = limits.first_batch else { return None };
+    let (header, batch) = batches_from(chunk, limits.offsets.start).next()?;
+    let is_readable = header.next_offset() <= limits.offsets.end;
+    (is_readable && batch.len() > limits.bytes_max.max(first_bytes_max)).then_some(batch.len())
 }
 
 /// The first record from `from` on whose timestamp is at least `timestamp`. Decompresses.
@@ -120,6 +129,17 @@ pub(crate) mod tests {
         assert_eq!(select(4..8, 1, FirstBatch::Whole), Some((2..3, 8)), "after a gap");
         assert_eq!(select(0..8, 2 * size, FirstBatch::Whole), Some((0..2, 4)));
         assert_eq!(select(0..8, 1, FirstBatch::Limited), None);
+    }
+
+    #[test]
+    fn first_batch_above_its_limit_gives_its_size_instead() {
+        let (chunk, size) = (chunk(), batch(0, &[10, 30]).len());
+        for (first_bytes_max, fits) in [(size - 1, false), (size, true)] {
+            let first_batch = FirstBatch::UpTo(first_bytes_max);
+            let limits = BatchLimits { offsets: Offset(2)..Offset(8), bytes_max: 1, first_batch };
+            assert_eq!(select_batches(&chunk, &limits).is_some(), fits);
+            assert_eq!(too_large_first_batch(&chunk, &limits), (!fits).then_some(size));
+        }
     }
 
     #[test]

@@ -23,7 +23,9 @@ mod topic_list;
 mod truncation;
 mod uploads;
 
-pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
+pub use batches::{
+    BatchLimits, first_at_or_after, max_timestamp, select_batches, too_large_first_batch,
+};
 pub use deletion::DeletionMarker;
 pub use descent::{Ancestry, Descent, Upload};
 pub use download::{ReadRate, batches_in_prefix};

@@ -23,6 +23,14 @@ impl Part {
             Self::File(transfer) => transfer.remaining(),
         }
     }
+
+    /// Those of them that are in memory.
+    pub fn bytes_in_memory(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::File(_) => 0,
+        }
+    }
 }
 
 impl From<FileRange> for Part {
@@ -34,7 +42,7 @@ impl From<FileRange> for Part {
 /// Everything that a response holds besides its message.
 #[derive(Debug, Default)]
 pub struct Attachments {
-    /// Covers the parts in files too: they are read into memory if their pages are evicted.
+    /// Covers the records in memory. A part in a file has none.
     pub(super) permit: MemoryPermit,
     /// Each placeholder, whose content is its index here, and the parts that it stands for.
     records: Vec<(Bytes, Vec<Part>)>,

@@ -1,7 +1,8 @@
 //! Splits a byte stream into frames: a four-byte length, then that many bytes.
 //!
 //! The length is untrusted, so a frame is charged to the memory budget as its bytes arrive, not for
-//! its declared length. A frame may arrive slowly, but times out if it stalls.
+//! its declared length. A frame may arrive slowly, but times out if it stalls. The declared length
+//! decides its [`SizeClass`], so that large, slow frames hold only a part of the budget.
 
 use std::{io, pin::pin, time::Duration};
 
@@ -14,7 +15,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::memory_budget::{MemoryBudget, MemoryPermit};
+use super::{MemoryBudget, MemoryPermit, SizeClass};
 
 /// The size of the length prefix.
 const LENGTH_BYTES: usize = 4;
@@ -270,16 +271,22 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let step_min = if budget.is_low() { STEP_BYTES_MAX } else { STEP_BYTES_MIN };
             body.step = granted.clamp(step_min, STEP_BYTES_MAX).min(length - granted);
         }
-        let step = body.step;
+        let (step, class) = (body.step, SizeClass::of(length));
         let immediate = match pending_permit {
             // Small requests such as heartbeats never wait behind large, slow ones.
             None if length <= small => Some(budget.acquire_up_to(step)),
-            None => budget.try_acquire(step, &body.permit),
+            None if body.permit.is_overdraft() => Some(MemoryPermit::default()),
+            None => budget.try_acquire(class, step),
             Some(_) => None,
+        };
+        let is_first_grant = body.permit.is_empty();
+        let queue = || match is_first_grant {
+            true => budget.acquire(class, step),
+            false => budget.acquire_more(class, step),
         };
         let more = match immediate {
             Some(more) => more,
-            None => pending_permit.get_or_insert_with(|| budget.acquire(step, &body.permit)).await,
+            None => pending_permit.get_or_insert_with(queue).await,
         };
         *pending_permit = None;
         body.permit.merge(more);
@@ -414,7 +421,7 @@ mod tests {
         }
         let can_complete =
             readers.iter().filter(|(_, it)| it.body.as_ref().unwrap().granted == MIB);
-        assert_eq!(can_complete.count(), 3);
+        assert_eq!(can_complete.count(), 2);
         assert!(readers.iter().map(|(_, it)| it.buffer.capacity()).sum::<usize>() <= 10 * MIB);
     }
 
@@ -451,12 +458,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn memory_wait_keeps_its_queue_position_and_does_not_time_out() {
         let budget = MemoryBudget::new(MIB);
-        let all = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
+        let all = budget.try_acquire(SizeClass::Small, MIB).unwrap();
         let (mut client, mut frames) = reader(&budget);
         let content = [7; SMALL_BYTES_MAX + 1];
         client.write_all(&[&length_prefix(content.len())[..], &content].concat()).await.unwrap();
         assert!(timeout(10 * STALL_TIMEOUT, frames.next()).await.is_err());
-        let mut later = budget.acquire(MIB, &MemoryPermit::default());
+        let mut later = budget.acquire(SizeClass::Small, MIB);
         assert!((&mut later).now_or_never().is_none());
         drop(all);
         assert!((&mut later).now_or_never().is_none(), "the frame is ahead in the queue");
@@ -478,7 +485,7 @@ mod tests {
     #[tokio::test]
     async fn only_produce_waits_behind_producers() {
         let budget = MemoryBudget::new(MIB);
-        let _all = budget.acquire_up_to(MIB);
+        let _all = budget.try_acquire(SizeClass::Small, MIB).unwrap();
         for key in [0, 1] {
             let (mut client, frames) = reader(&budget);
             let content = [0, key].repeat(50_000);
@@ -493,10 +500,31 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn partial_frames_delay_no_frame_of_a_smaller_class() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let mut partial = Vec::new();
+        for (slow_length, fast_length) in [(4 * MIB, MIB), (MIB, 16_000)] {
+            for _ in 0..10 {
+                let (mut client, mut frames) = reader(&budget);
+                client.write_all(&length_prefix(slow_length)).await.unwrap();
+                client.write_all(&vec![1; slow_length - 1]).await.unwrap();
+                assert!(timeout(PAUSE_MAX / 100, frames.next()).await.is_err());
+                partial.push((client, frames));
+            }
+
+            let (mut client, mut frames) = reader(&budget);
+            client.write_all(&length_prefix(fast_length)).await.unwrap();
+            client.write_all(&vec![2; fast_length]).await.unwrap();
+            let frame = timeout(PAUSE_MAX / 100, frames.next()).await.expect("it does not wait");
+            assert_eq!(frame.unwrap().unwrap().bytes.len(), fast_length);
+        }
+    }
+
     #[tokio::test]
     async fn small_frame_bypasses_a_full_budget() {
         let budget = MemoryBudget::new(MIB);
-        let _all = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
+        let _all = budget.try_acquire(SizeClass::Small, MIB).unwrap();
         let (mut client, mut frames) = reader(&budget);
         client.write_all(&[&length_prefix(3)[..], b"abc"].concat()).await.unwrap();
         assert_eq!(frames.next().await.unwrap().unwrap().bytes[..], *b"abc");

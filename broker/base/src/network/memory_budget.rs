@@ -1,27 +1,33 @@
 //! A memory limit shared by the requests, or the responses, of many connections.
 //!
-//! An exhausted budget applies backpressure, and fails nothing: a new request waits for free
-//! memory. Partly read requests that all need more could deadlock, so one of them at a time may
-//! overdraw the budget and complete. The total never exceeds the budget plus one request.
+//! An exhausted budget applies backpressure, and fails nothing: a new holder waits for free memory,
+//! in the queue of its [`SizeClass`]. Partly read requests that all need more could deadlock, so one
+//! of each class at a time may overdraw the budget and complete.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::ready, mem::take, sync::Arc};
 
 use futures_util::future::BoxFuture;
-use protocol::rarely;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::timeout,
-};
+use protocol::{rarely, sync::Mutex};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// How long a consumer waits for its turn, before it gets a response without records. Clients time out after 30 s.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
+use super::size_classes::{Amounts, ClassAccounts, SizeClass, Ticket};
 
-/// A pool of bytes, counted in kibibytes.
+/// The unit in which memory is counted.
+const KIB: usize = 1024;
+
+/// Tells a waiter that it has its grant.
+type Wakeup = oneshot::Sender<()>;
+
+/// A pool of bytes.
 #[derive(Clone, Debug)]
-pub struct MemoryBudget {
-    kibibytes: Arc<Semaphore>,
-    total: u32,
-    overdraft: Arc<Semaphore>,
+pub struct MemoryBudget(Arc<Pool>);
+
+#[derive(Debug)]
+struct Pool {
+    total_kibibytes: usize,
+    accounts: Mutex<ClassAccounts<Wakeup>>,
+    /// For each class, the right of one partly read request to exceed the budget.
+    overdrafts: [Arc<Semaphore>; 3],
     /// For the capacity of buffers beyond their permits, a quarter of the total.
     spare_kibibytes: Arc<Semaphore>,
 }
@@ -29,193 +35,286 @@ pub struct MemoryBudget {
 /// Memory taken from a budget, and returned on drop.
 #[derive(Debug, Default)]
 pub struct MemoryPermit {
-    kibibytes: Option<OwnedSemaphorePermit>,
+    budget: Option<MemoryBudget>,
+    kibibytes: Amounts,
     overdraft: Option<OwnedSemaphorePermit>,
 }
 
 impl MemoryPermit {
+    /// Whether the permit has had no grant.
     pub(super) fn is_empty(&self) -> bool {
-        self.kibibytes.is_none() && self.overdraft.is_none()
+        self.budget.is_none() && self.overdraft.is_none()
+    }
+
+    /// Whether the holder needs no further grant.
+    pub(super) fn is_overdraft(&self) -> bool {
+        self.overdraft.is_some()
     }
 
     /// The size of the permit, excluding any overdraft.
     pub(crate) fn bytes(&self) -> usize {
-        self.kibibytes.as_ref().map_or(0, |own| own.num_permits() * 1024)
+        self.kibibytes.iter().sum::<usize>() * KIB
     }
 
-    /// Splits off a permit for up to `bytes`.
+    /// Splits off a permit for up to `bytes`, from the largest class first.
     pub(crate) fn split(&mut self, bytes: usize) -> Self {
-        let part = self.kibibytes.as_mut().and_then(|own| {
-            let wanted = (bytes / 1024).min(own.num_permits());
-            own.split(wanted)
-        });
-        Self { kibibytes: part, overdraft: None }
+        let (mut kibibytes, mut wanted) = (Amounts::default(), bytes / KIB);
+        for (own, part) in self.kibibytes.iter_mut().zip(&mut kibibytes).rev() {
+            *part = wanted.min(*own);
+            *own -= *part;
+            wanted -= *part;
+        }
+
+        let budget = if kibibytes == Amounts::default() { None } else { self.budget.clone() };
+        Self { budget, kibibytes, overdraft: None }
     }
 
     /// Returns all but `bytes` to the budget.
     pub(super) fn shrink_to(&mut self, bytes: usize) {
-        self.kibibytes = self.split(bytes).kibibytes;
+        let kept = bytes / KIB * KIB;
+        drop(self.split(self.bytes().saturating_sub(kept)));
     }
 
     /// Adds another permit of the same budget to this one.
-    pub fn merge(&mut self, more: Self) {
-        match (&mut self.kibibytes, more.kibibytes) {
-            (Some(own), Some(more)) => own.merge(more),
-            (own @ None, more) => *own = more,
-            (Some(_), None) => {}
+    pub fn merge(&mut self, mut more: Self) {
+        for (own, added) in self.kibibytes.iter_mut().zip(take(&mut more.kibibytes)) {
+            *own += added;
         }
-        self.overdraft = self.overdraft.take().or(more.overdraft);
+        self.budget = self.budget.take().or_else(|| more.budget.take());
+        self.overdraft = self.overdraft.take().or_else(|| more.overdraft.take());
+    }
+}
+
+impl Drop for MemoryPermit {
+    fn drop(&mut self) {
+        if let Some(budget) = &self.budget
+            && self.kibibytes != Amounts::default()
+        {
+            let granted = budget.0.accounts.lock().release(self.kibibytes);
+            wake(granted);
+        }
+    }
+}
+
+/// A position in a queue, which is given up on drop.
+struct QueuePosition {
+    budget: MemoryBudget,
+    class: SizeClass,
+    kibibytes: usize,
+    /// `None` once a permit has taken over the grant.
+    ticket: Option<Ticket>,
+}
+
+impl QueuePosition {
+    fn into_permit(mut self) -> MemoryPermit {
+        self.ticket = None;
+        self.budget.permit(self.class, self.kibibytes)
+    }
+}
+
+impl Drop for QueuePosition {
+    fn drop(&mut self) {
+        if let Some(ticket) = self.ticket {
+            let granted = self.budget.0.accounts.lock().cancel(self.class, ticket, self.kibibytes);
+            wake(granted);
+        }
+    }
+}
+
+/// Called without the lock, since waking a task that has ended may drop its permits.
+fn wake(granted: Vec<Wakeup>) {
+    for wakeup in granted {
+        // A waiter that has gone returns its grant itself.
+        let _is_waiting = wakeup.send(()).is_ok();
     }
 }
 
 impl MemoryBudget {
-    /// The reservation for a consumer's first batch, which ignores its limits: the default size limit of a batch.
-    pub const TURN_BYTES: usize = 1 << 20;
-
-    /// The records that a consumer gets without a turn, so that slow consumers do not delay those at the log end.
-    pub const WITHOUT_TURN_BYTES: usize = 32 << 10;
-
     pub fn new(bytes: usize) -> Self {
-        let total = kibibytes(bytes).min(u32::MAX >> 3);
-        let permits = usize::try_from(total).expect("32 bits fit");
-        Self {
-            kibibytes: Arc::new(Semaphore::new(permits)),
-            total,
-            overdraft: Arc::new(Semaphore::new(1)),
-            spare_kibibytes: Arc::new(Semaphore::new(permits / 4)),
-        }
+        let total_kibibytes = bytes.div_ceil(KIB).min(Semaphore::MAX_PERMITS / KIB);
+        Self(Arc::new(Pool {
+            total_kibibytes,
+            accounts: Mutex::new(ClassAccounts::new(total_kibibytes)),
+            overdrafts: SizeClass::ASCENDING.map(|_| Arc::new(Semaphore::new(1))),
+            spare_kibibytes: Arc::new(Semaphore::new(total_kibibytes / 4)),
+        }))
     }
 
-    /// Acquires `bytes` in addition to `held`, if that needs no wait.
-    pub fn try_acquire(&self, bytes: usize, held: &MemoryPermit) -> Option<MemoryPermit> {
-        if held.overdraft.is_some() {
-            return Some(MemoryPermit::default());
-        }
+    /// Acquires `bytes` for a holder of `class`, if that needs no wait.
+    pub fn try_acquire(&self, class: SizeClass, bytes: usize) -> Option<MemoryPermit> {
         if rarely!("a memory budget refuses") {
             return None;
         }
-        let wanted = kibibytes(bytes).min(self.total);
-        let permits = Arc::clone(&self.kibibytes).try_acquire_many_owned(wanted).ok()?;
-        Some(MemoryPermit { kibibytes: Some(permits), overdraft: None })
+
+        let kibibytes = bytes.div_ceil(KIB);
+        let is_granted = self.0.accounts.lock().try_take(class, kibibytes);
+        is_granted.then(|| self.permit(class, kibibytes))
     }
 
-    /// Waits for `bytes` in addition to `held`. The future holds a position in a FIFO queue:
-    /// dropping it and calling again starts at the back.
-    pub fn acquire(&self, bytes: usize, held: &MemoryPermit) -> BoxFuture<'static, MemoryPermit> {
-        let is_first_grant = held.is_empty();
-        let wanted = kibibytes(bytes).min(self.total);
-        let kibibytes = Arc::clone(&self.kibibytes).acquire_many_owned(wanted);
-        let overdraft = Arc::clone(&self.overdraft).acquire_owned();
+    /// Waits for `bytes` for a holder of `class`, which must hold no memory of this budget meanwhile.
+    /// The future holds a position in a FIFO queue: dropping it and calling again starts at the back.
+    pub fn acquire(&self, class: SizeClass, bytes: usize) -> BoxFuture<'static, MemoryPermit> {
+        let kibibytes = bytes.div_ceil(KIB);
+        let mut accounts = self.0.accounts.lock();
+        if accounts.try_take(class, kibibytes) {
+            return Box::pin(ready(self.permit(class, kibibytes)));
+        }
+
+        let (wakeup, granted) = oneshot::channel();
+        let ticket = Some(accounts.enqueue(class, kibibytes, wakeup));
+        drop(accounts);
+
+        let position = QueuePosition { budget: self.clone(), class, kibibytes, ticket };
+        Box::pin(async move {
+            granted.await.expect("a waiter leaves its queue only with its grant");
+            position.into_permit()
+        })
+    }
+
+    /// Like [`Self::acquire`], for a holder that has some memory already. It may get the overdraft of
+    /// its class instead.
+    pub(super) fn acquire_more(
+        &self,
+        class: SizeClass,
+        bytes: usize,
+    ) -> BoxFuture<'static, MemoryPermit> {
+        let acquiring = self.acquire(class, bytes);
+        let overdraft = Arc::clone(&self.0.overdrafts[class as usize]).acquire_owned();
         Box::pin(async move {
             tokio::select! {
                 biased;
-                permits = kibibytes => {
-                    MemoryPermit { kibibytes: Some(permits.expect("never closed")), overdraft: None }
-                }
-                permit = overdraft, if !is_first_grant => {
-                    MemoryPermit { kibibytes: None, overdraft: Some(permit.expect("never closed")) }
-                }
+                permit = acquiring => permit,
+                overdraft = overdraft => MemoryPermit {
+                    budget: None,
+                    kibibytes: Amounts::default(),
+                    overdraft: Some(overdraft.expect("never closed")),
+                },
             }
         })
     }
 
-    /// Acquires [`Self::TURN_BYTES`]. Consumers take turns once the budget is exhausted. `None` if
-    /// no turn has come in time for one that has already `waited`.
-    pub async fn take_turn(&self, waited: Duration) -> Option<MemoryPermit> {
-        let bytes = Self::TURN_BYTES;
-        if self.free_bytes() >= bytes {
-            return Some(self.acquire_up_to(bytes));
-        }
-        timeout(TURN_WAIT_MAX.saturating_sub(waited), self.acquire(bytes, &MemoryPermit::default()))
-            .await
-            .ok()
-    }
-
-    /// Acquires up to `bytes` without waiting, to account for data that is already in memory.
+    /// Acquires as much of `bytes` as is available. The holder can do with less, so it counts as
+    /// medium, and takes nothing from the part that is kept for small ones.
     pub fn acquire_up_to(&self, bytes: usize) -> MemoryPermit {
-        let left = u32::try_from(self.kibibytes.available_permits()).unwrap_or(u32::MAX);
-        let wanted = kibibytes(bytes).min(left);
-        let permits = Arc::clone(&self.kibibytes).try_acquire_many_owned(wanted);
-        MemoryPermit { kibibytes: permits.ok(), overdraft: None }
+        let mut accounts = self.0.accounts.lock();
+        let kibibytes = bytes.div_ceil(KIB).min(accounts.available(SizeClass::Medium));
+        accounts.take(SizeClass::Medium, kibibytes);
+        self.permit(SizeClass::Medium, kibibytes)
     }
 
-    /// Turns a reservation into the permit for the `bytes` that were used. Dropping it first would
-    /// give its memory to a waiter.
-    pub fn settle(&self, mut reserved: MemoryPermit, bytes: usize) -> MemoryPermit {
-        let mut permit = reserved.split(bytes.next_multiple_of(1024));
-        if permit.bytes() < bytes {
-            permit.merge(self.acquire_up_to(bytes - permit.bytes()));
-        }
-        permit
+    /// The most that [`Self::acquire_up_to`] would get.
+    pub fn available_bytes(&self) -> usize {
+        self.0.accounts.lock().available(SizeClass::Medium) * KIB
+    }
+
+    /// Accounts for data that is already in memory, even beyond the budget. Later holders of its class
+    /// then wait for it.
+    pub fn charge(&self, bytes: usize) -> MemoryPermit {
+        let (class, kibibytes) = (SizeClass::of(bytes), bytes.div_ceil(KIB));
+        self.0.accounts.lock().take(class, kibibytes);
+        self.permit(class, kibibytes)
     }
 
     /// Allows a buffer to be allocated ahead of its bytes. A refusal costs copies, but no wait.
     pub(super) fn try_acquire_spare(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.spare_kibibytes).try_acquire_many_owned(kibibytes(bytes)).ok()
+        let kibibytes = u32::try_from(bytes.div_ceil(KIB)).ok()?;
+        Arc::clone(&self.0.spare_kibibytes).try_acquire_many_owned(kibibytes).ok()
     }
 
     pub fn used_bytes(&self) -> usize {
-        (self.total as usize * 1024).saturating_sub(self.free_bytes())
+        self.0.accounts.lock().used() * KIB
     }
 
-    /// Whether more than half of the budget is in use.
+    /// Whether more than half of the budget is in use, or a holder waits for it.
     pub fn is_low(&self) -> bool {
-        self.kibibytes.available_permits() < usize::try_from(self.total / 2).unwrap_or(usize::MAX)
+        self.0.accounts.lock().is_low()
     }
 
     pub fn free_bytes(&self) -> usize {
-        self.kibibytes.available_permits().saturating_mul(1024)
+        (self.0.total_kibibytes * KIB).saturating_sub(self.used_bytes())
     }
-}
 
-fn kibibytes(bytes: usize) -> u32 {
-    u32::try_from(bytes.div_ceil(1024)).unwrap_or(u32::MAX)
+    /// The permit for an amount that was taken from the accounts.
+    fn permit(&self, class: SizeClass, taken_kibibytes: usize) -> MemoryPermit {
+        let mut kibibytes = Amounts::default();
+        kibibytes[class as usize] = taken_kibibytes;
+        MemoryPermit { budget: Some(self.clone()), kibibytes, overdraft: None }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
 
-    use super::*;
+    use super::{
+        SizeClass::{Large, Medium, Small},
+        *,
+    };
 
     const MIB: usize = 1 << 20;
 
     #[test]
     fn new_request_waits_for_free_memory() {
         let budget = MemoryBudget::new(MIB);
-        let all = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
-        let mut next = budget.acquire(1, &MemoryPermit::default());
+        let all = budget.try_acquire(Small, MIB).unwrap();
+        let mut next = budget.acquire(Small, 1);
         assert!((&mut next).now_or_never().is_none());
         drop(all);
         assert!(next.now_or_never().is_some());
     }
 
     #[test]
-    fn one_partial_holder_at_a_time_may_overdraw() {
-        let budget = MemoryBudget::new(2 * MIB);
-        let mut first = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
-        let mut second = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
-        first.merge(budget.acquire(MIB, &first).now_or_never().unwrap());
-        assert!(
-            budget.try_acquire(64 * MIB, &first).is_some(),
-            "the overdraft is unlimited until it is released"
-        );
-        let mut waiting = budget.acquire(MIB, &second);
-        assert!((&mut waiting).now_or_never().is_none());
-        drop(first);
-        second.merge(waiting.now_or_never().unwrap());
-        assert_eq!(budget.free_bytes(), 0);
-        drop(second);
-        assert_eq!(budget.free_bytes(), 2 * MIB);
+    fn abandoned_wait_holds_nothing_even_after_its_grant() {
+        let budget = MemoryBudget::new(MIB);
+        let all = budget.try_acquire(Small, MIB).unwrap();
+        let (granted, queued) = (budget.acquire(Small, MIB), budget.acquire(Small, MIB));
+        drop(all);
+        assert_eq!(budget.used_bytes(), MIB);
+
+        drop((queued, granted));
+        assert_eq!(budget.used_bytes(), 0);
+        assert!(!budget.is_low());
     }
 
     #[test]
-    fn acquire_up_to_takes_only_the_free_memory() {
-        let budget = MemoryBudget::new(MIB);
-        let rest = budget.acquire_up_to(5 * MIB);
-        assert_eq!(budget.free_bytes(), 0);
-        let _nothing = budget.acquire_up_to(5 * MIB);
+    fn one_partial_holder_of_each_class_may_overdraw_at_a_time() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let mut first = budget.try_acquire(Large, 2 * MIB).unwrap();
+        let mut second = budget.try_acquire(Large, 3 * MIB).unwrap();
+        first.merge(budget.acquire_more(Large, MIB).now_or_never().unwrap());
+        assert!(first.is_overdraft());
+        let mut waiting = budget.acquire_more(Large, MIB);
+        assert!((&mut waiting).now_or_never().is_none());
+
+        let medium = budget.try_acquire(Medium, 2 * MIB).unwrap();
+        assert!(budget.acquire_more(Medium, MIB).now_or_never().unwrap().is_overdraft());
+
+        drop((first, medium));
+        second.merge(waiting.now_or_never().unwrap());
+        assert_eq!(budget.used_bytes(), 4 * MIB);
+        drop(second);
+        assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[test]
+    fn acquire_up_to_leaves_the_part_for_small_holders() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let rest = budget.acquire_up_to(50 * MIB);
+        let _nothing = budget.acquire_up_to(50 * MIB);
+        assert_eq!((budget.available_bytes(), budget.free_bytes()), (0, MIB));
         drop(rest);
-        assert_eq!(budget.free_bytes(), MIB);
+        assert_eq!(budget.free_bytes(), 8 * MIB);
+    }
+
+    #[test]
+    fn parts_of_a_permit_return_to_their_own_classes() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let mut permit = budget.acquire_up_to(MIB);
+        permit.merge(budget.charge(20 * MIB));
+        assert!(budget.try_acquire(Large, 3 * MIB).is_none());
+
+        drop(permit.split(20 * MIB));
+        assert_eq!(budget.used_bytes(), MIB);
+        assert!(budget.try_acquire(Large, 20 * MIB).is_some());
     }
 }

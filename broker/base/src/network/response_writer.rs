@@ -29,8 +29,9 @@ use super::{
 /// How long a write may make no progress while response memory is low.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The bytes of a response that may go uncharged to the memory budget.
-const UNCOUNTED_BYTES_MAX: Limit = limit!(16 << 10, 64..=2048);
+/// The bytes of a response that may go uncharged to the memory budget. They include the records that a
+/// consumer gets without a turn, which could otherwise keep the consumers that queue from theirs.
+const UNCOUNTED_BYTES_MAX: Limit = limit!(64 << 10, 64..=2048);
 
 /// The writer has no capacity for more responses while this many bytes are unsent.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
@@ -66,8 +67,8 @@ pub(crate) struct ResponseWriter<W, T> {
 struct Queue<W> {
     stream: W,
     file_sender: Option<Box<dyn FileSender>>,
-    /// Each part has its own permit, released once it is sent, so that a slow client holds memory
-    /// only for unsent bytes.
+    /// Each part in memory has its own permit, released once it is sent, so that a slow client holds
+    /// memory only for unsent parts.
     parts: VecDeque<(Part, MemoryPermit)>,
 }
 
@@ -107,16 +108,17 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
         let EncodedResponse { parts, mut permit, .. } = response;
         let size: usize = parts.iter().map(Part::len).sum();
         let length = i32::try_from(size).expect("a response is smaller than 2 GiB").to_be_bytes();
-        let uncounted = size.saturating_sub(permit.bytes());
+        let bytes_in_memory: usize = parts.iter().map(Part::bytes_in_memory).sum();
+        let uncounted = bytes_in_memory.saturating_sub(permit.bytes());
         if uncounted > UNCOUNTED_BYTES_MAX.get() {
-            permit.merge(self.memory.acquire_up_to(uncounted));
+            permit.merge(self.memory.charge(uncounted));
         }
         self.prefixes.extend_from_slice(&length);
         self.queue
             .parts
             .push_back((Part::Bytes(self.prefixes.split().freeze()), MemoryPermit::default()));
         for part in parts {
-            let part_permit = permit.split(part.len());
+            let part_permit = permit.split(part.bytes_in_memory());
             self.queue.parts.push_back((part, part_permit));
         }
         // The rest of the permit is released with the last part.
@@ -141,7 +143,7 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
                 yield_now().await;
                 bytes_since_yield = 0;
             }
-            let writing = poll_fn(|cx| self.queue.poll_write(cx));
+            let writing = poll_fn(|cx| self.queue.poll_write(cx, &self.memory));
             let written =
                 with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, writing);
             let written = written.await?;
@@ -174,17 +176,22 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
 
 impl<W: AsyncWrite + Unpin> Queue<W> {
     /// Writes from the front, which must exist, and removes the written bytes.
-    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        &mut self,
+        cx: &mut Context<'_>,
+        memory: &MemoryBudget,
+    ) -> Poll<io::Result<usize>> {
         let written = match self.parts.front_mut() {
             Some((Part::File(transfer), _)) => {
-                match ready!(transfer.poll_step(
-                    cx,
-                    self.file_sender.as_deref(),
-                    BYTES_PER_WRITE_MAX.get()
-                ))? {
+                let sender = self.file_sender.as_deref();
+                match ready!(transfer.poll_step(cx, sender, BYTES_PER_WRITE_MAX.get(), memory))? {
                     Step::Sent(sent) => sent,
-                    Step::Read(rest) => {
-                        close(std::mem::replace(&mut self.parts[0].0, Part::Bytes(rest)));
+                    Step::Read(piece, permit) => {
+                        transfer.advance(piece.len());
+                        if transfer.remaining() == 0 {
+                            close(self.parts.pop_front().expect("it is the front").0);
+                        }
+                        self.parts.push_front((Part::Bytes(piece), permit));
                         ready!(self.poll_write_bytes(cx))?
                     }
                 }
@@ -319,7 +326,7 @@ mod tests {
         let budget = MemoryBudget::new(1 << 20);
         let (mut client, server) = duplex(3);
         let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
-        writer.push(response(&[b"abcdef"], budget.acquire_up_to(1 << 20)), (), Instant::now());
+        writer.push(response(&[b"abcdef"], budget.charge(1 << 20)), (), Instant::now());
         let mut sent = Vec::new();
         while writer.is_busy() {
             assert_eq!(budget.free_bytes(), 0);
@@ -333,6 +340,18 @@ mod tests {
         drop(writer);
         client.read_to_end(&mut sent).await.unwrap();
         assert_eq!(sent, [&[0, 0, 0, 6][..], b"abcdef"].concat());
+    }
+
+    #[tokio::test]
+    async fn response_without_a_permit_is_charged_in_full() {
+        let budget = MemoryBudget::new(1 << 20);
+        let records: &[u8] = vec![0; 3 << 20].leak();
+        let mut writer = ResponseWriter::new(Vec::new(), IDLE_MAX, budget.clone());
+        writer.push(response(&[records], MemoryPermit::default()), (), Instant::now());
+        assert_eq!(budget.used_bytes(), 3 << 20);
+
+        writer.write(|(), _| {}).await.unwrap();
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[tokio::test]
@@ -351,7 +370,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn slow_reader_is_served_and_stalled_reader_times_out() {
         let budget = MemoryBudget::new(1 << 20);
-        let pressure = budget.acquire_up_to(1 << 20);
+        let pressure = budget.charge(1 << 20);
         let (mut client, server) = duplex(1);
         let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
         writer.push(response(&[b"abc"], MemoryPermit::default()), (), Instant::now());

@@ -8,7 +8,7 @@ use protocol::{Offset, api::fetch::AbortedTransaction, bug, limit, variation::Li
 use storage::{EncodedSnapshot, FirstBatch, ProducerState};
 use tiering::{
     BatchLimits, CHUNKS_PER_PART, Damaged, Entry, Location, Manifest, Page, SegmentIndex,
-    SnapshotLocation, StoreError, StoreErrorKind, select_batches, unseal,
+    SnapshotLocation, StoreError, StoreErrorKind, select_batches, too_large_first_batch, unseal,
 };
 
 use super::{
@@ -119,6 +119,11 @@ impl RemoteLogReader {
             [only] if size >= download_bytes / (2 * CHUNKS_PER_PART) => (only.clone(), aborted),
             pieces => (pieces.concat().into(), aborted),
         }
+    }
+
+    /// The size of the first batch of `first`, if [`Self::select`] would leave it out for lack of memory.
+    pub fn too_large_first_batch(first: &LoadedBatches, limits: &BatchLimits) -> Option<usize> {
+        too_large_first_batch(&first.batches, limits)
     }
 
     fn cached(&self, offset: Offset, cursor: Cursor) -> Option<LoadedBatches> {

@@ -8,6 +8,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 use base::{network::MemoryBudget, runtime::blocking};
 use futures_util::future::poll_immediate;
 use protocol::{limit, variation::Limit};
+use storage::FirstBatch;
 use tokio::{
     sync::Semaphore,
     time::{Instant, sleep},
@@ -21,6 +22,10 @@ const READS_MAX: Limit = limit!(8, 1..=2);
 
 /// A device counts as stalled once fetches have waited this long without the end of any read.
 const STALL_TIME: Duration = Duration::from_secs(1);
+
+/// A fetch waits another [`STALL_TIME`] for each this many bytes of its first batch. A large batch makes memory
+/// low by itself, and its read goes on without a permit if the fetch gives up.
+const BYTES_PER_STALL_TIME: usize = 4 << 20;
 
 #[derive(Debug)]
 pub struct ConsumerReads {
@@ -48,17 +53,25 @@ impl ConsumerReads {
     }
 
     /// Awaits a fetch's read of this directory. `None` if the device is stalled while `memory` is low.
+    /// `first_batch` is the read's limit for its first batch.
     pub async fn unless_stalled<F: Future>(
         &self,
         memory: &MemoryBudget,
+        first_batch: FirstBatch,
         mut reading: Pin<&mut F>,
     ) -> Option<F::Output> {
         if let Some(read) = poll_immediate(&mut reading).await {
             return Some(read);
         }
+
+        let further_waits = match first_batch {
+            FirstBatch::UpTo(bytes) => u32::try_from(bytes / BYTES_PER_STALL_TIME).unwrap_or(0),
+            FirstBatch::Whole | FirstBatch::Limited => 0,
+        };
+        let wait_max = STALL_TIME + STALL_TIME * further_waits;
         loop {
             let waited = self.waiting_since.lock().get_or_insert_with(Instant::now).elapsed();
-            if waited >= STALL_TIME && memory.is_low() {
+            if waited >= wait_max && memory.is_low() {
                 return None;
             }
             tokio::select! {

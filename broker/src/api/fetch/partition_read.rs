@@ -16,7 +16,7 @@ use replica_manager::{
         ReadShortcuts, ReadSpec, Records, StoredBatches,
     },
 };
-use storage::EpochEnd;
+use storage::{EpochEnd, FirstBatch};
 use tiering::FollowerLog;
 use tokio::time::Instant;
 
@@ -59,6 +59,7 @@ impl PartitionResult {
         let records = match self.batches {
             StoredBatches::Buffer(bytes) => bytes,
             StoredBatches::Parts { parts, .. } => attachments.attach(parts),
+            StoredBatches::TooLarge(_) => Bytes::new(),
         };
         PartitionData { records: Some(records), ..self.data }
     }
@@ -74,7 +75,7 @@ impl PartitionResult {
 pub(super) struct ReadLimits {
     pub(super) bytes_max: usize,
     /// Whether the first batch is returned even if it exceeds `bytes_max`.
-    pub(super) first_whole: bool,
+    pub(super) first_batch: FirstBatch,
 }
 
 impl<'a> Fetch<'a> {
@@ -119,8 +120,8 @@ impl<'a> Fetch<'a> {
         let partition = self.partition(requested)?;
         let spec = ReadSpec {
             offset: requested.fetch_offset,
-            bytes_max: usize::try_from(requested.max_bytes).unwrap_or(0).min(limits.bytes_max),
-            min_one_batch: limits.first_whole,
+            bytes_max: limits.bytes_max,
+            first_batch: limits.first_batch,
             isolation: self.limits.isolation,
             served_by: self.served_by,
             follower: follower_to_update,
@@ -190,7 +191,8 @@ impl<'a> Fetch<'a> {
                 let read = match self.follower {
                     Some(_) => Some(reading.await),
                     None => {
-                        partition.log_dir().consumer_reads.unless_stalled(memory, reading).await
+                        let reads = &partition.log_dir().consumer_reads;
+                        reads.unless_stalled(memory, spec.first_batch, reading).await
                     }
                 };
                 is_stalled = read.is_none();
@@ -206,7 +208,7 @@ impl<'a> Fetch<'a> {
             && next < readable_end
         {
             let more = partition.read_more(spec, next..readable_end).await?;
-            if more.batches.size_in_bytes() == 0 {
+            if more.batches.size_in_bytes() == 0 && more.batches.too_large().is_none() {
                 break;
             }
             records = more;

@@ -2,15 +2,16 @@
 //!
 //! With a session, a pass reads only the partitions that are due: see `SessionPartitions`.
 //!
-//! A response's first batch ignores the size limits, so a consumer reserves memory for it before it
-//! reads. That reservation is a *turn* (`MemoryBudget::take_turn`). When the response memory is
-//! exhausted, consumers queue for their turns.
+//! A consumer reserves memory before each read: see `ReadReservation`. A response's first batch ignores
+//! the size limits, so if it exceeds the reservation, the consumer waits for that much and reads again.
+//! Followers never wait: they are few, and slow consumers must not delay replication. Their responses
+//! are charged when they are queued.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use base::{
     metrics::Waits,
-    network::{Attachments, MemoryBudget, MemoryPermit},
+    network::{Attachments, MemoryPermit, ReadReservation},
     runtime::YieldBudget,
 };
 use protocol::{
@@ -22,6 +23,7 @@ use replica_manager::{
     fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
     partition::{FetchOrigin, FetchWaiter, PendingRead, Reader},
 };
+use storage::FirstBatch;
 use tokio::time::Instant;
 
 use super::{
@@ -37,10 +39,6 @@ const READING_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The shortest wait, which is the resolution of the timers.
 const WAIT_MIN: Duration = Duration::from_millis(1);
-
-/// A consumer's response may use at most the free response memory divided by this, so that slow
-/// consumers never exhaust the budget.
-const FREE_MEMORY_DIVISOR: usize = 8;
 
 /// The result of one pass over the partitions of the fetch.
 pub(super) struct ReadPass<'a> {
@@ -83,22 +81,12 @@ impl<'a> Fetch<'a> {
         let mut has_reread = false;
         let mut has_waited = false;
         let mut has_waited_for_bucket = false;
-        let mut needs_turn = false;
 
         loop {
             let bytes_min = i64::try_from(self.limits.bytes_min).expect("a message's size");
             let waiter = FetchWaiter::new(bytes_min);
             let partitions = self.session_context.begin_pass(self.scope(), &waiter)?;
-
-            // While memory is short, first try a small read without a turn, so that a consumer at
-            // the log end does not queue behind slow ones. It queues only if its batch does not fit.
-            let skips_turn = !needs_turn && self.free_bytes() < MemoryBudget::TURN_BYTES;
-            let mut pass =
-                self.read(partitions, follower_to_update.take(), skips_turn, waits).await;
-            needs_turn = skips_turn && self.lacks_first_batch(&pass);
-            if needs_turn {
-                continue;
-            }
+            let mut pass = self.read(partitions, follower_to_update.take(), waits).await;
 
             if has_waited && bug!(ParkedFetchOmitsAbortedList) {
                 for result in &mut pass.results {
@@ -211,44 +199,29 @@ impl<'a> Fetch<'a> {
         self.readable(pass).any(|(requested, result)| result.has_unread_records(requested))
     }
 
-    /// Whether the first partition with records has returned none, because its next batch is too large.
-    fn lacks_first_batch(&self, pass: &ReadPass<'_>) -> bool {
-        let first = self
-            .readable(pass)
-            .find(|(requested, result)| requested.fetch_offset < result.readable_end);
-        first.is_some_and(|(_, result)| result.batches.size_in_bytes() == 0)
-    }
-
     /// Reads each partition once, within the fetch's limits and the free response memory.
     async fn read(
         &self,
         partitions: Cow<'a, [FetchPartition]>,
         follower_to_update: Option<FetchOrigin>,
-        skips_turn: bool,
         waits: &mut Waits,
     ) -> ReadPass<'a> {
-        let memory = &self.broker.socket_server.response_memory;
-        // The turn is held until the first batch is read. A follower never waits for one.
-        let mut turn = match self.follower {
-            Some(_) => Some(MemoryPermit::default()),
-            None if skips_turn => None,
-            None => memory.take_turn(Duration::ZERO).await,
-        };
-
         let started_at = Instant::now();
         let mut pass = ReadPass {
             results: Vec::with_capacity(partitions.len()),
             partitions,
             bytes: 0,
             permit: MemoryPermit::default(),
-            // A consumer whose wait for a turn has timed out does not wait again.
-            urgent: turn.is_none() && !skips_turn,
+            urgent: false,
             throttles: PassThrottles::new(&self.broker.replicas.throttles, self.follower),
         };
         let mut budget = YieldBudget::start();
 
-        let memory_share = self.free_bytes() / FREE_MEMORY_DIVISOR;
-        let bytes_max = self.limits.bytes_max.min(memory_share.max(assured_bytes(turn.is_some())));
+        let memory = &self.broker.socket_server.response_memory;
+        let mut reservation = self.follower.is_none().then(|| ReadReservation::new(memory));
+        let memory_share =
+            reservation.as_ref().map_or(usize::MAX, ReadReservation::response_bytes_max);
+        let bytes_max = self.limits.bytes_max.min(memory_share);
 
         let mut authorized = BTreeMap::new();
         for requested in pass.partitions.iter() {
@@ -260,48 +233,42 @@ impl<'a> Fetch<'a> {
                 continue;
             }
 
-            // Concurrent fetches use the same budget, so the free memory may have shrunk.
-            let available_bytes = self.free_bytes().max(assured_bytes(turn.is_some()));
-            let limits = ReadLimits {
-                bytes_max: bytes_max.saturating_sub(pass.bytes).min(available_bytes),
-                // The first batch of the first non-empty partition ignores the limits, so that an
-                // oversized batch cannot block the consumer (KIP-74).
-                first_whole: turn.is_some(),
-            };
-
-            // Reserve the memory before a possibly slow disk read, so that concurrent fetches
-            // account for it.
-            let requested_bytes =
-                usize::try_from(requested.max_bytes).unwrap_or(0).min(limits.bytes_max);
-            let mut reserved = match self.follower {
-                Some(_) => MemoryPermit::default(),
-                None => memory.acquire_up_to(requested_bytes),
-            };
-
-            let read = self
-                .read_partition(
-                    requested,
-                    limits,
-                    follower_to_update,
-                    &mut pass.throttles,
-                    started_at,
-                    waits,
-                )
-                .await;
-            let result = match read {
-                Ok(result) => result,
-                Err(error) => {
+            let bytes_left = bytes_max.saturating_sub(pass.bytes);
+            let wanted = usize::try_from(requested.max_bytes).unwrap_or(0).min(bytes_left);
+            let result = loop {
+                let limits = reserve(reservation.as_mut(), wanted, pass.bytes == 0);
+                let read = self
+                    .read_partition(
+                        requested,
+                        limits,
+                        follower_to_update,
+                        &mut pass.throttles,
+                        started_at,
+                        waits,
+                    )
+                    .await;
+                let result = read.unwrap_or_else(|error| {
                     pass.urgent = true;
                     self.error_result(requested, error)
+                });
+
+                let (Some(batch_bytes), Some(reservation)) =
+                    (result.batches.too_large(), &mut reservation)
+                else {
+                    break result;
+                };
+                if !reservation.take_turn(batch_bytes, started_at.elapsed()).await {
+                    // The wait has timed out, so the fetch responds with the other partitions.
+                    pass.urgent = true;
+                    break result;
                 }
             };
 
-            // The first records use up the turn. The pass keeps only the memory that they occupy.
+            // The pass keeps only the memory that the records occupy.
             let bytes = result.batches.size_in_bytes();
             pass.bytes += bytes;
-            if bytes > 0 {
-                reserved.merge(turn.take().unwrap_or_default());
-                pass.permit.merge(memory.settle(reserved, bytes));
+            if let Some(reservation) = &mut reservation {
+                pass.permit.merge(reservation.keep(result.batches.bytes_in_memory()));
             }
 
             // Records that a throttle has admitted are sent now: another pass would have to wait for
@@ -311,15 +278,6 @@ impl<'a> Fetch<'a> {
             pass.results.push(result);
         }
         pass
-    }
-
-    /// The memory available to this response. Followers are exempt: they are few, and slow
-    /// consumers must not delay replication.
-    fn free_bytes(&self) -> usize {
-        match self.follower {
-            Some(_) => usize::MAX,
-            None => self.broker.socket_server.response_memory.free_bytes(),
-        }
     }
 
     /// Stops reading a partition that has nothing to send, until it changes. A preferred read replica
@@ -397,14 +355,25 @@ impl<'a> Fetch<'a> {
     }
 }
 
-/// The bytes that a consumer may read however little memory is free. A turn is worth more than one
-/// small batch.
-fn assured_bytes(has_turn: bool) -> usize {
-    if has_turn {
-        MemoryBudget::TURN_BYTES / FREE_MEMORY_DIVISOR
-    } else {
-        MemoryBudget::WITHOUT_TURN_BYTES
-    }
+/// Reserves a consumer's memory for a read of up to `wanted` bytes, and returns the limits that it allows.
+///
+/// The first batch of the first non-empty partition ignores the fetch's limits, so that an oversized
+/// batch cannot block the reader (KIP-74).
+fn reserve(
+    reservation: Option<&mut ReadReservation<'_>>,
+    wanted: usize,
+    is_first: bool,
+) -> ReadLimits {
+    let (bytes_max, first_batch) = match (reservation, is_first) {
+        (None, true) => (wanted, FirstBatch::Whole),
+        (None, false) => (wanted, FirstBatch::Limited),
+        (Some(reservation), true) => {
+            let reserved = reservation.reserve_first(wanted);
+            (wanted.min(reserved), FirstBatch::UpTo(reserved))
+        }
+        (Some(reservation), false) => (reservation.reserve(wanted), FirstBatch::Limited),
+    };
+    ReadLimits { bytes_max, first_batch }
 }
 
 fn empty_topic_response(topic: FetchTopic) -> FetchableTopicResponse {

@@ -4,7 +4,7 @@
 //! not fit the budget is dropped, and built again when its memory is reserved. These APIs only read, so
 //! the repetition has no effect.
 
-use base::network::{Handled, MemoryBudget, MemoryPermit, Outcome};
+use base::network::{Handled, MemoryBudget, Outcome, SizeClass};
 
 /// A response up to this size never waits. A connection queues no further one behind it.
 const UNRESERVED_BYTES_MAX: usize = 1 << 20;
@@ -20,7 +20,7 @@ where
         Handled { outcome: Outcome::Response(response), waits }
             if response.len() > UNRESERVED_BYTES_MAX =>
         {
-            match memory.try_acquire(response.len(), &MemoryPermit::default()) {
+            match memory.try_acquire(SizeClass::of(response.len()), response.len()) {
                 Some(permit) => {
                     return Handled { outcome: Outcome::Response(response.holding(permit)), waits };
                 }
@@ -29,7 +29,7 @@ where
         }
         served => return served,
     };
-    let permit = memory.acquire(bytes, &MemoryPermit::default()).await;
+    let permit = memory.acquire(SizeClass::of(bytes), bytes).await;
     match serve().await {
         Handled { outcome: Outcome::Response(response), waits } => {
             Handled { outcome: Outcome::Response(response.holding(permit)), waits }

@@ -45,6 +45,21 @@ pub enum FirstBatch {
     Whole,
     /// Return nothing.
     Limited,
+    /// Return it if it has at most this many bytes, or stays in its file. Otherwise return its size, so
+    /// that the caller can reserve the memory first.
+    UpTo(usize),
+}
+
+impl FirstBatch {
+    /// Whether a first batch of this size is read into memory, although it exceeds `max_bytes`.
+    #[must_use]
+    pub fn allows(self, batch_bytes: usize) -> bool {
+        match self {
+            Self::Whole => true,
+            Self::Limited => false,
+            Self::UpTo(bytes_max) => batch_bytes <= bytes_max,
+        }
+    }
 }
 
 /// The batches of a read.
@@ -54,6 +69,8 @@ pub enum Fetched {
     Bytes(Bytes),
     /// The batches, still in their file.
     File(FileRange),
+    /// No batches, because the first has this size, which exceeds [`FirstBatch::UpTo`].
+    TooLarge(usize),
 }
 
 /// A range of batches, located under the partition lock and read outside it.
@@ -95,6 +112,7 @@ pub(super) struct SegmentView {
 enum ReadOutcome {
     Batches(Bytes),
     File(FileRange),
+    TooLarge(usize),
     /// All batches of the segment precede the requested offset.
     Exhausted,
     /// The data is not in the page cache.
@@ -247,6 +265,7 @@ impl Slice {
         match self.fetch()? {
             Fetched::Bytes(bytes) => Ok(bytes),
             Fetched::File(range) => range.read(),
+            Fetched::TooLarge(_) => Ok(Bytes::new()),
         }
     }
 
@@ -257,6 +276,7 @@ impl Slice {
     pub fn read_cached(&self) -> Result<Option<Bytes>, Error> {
         Ok(match self.fetch_cached()? {
             Some(Fetched::Bytes(bytes)) => Some(bytes),
+            Some(Fetched::TooLarge(_)) => Some(Bytes::new()),
             Some(Fetched::File(_)) | None => None,
         })
     }
@@ -313,6 +333,7 @@ impl Slice {
         Ok(match result? {
             ReadOutcome::Batches(bytes) => Some(Fetched::Bytes(bytes)),
             ReadOutcome::File(range) => Some(Fetched::File(range)),
+            ReadOutcome::TooLarge(bytes) => Some(Fetched::TooLarge(bytes)),
             ReadOutcome::Exhausted => Some(Fetched::Bytes(Bytes::new())),
             ReadOutcome::WouldBlock => None,
         })
@@ -443,7 +464,7 @@ impl Slice {
     ) -> Result<ReadOutcome, Error> {
         let first_len = first.size_in_bytes();
         let max_bytes = match self.first_batch {
-            FirstBatch::Whole => self.max_bytes.max(first_len),
+            FirstBatch::Whole | FirstBatch::UpTo(_) => self.max_bytes.max(first_len),
             FirstBatch::Limited => self.max_bytes,
         };
         if first_len > max_bytes {
@@ -464,6 +485,9 @@ impl Slice {
         )? {
             return Ok(ReadOutcome::File(range));
         }
+        if first_len > self.max_bytes && !self.first_batch.allows(first_len) {
+            return Ok(ReadOutcome::TooLarge(first_len));
+        }
 
         // Read one more header, to check the last batch against its successor.
         let Some(bytes) = scan.take_bytes(position, max_bytes.saturating_add(HEADER_SIZE))? else {
@@ -483,6 +507,13 @@ impl Slice {
             }
         };
         pages.mark_verified(position..position + len as u64);
+
+        if len == first_len
+            && first_len > self.max_bytes
+            && let Some(range) = self.range_of_large_batch(segment, position, first)
+        {
+            return Ok(ReadOutcome::File(range));
+        }
 
         // A `Bytes` slice keeps the whole buffer alive until the response is sent, so copy a small
         // result.

@@ -29,6 +29,9 @@ use crate::{
 /// The read size while scanning for the last batch. It covers the default index interval.
 const HEADER_READ_BYTES: Limit = limit!(4096 + HEADER_SIZE, 64..=512);
 
+/// The size from which a single batch is sent from its file even after it was read into a buffer.
+const LARGE_BATCH_BYTES_MIN: Limit = limit!(2 << 20, 256..=8192);
+
 /// The conditions under which a read may yield a [`FileRange`].
 #[derive(Clone, Copy, Debug)]
 pub struct ZeroCopy {
@@ -159,6 +162,40 @@ impl Slice {
             offsets: first.base_offset..end.next_offset,
             epochs: self.epochs.clone(),
         }))
+    }
+
+    /// The batch at `position`, which was just verified in a buffer, if it is large and can be sent from
+    /// the file. The buffer would stay in memory for as long as its client takes.
+    pub(super) fn range_of_large_batch(
+        &self,
+        segment: &SegmentView,
+        position: u64,
+        batch: &BatchHeader,
+    ) -> Option<FileRange> {
+        let conditions = segment.range_finder.as_ref()?.conditions;
+        let size = batch.size_in_bytes();
+        if size < LARGE_BATCH_BYTES_MIN.get().max(conditions.bytes_min)
+            || batch.record_count == 0
+            || batch.next_offset() > conditions.high_watermark
+        {
+            return None;
+        }
+
+        let (pages, held) = (segment.log.pages(), segment.log.hold_open()?);
+        let positions = position..position + size as u64;
+        if pages.residency(held.file(), &positions) != Residency::Verified {
+            return None;
+        }
+
+        // As above, the caller checks for a truncation after this.
+        pages.share(positions.end);
+        Some(FileRange {
+            log: Arc::clone(&segment.log),
+            held,
+            positions,
+            offsets: batch.base_offset..batch.next_offset(),
+            epochs: self.epochs.clone(),
+        })
     }
 
     /// The end of the last batch within the position `limit` and the slice's offsets. `None` if the

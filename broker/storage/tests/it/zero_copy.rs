@@ -9,7 +9,9 @@ use std::{
 use bytes::Bytes;
 use protocol::{LeaderEpoch, Offset, Timestamp};
 use simdisk::{Crash, Rng, SentPages, SimDisk};
-use storage::{Error, Fetched, FileRange, FirstBatch, Log, LogConfig, LogDir, ZeroCopy};
+use storage::{
+    Error, Fetched, FileRange, FirstBatch, Log, LogConfig, LogDir, RangeCheck, ZeroCopy,
+};
 
 use crate::model::{DIR, Model, append, config, open_log, partition, read};
 
@@ -58,7 +60,7 @@ impl Fixture {
     fn whole_range(&self) -> FileRange {
         match self.fetch(Offset(0), ALL).unwrap() {
             Fetched::File(range) => range,
-            Fetched::Bytes(_) => panic!("the batches were copied"),
+            other => panic!("the batches are not in their file: {other:?}"),
         }
     }
 
@@ -94,6 +96,7 @@ fn received(fetched: Fetched) -> Bytes {
     match fetched {
         Fetched::Bytes(bytes) => bytes,
         Fetched::File(range) => send(&range).bytes().into(),
+        Fetched::TooLarge(_) => panic!("the first batch has no limit"),
     }
 }
 
@@ -138,6 +141,54 @@ fn evicted_batches_are_verified_once_and_off_the_worker() {
     assert!(!fixture.is_zero_copy(fixture.conditions()));
     assert!(fixture.is_zero_copy(fixture.conditions()));
     assert!(slice.read_cached().unwrap().is_some());
+}
+
+/// Reads a range from `start` on, in parts of random sizes.
+fn read_in_parts(
+    fixture: &mut Fixture,
+    range: &FileRange,
+    mut start: usize,
+) -> Result<Vec<u8>, Error> {
+    let (mut check, mut bytes) = (RangeCheck::default(), Vec::new());
+    while start < range.size_in_bytes() {
+        let end = range.size_in_bytes().min(start + 1 + fixture.below(200));
+        bytes.extend_from_slice(&range.read_part(start..end, &mut check)?);
+        start = end;
+    }
+    Ok(bytes)
+}
+
+#[test]
+fn range_is_read_in_parts_and_damage_withholds_the_last_one() {
+    for seed in 0..40 {
+        let mut fixture = Fixture::new(seed, 10);
+        let (range, written) = (fixture.whole_range(), fixture.written());
+        let start = fixture.below(written.len());
+        assert!(read_in_parts(&mut fixture, &range, start).unwrap() == written[start..], "{seed}");
+
+        // The CRC covers a batch's last bytes, also if an earlier send has taken them.
+        let sizes: Vec<_> = fixture.model.batches.values().map(Bytes::len).collect();
+        let end: usize = sizes[..=fixture.below(sizes.len())].iter().sum();
+        fixture.disk.flip_bit(&file("log"), end * 8 - 1).unwrap();
+        let read = read_in_parts(&mut fixture, &range, start);
+        assert!(matches!(read, Err(Error::Corrupt { .. })), "seed {seed}");
+    }
+}
+
+#[test]
+fn first_batch_above_its_limit_is_read_only_as_a_file_range() {
+    let fixture = Fixture::new(1, 3);
+    let size = fixture.model.batches.values().next().unwrap().len();
+    let locate = |bytes_max| {
+        let end = fixture.log.log_end_offset();
+        fixture.log.locate(Offset(0), 1, end, FirstBatch::UpTo(bytes_max)).unwrap()
+    };
+    assert!(matches!(locate(size - 1).fetch(), Ok(Fetched::TooLarge(bytes)) if bytes == size));
+    assert_eq!(locate(size).read().unwrap().len(), size);
+
+    let mut slice = locate(0);
+    fixture.log.allow_zero_copy(&mut slice, fixture.conditions());
+    assert!(matches!(slice.fetch(), Ok(Fetched::File(range)) if range.size_in_bytes() == size));
 }
 
 /// Reads elsewhere, lookups and appends all bring pages back from the device.

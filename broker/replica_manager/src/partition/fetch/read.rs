@@ -8,7 +8,7 @@ use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTran
 use replica::{
     Acknowledgement, Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy,
 };
-use storage::{EpochEnd, Slice};
+use storage::{EpochEnd, FirstBatch, Slice};
 use tokio::time::Instant;
 
 use crate::{
@@ -22,6 +22,16 @@ use crate::{
 
 /// Whole batches, and the aborted transactions among them.
 type OwnBatches = (Bytes, Vec<AbortedTransaction>);
+
+/// The result of a read for the leader's own use.
+pub enum OwnRead {
+    /// Whole batches, if there are any, and the aborted transactions among them.
+    Batches(Bytes, Vec<AbortedTransaction>),
+    /// The batches are being downloaded from the object store.
+    Pending(PendingRead),
+    /// The first batch has this size, which exceeds the limits.
+    TooLarge(usize),
+}
 
 /// The follower that sent a Fetch request, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +47,7 @@ pub struct ReadSpec {
     pub offset: Offset,
     pub bytes_max: usize,
     /// Whether the first batch is returned even if it exceeds `bytes_max`.
-    pub min_one_batch: bool,
+    pub first_batch: FirstBatch,
     pub isolation: FetchIsolation,
     pub served_by: ServedBy,
     /// The follower that sent the fetch, whose fetch offset acknowledges the records before it.
@@ -52,7 +62,30 @@ pub struct ReadSpec {
 impl ReadSpec {
     /// The same read for the offsets alone.
     pub fn without_records(self) -> Self {
-        Self { bytes_max: 0, min_one_batch: false, ..self }
+        Self { bytes_max: 0, first_batch: FirstBatch::Limited, ..self }
+    }
+}
+
+/// The parameters of a read for the leader's own use.
+fn own_read(
+    leader_epoch: LeaderEpoch,
+    offset: Offset,
+    bytes_max: usize,
+    first_batch: FirstBatch,
+    isolation: FetchIsolation,
+) -> ReadSpec {
+    ReadSpec {
+        offset,
+        bytes_max,
+        first_batch,
+        isolation,
+        served_by: ServedBy::Leader,
+        follower: None,
+        log_start_offset: Offset(-1),
+        current_leader_epoch: leader_epoch,
+        last_fetched_epoch: LeaderEpoch(-1),
+        // The batches' headers are needed, so the bytes cannot stay in their file.
+        shortcuts: ReadShortcuts::default(),
     }
 }
 
@@ -150,7 +183,7 @@ impl Partition {
             state.observer.emit(&Event::Served { from: spec.offset, up_to, leader_epoch });
         }
 
-        let wants_records = spec.bytes_max > 0 || spec.min_one_batch;
+        let wants_records = spec.bytes_max > 0 || spec.first_batch != FirstBatch::Limited;
         if spec.offset < bounds.up_to && wants_records {
             read.records =
                 Some(self.locate_records(&mut state, spec, spec.offset..bounds.up_to)?);
@@ -207,47 +240,40 @@ impl Partition {
         bytes_max: usize,
         isolation: FetchIsolation,
     ) -> Result<OwnBatches, ErrorCode> {
-        let read = self.read_own(leader_epoch, offset, bytes_max, isolation, true).await?;
-        Ok(read.unwrap_or_default())
+        let spec = own_read(leader_epoch, offset, bytes_max, FirstBatch::Whole, isolation);
+        match self.read_own(&spec, true).await? {
+            OwnRead::Batches(bytes, aborted) => Ok((bytes, aborted)),
+            OwnRead::Pending(_) | OwnRead::TooLarge(_) => {
+                unreachable!("the read waits for the store, and takes any first batch")
+            }
+        }
     }
 
-    /// Like [`Self::read_batches`], but it only starts the downloads from the object store.
+    /// Like [`Self::read_batches`], but it only starts the downloads from the object store, and reads no first
+    /// batch above both size limits.
     pub async fn try_read_batches(
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
         offset: Offset,
         bytes_max: usize,
+        first_bytes_max: usize,
         isolation: FetchIsolation,
-    ) -> Result<Result<OwnBatches, PendingRead>, ErrorCode> {
-        self.read_own(leader_epoch, offset, bytes_max, isolation, false).await
+    ) -> Result<OwnRead, ErrorCode> {
+        let first_batch = FirstBatch::UpTo(first_bytes_max);
+        let spec = own_read(leader_epoch, offset, bytes_max, first_batch, isolation);
+        self.read_own(&spec, false).await
     }
 
     async fn read_own(
         self: &Arc<Self>,
-        leader_epoch: LeaderEpoch,
-        offset: Offset,
-        bytes_max: usize,
-        isolation: FetchIsolation,
+        spec: &ReadSpec,
         waits_for_store: bool,
-    ) -> Result<Result<OwnBatches, PendingRead>, ErrorCode> {
-        let spec = ReadSpec {
-            offset,
-            bytes_max,
-            min_one_batch: true,
-            isolation,
-            served_by: ServedBy::Leader,
-            follower: None,
-            log_start_offset: Offset(-1),
-            current_leader_epoch: leader_epoch,
-            last_fetched_epoch: LeaderEpoch(-1),
-            // The batches' headers are needed, so the bytes cannot stay in their file.
-            shortcuts: ReadShortcuts::default(),
-        };
-        let records = match self.read(&spec).map(|read| read.records) {
+    ) -> Result<OwnRead, ErrorCode> {
+        let records = match self.read(spec).map(|read| read.records) {
             Ok(Some(LocatedRecords::Remote(read))) if !waits_for_store => {
                 match self.try_read_remote(&read)? {
                     Ok(records) => Ok(records),
-                    Err(pending) => return Ok(Err(pending)),
+                    Err(pending) => return Ok(OwnRead::Pending(pending)),
                 }
             }
             Ok(Some(located)) => self.read_records(located).await,
@@ -255,10 +281,13 @@ impl Partition {
         };
         match records {
             Ok(Records { batches: StoredBatches::Buffer(bytes), aborted }) => {
-                Ok(Ok((bytes, aborted)))
+                Ok(OwnRead::Batches(bytes, aborted))
+            }
+            Ok(Records { batches: StoredBatches::TooLarge(bytes), .. }) => {
+                Ok(OwnRead::TooLarge(bytes))
             }
             Ok(_) => unreachable!("a read without shortcuts returns a buffer"),
-            Err(ErrorCode::OffsetOutOfRange) => Ok(Ok(OwnBatches::default())),
+            Err(ErrorCode::OffsetOutOfRange) => Ok(OwnRead::Batches(Bytes::new(), Vec::new())),
             Err(error) => Err(error),
         }
     }

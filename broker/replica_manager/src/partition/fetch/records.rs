@@ -6,7 +6,7 @@ use std::{ops::Range, sync::Arc};
 
 use base::{config::BrokerConfig, runtime::blocking};
 use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug, records::Batches};
-use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy, ZeroCopyTerms};
+use storage::{AbortedLookup, AbortedTxn, Fetched, Slice, ZeroCopy, ZeroCopyTerms};
 
 use super::read_ahead::ReadAhead;
 use crate::partition::{
@@ -70,7 +70,7 @@ impl Partition {
         spec: &ReadSpec,
         mut offsets: Range<Offset>,
     ) -> Result<LocatedRecords, ErrorCode> {
-        let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
+        let first = spec.first_batch;
         if let Some(read) = state.locate_remote(spec, &mut offsets, first)? {
             return Ok(LocatedRecords::Remote(read));
         }
@@ -159,7 +159,9 @@ impl Partition {
             (aborted, _) => aborted,
         };
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
-        let Some(next_offset) = batches.next_offset() else { return Ok(Records::default()) };
+        let Some(next_offset) = batches.next_offset() else {
+            return Ok(Records { batches, aborted: Vec::new() });
+        };
         let offsets = from..next_offset;
         let (found, lookup) = match lookup.find_cached(&offsets).transpose() {
             Some(found) => (found, lookup),

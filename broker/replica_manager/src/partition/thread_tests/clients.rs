@@ -8,6 +8,7 @@ use protocol::{
     records::{Batch, BatchBuilder, BatchOptions, Batches},
 };
 use replica::ServedBy;
+use storage::FirstBatch;
 
 use super::{
     Records,
@@ -111,7 +112,7 @@ fn request(reader: Reader, offset: Offset) -> (FetchPartition, ReadSpec) {
     let spec = ReadSpec {
         offset,
         bytes_max: 1 << 10,
-        min_one_batch: true,
+        first_batch: FirstBatch::Whole,
         isolation: reader.isolation,
         served_by: reader.served_by,
         follower: reader.follower.map(|follower| FetchOrigin { follower, sent_after: None }),

@@ -144,6 +144,12 @@ impl Partition {
         loaded: Result<Option<LoadedBatches>, StoreError>,
     ) -> Result<Records, ErrorCode> {
         let chunk = loaded.map_err(|error| self.handle_remote_error(&read.reader, &error))?;
+        if let Some(chunk) = &chunk
+            && let Some(bytes) = RemoteLogReader::too_large_first_batch(chunk, &read.limits)
+        {
+            return Ok(Records { batches: StoredBatches::TooLarge(bytes), aborted: Vec::new() });
+        }
+
         let (batches, mut aborted) =
             chunk.map(|chunk| read.reader.select(chunk, &read.limits)).unwrap_or_default();
         sometimes!("a consumer reads from the bucket", !batches.is_empty());
