@@ -1,11 +1,15 @@
 //! The injected network interface: listeners, connections and byte streams.
 //!
-//! Only the `tcp` module uses sockets. The simulator supplies its own streams, with resets, stalls
-//! and delays.
+//! Only [`Tcp`] and [`TcpWithFallback`] use sockets. The simulator supplies its own streams, with
+//! resets, stalls and delays.
 
+mod buffers;
+mod resolver;
 mod secure;
 #[cfg(target_os = "linux")]
 mod sendfile;
+#[cfg(target_os = "linux")]
+mod socket_options;
 mod tcp;
 
 use std::{
@@ -19,9 +23,11 @@ use std::{
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use buffers::{BufferUsage, SocketBuffers};
+pub use resolver::Resolver;
 pub use secure::Login;
 pub(crate) use secure::{CredentialError, NoTls, SecureNet};
-pub use tcp::Tcp;
+pub use tcp::{Tcp, TcpWithFallback};
 
 /// A network on which to listen and connect.
 pub trait Net: Send + Sync + fmt::Debug + 'static {
@@ -38,6 +44,11 @@ pub trait Net: Send + Sync + fmt::Debug + 'static {
     fn login(&self, _host: &str, _port: u16) -> Option<Login> {
         None
     }
+
+    /// The resolver of a network that remembers the addresses of host names.
+    fn resolver(&self) -> Option<&Resolver> {
+        None
+    }
 }
 
 /// Accepts connections until it is dropped.
@@ -51,6 +62,13 @@ pub trait Listener: Send + fmt::Debug {
         Box::pin(async move { accepting.await.map(|(stream, peer)| (stream, peer, None)) })
     }
 
+    /// Like [`Listener::accept_with_file_sender`], with the connection's [`SocketBuffers`] if the
+    /// network has those.
+    fn accept_with_buffers(&mut self) -> BoxFuture<'_, io::Result<AcceptedWithBuffers>> {
+        let accepting = self.accept_with_file_sender();
+        Box::pin(async move { accepting.await.map(|accepted| (accepted, None)) })
+    }
+
     /// The bound address, including a port that the system chose.
     fn local_addr(&self) -> SocketAddr;
 }
@@ -58,6 +76,9 @@ pub trait Listener: Send + fmt::Debug {
 /// A new connection, its peer address, and its file sender. It stays open until both its stream and
 /// its sender are dropped.
 pub type Accepted = (Stream, SocketAddr, Option<Box<dyn FileSender>>);
+
+/// A new connection, and the handle of its buffers.
+pub type AcceptedWithBuffers = (Accepted, Option<Box<dyn SocketBuffers>>);
 
 /// Writes parts of files to a connection without copying them, in order with the writes to its
 /// [`Stream`]. Only the task that writes to the stream may use it.

@@ -15,6 +15,7 @@ mod read_reservation;
 mod response;
 mod response_writer;
 mod size_classes;
+mod socket_memory;
 mod socket_server;
 
 pub use attachments::{Attachments, Part};
@@ -28,4 +29,5 @@ pub use memory_budget::{MemoryBudget, MemoryPermit};
 pub use read_reservation::ReadReservation;
 pub use response::{AnyResponse, EncodedResponse, ErrorCounts};
 pub use size_classes::SizeClass;
+pub use socket_memory::SocketMemory;
 pub use socket_server::SocketServer;
