@@ -36,9 +36,10 @@ use std::{
 use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
     config::BrokerConfig,
+    network::FetchedMemory,
     runtime::Env,
 };
-use client::net::Net;
+use client::{connection::ResponseMemory, net::Net};
 use metadata::{
     ClusterImage,
     config::MirrorConfig,
@@ -96,6 +97,8 @@ struct Context {
     groups: Arc<GroupCoordinator>,
     schemas: Arc<SchemaRegistry>,
     channel: BrokerChannel,
+    /// For the large batches that the mirrors fetch.
+    fetched_memory: Arc<dyn ResponseMemory>,
     /// The internal topics that a copy of offsets lacks.
     needed_topics: Mutex<BTreeSet<&'static str>>,
     topic_needed: Notify,
@@ -182,6 +185,7 @@ impl Mirrors {
         let context = Context {
             channel: BrokerChannel::new(&config, Arc::clone(&cluster), brokers, "mirror"),
             read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
+            fetched_memory: FetchedMemory::for_mirrors(&config),
             needed_topics: Mutex::default(),
             topic_needed: Notify::new(),
             running: Mutex::default(),

@@ -7,6 +7,7 @@
 mod driver;
 mod login;
 mod mismatch;
+mod response_memory;
 mod throttle;
 
 use std::{
@@ -42,6 +43,8 @@ use crate::{
 
 #[allow(deprecated)]
 pub use crate::deprecated::connection::*;
+#[doc(hidden)]
+pub use response_memory::ResponseMemory;
 
 /// Connection options. The defaults are those of Kafka's clients.
 #[derive(Clone, Debug)]
@@ -101,6 +104,8 @@ struct ConnectionState {
     throttle: throttle::Throttle,
     /// The SASL session, if the driver has to renew it.
     session: OnceLock<login::Session>,
+    /// The budget that a response must wait for, if there is one.
+    response_memory: OnceLock<Arc<dyn ResponseMemory>>,
 }
 
 /// An encoded request that waits to be written.
@@ -266,6 +271,7 @@ impl Connection {
             abandoned: tokio::sync::Notify::new(),
             throttle: throttle::Throttle::default(),
             session: OnceLock::new(),
+            response_memory: OnceLock::new(),
         });
         tokio::spawn(driver::run(stream, outgoing, state.clone(), options.response_bytes_max));
         let correlation_id = AtomicI32::new(0);

@@ -122,14 +122,7 @@ impl FrameReader {
     where
         S: AsyncRead + Unpin + ?Sized,
     {
-        while self.size_have < SIZE_BYTES {
-            match stream.read(&mut self.size_bytes[self.size_have..]).await? {
-                0 if self.size_have == 0 => return Ok(None),
-                0 => return Err(FrameError::Truncated { have: 0, size: 0 }),
-                read => self.size_have += read,
-            }
-        }
-        let size = self.size()?;
+        let Some(size) = self.next_size(stream).await? else { return Ok(None) };
         while self.body.len() < size {
             self.grow(size + self.ahead);
             let missing = size + self.ahead - self.body.len();
@@ -144,6 +137,21 @@ impl FrameReader {
         self.body.truncate(size);
         self.reserved_max = self.reserved_max.max(size);
         Ok(Some(std::mem::take(&mut self.body).freeze()))
+    }
+
+    /// The size of the next frame, whose body stays unread. `None` if the stream ended between frames.
+    pub(crate) async fn next_size<S>(&mut self, stream: &mut S) -> Result<Option<usize>, FrameError>
+    where
+        S: AsyncRead + Unpin + ?Sized,
+    {
+        while self.size_have < SIZE_BYTES {
+            match stream.read(&mut self.size_bytes[self.size_have..]).await? {
+                0 if self.size_have == 0 => return Ok(None),
+                0 => return Err(FrameError::Truncated { have: 0, size: 0 }),
+                read => self.size_have += read,
+            }
+        }
+        self.size().map(Some)
     }
 
     fn size(&self) -> Result<usize, FrameError> {

@@ -19,6 +19,7 @@ mod elections;
 mod epochs;
 mod failover;
 mod failure_detection;
+mod fair_budgets;
 mod follower_reads;
 mod full_disk;
 mod group_fixture;
@@ -254,6 +255,9 @@ scenarios! {
     }
     LOST_RESPONSES on (owners::with_long_sessions) {
         owners::lost_heartbeat_responses_fence_no_member,
+    }
+    FAIR_BUDGETS on (fair_budgets::small_node) {
+        fair_budgets::slow_consumers_take_turns_and_delay_no_small_batch,
     }
     QUOTAS on (quotas::three_nodes) {
         quotas::throttled_producer_and_consumer_finish_across_failover,

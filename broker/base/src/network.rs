@@ -6,6 +6,7 @@ mod attachments;
 mod connection;
 mod connection_quotas;
 mod creation_rate;
+mod fetched_memory;
 mod file_transfer;
 mod frame_reader;
 mod handler;
@@ -19,6 +20,7 @@ mod socket_memory;
 mod socket_server;
 
 pub use attachments::{Attachments, Part};
+pub use fetched_memory::FetchedMemory;
 pub use frame_reader::Frame;
 pub use handler::{
     ConnectionContext, Handled, Handler, Handling, ListenerKind, LoginLimits, Outcome,

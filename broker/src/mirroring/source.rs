@@ -6,10 +6,13 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
-use client::{Connection, ConnectionOptions, Endpoint};
+use client::{Connection, ConnectionOptions, Endpoint, connection::ResponseMemory};
 use metadata::config::MirrorConfig;
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition,
@@ -41,6 +44,7 @@ pub(super) struct Source {
     bootstrap: Result<Vec<Endpoint>, Problem>,
     login: Login,
     options: ConnectionOptions,
+    fetched_memory: Arc<dyn ResponseMemory>,
     /// `None` only while a new mirror finds it out.
     cluster_id: Option<String>,
     /// The brokers of the latest Metadata response, each with its connection for short requests.
@@ -73,6 +77,7 @@ impl Source {
                 .map_err(|it| problem(it.to_string(), SETTINGS)),
             login: Login::new(context, config),
             options,
+            fetched_memory: Arc::clone(&context.fetched_memory),
             cluster_id,
             brokers: Mutex::default(),
             turn: AtomicUsize::new(0),
@@ -89,6 +94,7 @@ impl Source {
                 None => failed(&error),
             }
         })?;
+        connection.count_responses_towards(Arc::clone(&self.fetched_memory));
         self.metadata_from(&connection, Some(&[])).await?;
         Ok(connection)
     }

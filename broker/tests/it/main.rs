@@ -38,6 +38,7 @@ mod deleted_records;
 mod disk_faults;
 mod dynamic_keys;
 mod failover;
+mod fair_budgets;
 mod fetch;
 mod fetch_cost;
 mod fetch_sessions;

@@ -17,9 +17,9 @@ use tokio::{
 
 use super::{
     CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream, mismatch,
-    throttle::Throttle,
+    response_memory, throttle::Throttle,
 };
-use crate::frame::{FrameReader, ReadAhead, write_frame};
+use crate::frame::{FrameError, FrameReader, ReadAhead, write_frame};
 
 /// Drives the connection until it closes, then fails all pending requests.
 pub(super) async fn run(
@@ -32,7 +32,7 @@ pub(super) async fn run(
     let in_flight = InFlight::new(&state.throttle);
     let reason = select! {
         biased;
-        reason = read(&mut reader, &in_flight, response_bytes_max) => Some(reason),
+        reason = read(&mut reader, &in_flight, &state, response_bytes_max) => Some(reason),
         reason = write(&mut writer, &mut outgoing, &in_flight, &state) => reason,
         reason = wait_for_timeout(&in_flight) => Some(reason),
         () = state.abandoned.notified() => {
@@ -54,14 +54,19 @@ pub(super) async fn run(
 }
 
 /// Matches responses to requests until an error occurs.
-async fn read<S>(stream: &mut S, in_flight: &InFlight<'_>, response_bytes_max: usize) -> Disconnect
+async fn read<S>(
+    stream: &mut S,
+    in_flight: &InFlight<'_>,
+    state: &ConnectionState,
+    response_bytes_max: usize,
+) -> Disconnect
 where
     S: AsyncRead + Unpin,
 {
     let mut stream = ReadAhead::new(stream);
     let mut frames = FrameReader::reading_ahead(response_bytes_max);
     loop {
-        let frame = match frames.next(&mut stream).await {
+        let frame = match read_response(&mut frames, &mut stream, state).await {
             Ok(Some(frame)) => frame,
             Ok(None) => return Disconnect::ByPeer,
             Err(error) => return mismatch::of_frame(error, frames.received_size()),
@@ -75,6 +80,26 @@ where
             Err(expected) => return Disconnect::OutOfOrder { expected, received },
         }
     }
+}
+
+/// Reads the next response, once its memory is reserved. `None` if the stream ended between frames.
+async fn read_response<S>(
+    frames: &mut FrameReader,
+    stream: &mut S,
+    state: &ConnectionState,
+) -> Result<Option<Bytes>, FrameError>
+where
+    S: AsyncRead + Unpin,
+{
+    let Some(size) = frames.next_size(stream).await? else { return Ok(None) };
+    let Some(reserving) = state.response_memory.get().and_then(|memory| memory.reserve(size))
+    else {
+        return frames.next(stream).await;
+    };
+
+    let reservation = reserving.await;
+    let frame = frames.next(stream).await?;
+    Ok(frame.map(|frame| response_memory::holding(frame, reservation)))
 }
 
 /// Writes queued requests. Returns the reason if a write fails, or `None` once all handles are

@@ -334,6 +334,32 @@ async fn oversized_response_closes_the_connection() {
     assert!(matches!(*error, FrameError::Oversized { size: 1001, max: 1000 }));
 }
 
+/// Each response needs one permit.
+#[derive(Debug)]
+struct Permits(Arc<Semaphore>);
+
+impl ResponseMemory for Permits {
+    fn reserve(&self, _bytes: usize) -> Option<BoxFuture<'static, Box<dyn Send>>> {
+        let acquiring = Arc::clone(&self.0).acquire_owned();
+        Some(Box::pin(async move { Box::new(acquiring.await.unwrap()) as Box<dyn Send> }))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn response_waits_for_its_memory_and_returns_it() {
+    let (connection, mut broker) = connected(options()).await;
+    let permits = Arc::new(Semaphore::new(0));
+    connection.count_responses_towards(Arc::new(Permits(Arc::clone(&permits))));
+    let mut response = Box::pin(connection.send(&numbered(7)).await.unwrap().response());
+    let request = broker.metadata().await;
+    broker.respond_with_number(request).await;
+    assert!(timeout(Duration::from_millis(10), &mut response).await.is_err());
+
+    permits.add_permits(1);
+    assert_eq!(response.await.unwrap().throttle_time_ms, 7);
+    assert_eq!(permits.available_permits(), 1);
+}
+
 #[tokio::test(start_paused = true)]
 async fn closed_connection_fails_pending_and_later_requests() {
     let (connection, broker) = connected(options()).await;

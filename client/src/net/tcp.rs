@@ -80,10 +80,10 @@ fn look_up(host: String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
 }
 
 async fn open_with_address(addresses: Vec<SocketAddr>) -> io::Result<(Stream, SocketAddr)> {
-        let stream = open(addresses).await?;
-        // Only a connection that was reset has no peer address.
-        let address = stream.peer_addr().map_err(|_| io::ErrorKind::ConnectionReset)?;
-        Ok((Box::new(stream) as Stream, address))
+    let stream = open(addresses).await?;
+    // Only a connection that was reset has no peer address.
+    let address = stream.peer_addr().map_err(|_| io::ErrorKind::ConnectionReset)?;
+    Ok((Box::new(stream) as Stream, address))
 }
 
 async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {

@@ -150,7 +150,7 @@ struct StalledFetch {
 }
 
 /// A connection from which the length of a response has been read.
-struct Response {
+pub(super) struct Response {
     stream: Stream,
     length: usize,
 }
@@ -186,7 +186,7 @@ fn violation(partition: &TopicPartition, details: String) -> anyhow::Error {
         .into()
 }
 
-async fn fetch(
+pub(super) async fn fetch(
     world: &World,
     broker: &Machine,
     partition: &TopicPartition,
@@ -196,7 +196,7 @@ async fn fetch(
 }
 
 /// Fetches from offset 0 on a new connection, and waits for the response to start.
-async fn request(
+pub(super) async fn request(
     world: &World,
     broker: &Machine,
     partition: &TopicPartition,
@@ -227,7 +227,7 @@ async fn request(
     Ok(Response { stream, length })
 }
 
-async fn receive(response: &mut Response) -> Result<PartitionData> {
+pub(super) async fn receive(response: &mut Response) -> Result<PartitionData> {
     let mut frame = vec![0; response.length];
     response.stream.read_exact(&mut frame).await?;
     let mut reader = Reader::new(frame.into());

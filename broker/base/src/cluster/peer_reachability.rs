@@ -55,7 +55,8 @@ enum State {
 impl PeerReachability {
     /// Has a broker checked again, because a request to it has failed.
     pub fn suspect(&self, broker: BrokerId) {
-        let is_stale = |id: BrokerId, state: &State| id == broker && matches!(state, State::Reached);
+        let is_stale =
+            |id: BrokerId, state: &State| id == broker && matches!(state, State::Reached);
         self.states.lock().retain(|(id, _), state| !is_stale(*id, state));
         self.suspected.notify_one();
     }
@@ -111,7 +112,8 @@ impl PeerReachability {
             (_, Ok(())) => State::Reached,
             (Some(State::Unreachable(_)), Err(cause)) => State::Unreachable(cause),
             (before, Err(cause)) => {
-                let since = if let Some(State::Failing(since)) = before { since } else { started_at };
+                let since =
+                    if let Some(State::Failing(since)) = before { since } else { started_at };
                 if since.elapsed() < UNREACHABLE_AFTER {
                     State::Failing(since)
                 } else {
@@ -145,7 +147,8 @@ impl PeerChecker {
             let image = cluster.metadata.owned_image();
             for broker in cluster.reachability.due(&image, cluster.node_id) {
                 if in_flight.insert(broker.id) {
-                    let endpoint = broker.endpoint(&self.config.inter_broker_listener_name).cloned();
+                    let endpoint =
+                        broker.endpoint(&self.config.inter_broker_listener_name).cloned();
                     attempts.push(Box::pin(self.attempt((broker.id, broker.epoch), endpoint)));
                 }
             }

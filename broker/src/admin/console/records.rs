@@ -13,7 +13,7 @@ mod throttle;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use base::security::Operation;
+use base::{config::topic_config, security::Operation};
 use metadata::Topic;
 use protocol::{
     BrokerId, Offset, PartitionIndex, Timestamp, TopicPartition,
@@ -53,6 +53,10 @@ const FETCH_PARTITION_BYTES_MAX: usize = 512 << 10;
 /// The size at which a Fetch gets no further partition. Async workers copy the response, and produce
 /// requests wait meanwhile.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// The limit on the first batches of concurrent Fetch requests, which ignore all other size limits. One
+/// request is sent in any case.
+const FIRST_BATCHES_BYTES_MAX: usize = 32 << 20;
 
 /// The time for which a leader may wait for the object store.
 const REMOTE_WAIT_MS: i32 = 1000;
@@ -177,6 +181,9 @@ async fn fetch(
     let [max_bytes, partition_max_bytes] =
         [bytes_max, share].map(|bytes| i32::try_from(bytes).unwrap_or(i32::MAX));
     let is_tiered = source.image.remote_logs().active(topic.id).is_some();
+    let config = topic_config::resolve(&source.broker.config, &source.image, topic.name.as_str());
+    let requests_max =
+        (FIRST_BATCHES_BYTES_MAX / (config.max_message_bytes as usize).max(1)).max(1);
     let mut wanted: BTreeMap<(BrokerId, i8), Vec<FetchPartition>> = BTreeMap::new();
     let mut waiting = BTreeMap::new();
     for reader in readers.iter_mut().filter(|reader| reader.needs_fetch()) {
@@ -185,6 +192,9 @@ async fn fetch(
         // Only a read_committed fetch lists the aborted transactions, and it ends at the last
         // stable offset.
         let isolation = if reader.is_stable() { READ_COMMITTED } else { READ_UNCOMMITTED };
+        if wanted.len() >= requests_max && !wanted.contains_key(&(leader, isolation)) {
+            continue;
+        }
         let partitions = wanted.entry((leader, isolation)).or_default();
         // A leader downloads from the object store for all partitions of a request at once.
         if partitions.len() * share >= RESPONSE_BYTES_MAX && !is_tiered {

@@ -72,7 +72,8 @@ impl ClusterImage {
 
         let is_cut_off = |partition: &Partition| {
             let mut followers = partition.isr.iter().filter(|member| **member != id);
-            partition.leader == Some(id) && followers.all(|member| unreachable_from.contains(member))
+            partition.leader == Some(id)
+                && followers.all(|member| unreachable_from.contains(member))
         };
         let partitions = self.topics().iter().flat_map(|topic| {
             topic.partitions().map(move |(index, partition)| (topic.id, index, partition))
@@ -159,7 +160,11 @@ mod tests {
     }
 
     fn failed(cluster: &TestCluster, id: i32) -> UnconfirmedPeer {
-        UnconfirmedPeer { broker_id: BrokerId(id), broker_epoch: cluster.epoch(id), has_failed: true }
+        UnconfirmedPeer {
+            broker_id: BrokerId(id),
+            broker_epoch: cluster.epoch(id),
+            has_failed: true,
+        }
     }
 
     /// Reports that `reporter` reaches all brokers but `unreachable`.
@@ -170,8 +175,8 @@ mod tests {
 
     fn move_off(cluster: &mut TestCluster, id: i32) -> usize {
         let full = no_full_dirs(4);
-        let moved =
-            cluster.decide(|image, _| image.move_leaders_off_unreachable_broker(BrokerId(id), &full));
+        let moved = cluster
+            .decide(|image, _| image.move_leaders_off_unreachable_broker(BrokerId(id), &full));
         cluster.check();
         moved
     }

@@ -65,8 +65,12 @@ impl Probe {
         match timeout(left(), log_dirs(&cluster)).await {
             Ok(Ok(log_dirs)) => {
                 let problems = timeout(left(), describe_problems(&cluster)).await;
-                let DescribeReplicasResponse { tiering_problems, clock_skew_ms, network_problems, .. } =
-                    problems.ok().and_then(Result::ok).unwrap_or_default();
+                let DescribeReplicasResponse {
+                    tiering_problems,
+                    clock_skew_ms,
+                    network_problems,
+                    ..
+                } = problems.ok().and_then(Result::ok).unwrap_or_default();
                 Self::Described { log_dirs, tiering_problems, clock_skew_ms, network_problems }
             }
             Ok(Err(error)) if error.is_authorization_failure() => Self::LogDirsHidden,
@@ -167,7 +171,12 @@ mod tests {
             dir("/c", ErrorCode::None, 0),
             dir("/d", ErrorCode::KafkaStorageError, -1),
         ];
-        let probe = Probe::Described { log_dirs, tiering_problems: Vec::new(), clock_skew_ms: 0, network_problems: Vec::new() };
+        let probe = Probe::Described {
+            log_dirs,
+            tiering_problems: Vec::new(),
+            clock_skew_ms: 0,
+            network_problems: Vec::new(),
+        };
         let expected =
             ["has a full log directory: /c (0 bytes free)", "has a failed log directory: /d"];
         assert_eq!(probe.problems(), expected);
@@ -176,8 +185,13 @@ mod tests {
     #[test]
     fn skewed_clock_is_a_problem() {
         let problems = |clock_skew_ms| {
-            Probe::Described { log_dirs: Vec::new(), tiering_problems: Vec::new(), clock_skew_ms, network_problems: Vec::new() }
-                .problems()
+            Probe::Described {
+                log_dirs: Vec::new(),
+                tiering_problems: Vec::new(),
+                clock_skew_ms,
+                network_problems: Vec::new(),
+            }
+            .problems()
         };
 
         assert!(problems(60_000)[0].starts_with("has a clock that is 60 s ahead of"));
