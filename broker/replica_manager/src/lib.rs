@@ -33,6 +33,7 @@ use base::{
     cluster::{BrokerChannel, ClusterView},
     config::{BrokerConfig, dynamic::DynamicConfig},
     metrics::Metrics,
+    network::FetchedMemory,
     remote_storage::RemoteStorage,
     runtime::{Env, Shutdown, Supervisor},
 };
@@ -93,6 +94,7 @@ impl ReplicaManager {
             cluster: Arc::clone(&cluster),
             net: Arc::clone(&env.net),
             throttles: Arc::clone(&throttles),
+            fetched_memory: FetchedMemory::for_followers(&config),
         };
         let partitions = Arc::<Partitions>::default();
         let repairer = repairer::Repairer {

@@ -14,7 +14,7 @@ use std::{
 };
 
 use base::{cluster::ClusterView, config::BrokerConfig, runtime::Supervisor};
-use client::net::Net;
+use client::{connection::ResponseMemory, net::Net};
 use metadata::{ClusterImage, Delta};
 use protocol::{BrokerId, LeaderEpoch, sync::Mutex};
 use tokio::task::JoinHandle;
@@ -39,6 +39,8 @@ pub(crate) struct FetcherContext {
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) net: Arc<dyn Net>,
     pub(crate) throttles: Arc<Throttles>,
+    /// For the large batches that all fetchers receive.
+    pub(crate) fetched_memory: Arc<dyn ResponseMemory>,
 }
 
 /// A partition's leader and leader epoch.

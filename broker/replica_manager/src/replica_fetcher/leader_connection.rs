@@ -3,6 +3,8 @@
 //! Only a new connection can overtake a fetch that the leader holds. The old one is closed only
 //! once its replacement is open, because new connections may fail while it still works.
 
+use std::sync::Arc;
+
 use client::{Connection, ConnectionOptions};
 use protocol::{
     BrokerId, Message as _,
@@ -94,7 +96,7 @@ async fn exchange(
 }
 
 async fn connect(context: &FetcherContext, leader: BrokerId) -> Result<Connection, String> {
-    let FetcherContext { config, cluster, net, .. } = context;
+    let FetcherContext { config, cluster, net, fetched_memory, .. } = context;
     let image = cluster.metadata.owned_image();
     let options = ConnectionOptions {
         client_id: Some(format!("broker-{}-fetcher", cluster.node_id)),
@@ -113,5 +115,7 @@ async fn connect(context: &FetcherContext, leader: BrokerId) -> Result<Connectio
 
     let address = (endpoint.host.as_str(), endpoint.port);
     let opened = cluster.connect_to_broker(&**net, leader, address, &options).await;
-    opened.map_err(|error| error.to_string())
+    let connection = opened.map_err(|error| error.to_string())?;
+    connection.count_responses_towards(Arc::clone(fetched_memory));
+    Ok(connection)
 }
