@@ -46,7 +46,7 @@ pub struct FetchOrigin {
 pub struct ReadSpec {
     pub offset: Offset,
     pub bytes_max: usize,
-    /// Whether the first batch is returned even if it exceeds `bytes_max`.
+    /// The treatment of a first batch that exceeds `bytes_max`.
     pub first_batch: FirstBatch,
     pub isolation: FetchIsolation,
     pub served_by: ServedBy,
