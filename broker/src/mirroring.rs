@@ -37,7 +37,7 @@ use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
     config::BrokerConfig,
     network::FetchedMemory,
-    runtime::Env,
+    runtime::{Env, offload, watchdog},
 };
 use client::{connection::ResponseMemory, net::Net};
 use metadata::{
@@ -149,7 +149,8 @@ struct Task(JoinHandle<()>);
 
 impl Task {
     fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self(tokio::spawn(task))
+        let movable = offload::movable(Box::pin(task));
+        Self(tokio::spawn(watchdog::watched("mirror", Box::pin(movable))))
     }
 }
 

@@ -23,6 +23,11 @@ pub trait DeviceModel: Send + Sync {
     /// Runs a job, and returns the delay that stands for its device I/O.
     fn run(&self, job: &mut dyn FnMut()) -> BoxFuture<'static, ()>;
 
+    /// Returns the time of a long computation, which in production leaves the async workers.
+    fn long_work(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Returns the time for which the current task's thread is preempted.
     fn preemption(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
@@ -36,6 +41,11 @@ thread_local! {
 /// Applies a model to all jobs that this thread spawns from now on.
 pub fn install(model: Arc<dyn DeviceModel>) {
     MODEL.set(Some(model));
+}
+
+/// In a simulation, the delay that stands for a long computation on another thread.
+pub fn simulated_long_work() -> Option<BoxFuture<'static, ()>> {
+    MODEL.with_borrow(Clone::clone).map(|model| model.long_work())
 }
 
 /// Marks a state that the node's other threads can see, although this task does not yield. A
@@ -86,7 +96,7 @@ fn spawn_boxed(job: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResu
 }
 
 /// Runs a job and waits for its result. A panic in the job continues in the caller.
-pub(crate) async fn run<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn run<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> T {
     match spawn(job).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => panic!("a blocking job panicked"),

@@ -17,7 +17,7 @@ use protocol::{
 use replica_manager::partition::Partition;
 use tokio::sync::oneshot;
 
-use super::{BatchKind, Effects, StateMachine};
+use super::{BatchKind, Effects, StateMachine, oversized_writes::OversizedWrites};
 
 /// How many background timers fire in a row before requests get the lock again.
 const BACKGROUND_TIMERS_MAX: Limit = limit!(16, 1..=2);
@@ -25,7 +25,7 @@ const BACKGROUND_TIMERS_MAX: Limit = limit!(16, 1..=2);
 #[derive(Debug)]
 pub(super) struct ActiveCoordinator<M: StateMachine> {
     pub(super) machine: M,
-    pub(super) leader_epoch: LeaderEpoch,
+    leader_epoch: LeaderEpoch,
     partition: Arc<Partition>,
     /// In log order, and so in the order of their timeouts.
     pending: VecDeque<PendingWrite<M::Write>>,
@@ -38,6 +38,7 @@ pub(super) struct ActiveCoordinator<M: StateMachine> {
     view_waiters: VecDeque<(Offset, oneshot::Sender<()>)>,
     waiters: Waiters<M::Response>,
     last_request_id: RequestId,
+    oversized_writes: OversizedWrites,
     /// A store error during a request, which the shard's task has not yet seen.
     store_error: Option<store::Error>,
 }
@@ -73,6 +74,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             view_waiters: VecDeque::new(),
             waiters: BTreeMap::new(),
             last_request_id: RequestId(0),
+            oversized_writes: OversizedWrites::default(),
             store_error: None,
         }
     }
@@ -153,21 +155,19 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         M::WRITES_WAIT_FOR_VIEW || !self.view_waiters.is_empty()
     }
 
-    /// Times out late writes, and fires the state machine's timers that are due.
-    pub(super) fn fire_timers(&mut self, now: Now) -> Result<(), store::Error> {
+    /// Times out late writes, and fires the state machine's timers that were due at `due_by`.
+    pub(super) fn fire_timers(&mut self, due_by: Duration, now: Now) -> Result<(), store::Error> {
         if let Some(error) = self.store_error.take() {
             return Err(error);
         }
-        while self.pending.front().is_some_and(|first| first.times_out_at <= now.elapsed)
+        while self.pending.front().is_some_and(|first| first.times_out_at <= due_by)
             && let Some(late) = self.pending.pop_front()
         {
             let effects = self.machine.timed_out(late.write, now);
             self.perform(effects, now);
         }
         let mut background_timers = 0;
-        while self.machine.deadline() <= now.elapsed
-            && background_timers < BACKGROUND_TIMERS_MAX.get()
-        {
+        while self.machine.deadline() <= due_by && background_timers < BACKGROUND_TIMERS_MAX.get() {
             background_timers += usize::from(!self.machine.has_urgent_timer(now));
             let effects = self.machine.fire_timer(now)?;
             self.perform(effects, now);
@@ -221,6 +221,9 @@ impl<M: StateMachine> ActiveCoordinator<M> {
                     .try_for_each(|part| self.append_batch(&write, part, bytes_max, now)),
                 false => self.append_batch(&write, records, bytes_max, now),
             };
+            if appended == Err(ErrorCode::MessageTooLarge) {
+                self.oversized_writes.log::<M>(&write, bytes_max, now.elapsed);
+            }
             match appended {
                 Ok(()) => self.machine.appended(&write),
                 Err(error) => return Some(self.machine.refused(write, error, now)),
