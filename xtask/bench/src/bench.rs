@@ -2,7 +2,7 @@
 
 use crate::cell::{Cell, CellResults, Method};
 use crate::comparison::meter::Mark;
-use crate::comparison::{Targets, warm_up};
+use crate::comparison::{Targets, neighbours, warm_up};
 use crate::control::{self, Control};
 use crate::kafka::Kafka;
 use crate::machine::Machine;
@@ -184,12 +184,21 @@ impl Bench {
                 let outcome = run(self, targets, &mut results);
                 results.check(outcome);
             }
+            Method::Beside(tenant) => neighbours::run(self, *tenant, targets, &mut results),
             Method::Alone(run) => {
                 targets.stop();
                 results.marks.insert((Side::Kafka, Mark::Cold));
                 for side in self.main_sides() {
                     let outcome =
                         self.sync_file_system().and_then(|()| run(self, side, &mut results));
+                    results.check(outcome.context(side));
+                }
+            }
+            Method::Tenfold(dimension) => {
+                targets.stop();
+                // Ottla is compared with itself. A JVM's costs would mostly show how warm it is.
+                for side in self.main_sides().filter(|side| *side != Side::Kafka) {
+                    let outcome = cells::tenfold::run(dimension, self, side, &mut results);
                     results.check(outcome.context(side));
                 }
             }

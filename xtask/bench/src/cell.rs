@@ -1,7 +1,9 @@
 //! A cell: one workload and its measurements on every side.
 
 use crate::bench::{Bench, Side};
+use crate::cells::tenfold::dimensions::Dimension;
 use crate::comparison::meter::Mark;
+use crate::comparison::neighbours::Tenant;
 use crate::comparison::{Comparison, Targets};
 use crate::measure::{Measure, Quantity};
 use anyhow::Result;
@@ -20,8 +22,12 @@ pub(crate) enum Method {
     Turns(Comparison),
     /// Another use of the shared clusters.
     Shared(fn(&Bench, &mut Targets, &mut CellResults) -> Result<()>),
+    /// A bystander runs beside this tenant, on single nodes that replace the shared clusters.
+    Beside(Tenant),
     /// Each side starts its own nodes, after the shared clusters have stopped.
     Alone(fn(&Bench, Side, &mut CellResults) -> Result<()>),
+    /// Each build of Ottla starts two nodes, whose state differs in this dimension.
+    Tenfold(&'static Dimension),
 }
 
 impl Cell {

@@ -6,18 +6,22 @@ mod durable;
 mod failover;
 mod footprint;
 mod mirroring;
+mod neighbours;
 mod produce;
 mod requests;
 mod scale;
 mod share;
 mod sustained;
+pub(crate) mod tenfold;
 
 use crate::cell::Cell;
-use crate::cell::Method::{Alone, Shared, Turns};
+use crate::cell::Method::{Alone, Beside, Shared, Tenfold, Turns};
 use crate::comparison::Sample;
 use crate::comparison::meter::Usage;
 use crate::load::Volume;
 use crate::measure::{Quantity, Rank};
+use neighbours::{admin, large_groups, slow_clients};
+use tenfold::dimensions;
 
 const PARTITIONS: i32 = 6;
 const RECORD_BYTES: u64 = 1000;
@@ -43,9 +47,29 @@ pub(crate) fn all() -> Vec<Cell> {
         cell("durable", "2,000 synced records a second", Turns(durable::RECORDS)),
         cell("sustained", "30 MB/s, sustained", Shared(sustained::run)),
         cell("mirroring", "mirroring 10 MB/s", Shared(mirroring::run)),
+        cell("neighbours", "no tenant", Beside(neighbours::nobody)),
+        cell("neighbours", "24 fast readers of 16 MB records", Beside(slow_clients::fast_readers)),
+        cell("neighbours", "16 slow readers of 16 MB records", Beside(slow_clients::slow_readers)),
+        cell("neighbours", "200 slow readers of a backlog", Beside(slow_clients::backlog_readers)),
+        cell("neighbours", "16 slow senders of 16 MB records", Beside(slow_clients::slow_senders)),
+        cell("neighbours", "200 segment rolls a second", Beside(admin::rolls)),
+        cell("neighbours", "1,000 classic members", Beside(large_groups::classic)),
+        cell("neighbours", "200 members with regular expressions", Beside(large_groups::patterns)),
+        cell("neighbours", "200 share members of 1,000 topics", Beside(large_groups::share)),
+        cell("neighbours", "1,000 members of 1,000 topics", Beside(large_groups::consumer)),
+        cell("neighbours", "listings of 1,000 topics and 5,000 groups", Beside(admin::listings)),
+        cell("neighbours", "topic deletions beside 500,000 offsets", Beside(admin::deletions)),
         cell("failover", "`kill -9` of a leader", Alone(failover::run)),
         cell("footprint", "an empty node", Alone(footprint::run)),
         cell("footprint", "50,000 idle partitions", Alone(scale::run)),
+        cell("tenfold", "1,000 to 10,000 segments", Tenfold(&dimensions::SEGMENTS)),
+        cell("tenfold", "100 to 1,000 members", Tenfold(&dimensions::MEMBERS)),
+        cell("tenfold", "1,000 to 10,000 topics", Tenfold(&dimensions::TOPICS)),
+        cell("tenfold", "50,000 to 500,000 offsets", Tenfold(&dimensions::OFFSETS)),
+        cell("tenfold", "10,000 to 100,000 idempotent clients", Tenfold(&dimensions::PRODUCERS)),
+        cell("tenfold", "500 to 5,000 connections", Tenfold(&dimensions::CONNECTIONS)),
+        cell("tenfold", "5,000 to 50,000 ACLs", Tenfold(&dimensions::ACLS)),
+        cell("tenfold", "1,000 to 10,000 schemas", Tenfold(&dimensions::SCHEMAS)),
     ]
 }
 
@@ -62,17 +86,22 @@ fn bulk_sample(records: u64, usage: Usage) -> Sample {
 
 #[cfg(test)]
 mod tests {
-    use super::{Alone, all};
+    use super::{Alone, Beside, Shared, Tenfold, Turns, all};
 
     #[test]
     fn words_select_cells_by_table_or_name() {
         let count = |word: &str| all().iter().filter(|it| it.matches(&[word.to_owned()])).count();
         assert_eq!(["footprint", "tls", "unknown"].map(count), [2, 1, 0]);
+        assert_eq!(["neighbours", "tenfold", "slow readers"].map(count), [12, 8, 2]);
         assert_eq!(["compare", "cluster", "growth", "security"].map(count), [all().len(), 1, 1, 1]);
     }
 
     #[test]
     fn no_cell_needs_the_warm_kafka_after_it_has_stopped() {
-        assert!(all().is_sorted_by_key(|cell| matches!(cell.method, Alone(_))));
+        assert!(all().is_sorted_by_key(|cell| match cell.method {
+            Turns(_) | Shared(_) => 0,
+            Beside(_) => 1,
+            Alone(_) | Tenfold(_) => 2,
+        }));
     }
 }

@@ -2,6 +2,7 @@
 //! second, so that drift in the machine affects all sides alike.
 
 pub(crate) mod meter;
+pub(crate) mod neighbours;
 pub(crate) mod target;
 pub(crate) mod warm_up;
 
@@ -12,7 +13,7 @@ use anyhow::{Context, Result};
 use meter::{Mark, Usage};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::{Duration, Instant};
-use target::{Target, Topology};
+use target::{Hosting, Target, Topology};
 use warm_up::WarmUp;
 
 /// The limit for Kafka's unrecorded turns before each attempt at a cell's rounds.
@@ -40,30 +41,45 @@ pub(crate) type Workload = Box<dyn FnMut(&mut Target) -> Result<Sample>>;
 
 /// Each side's shared cluster, which starts on its first use.
 #[derive(Debug, Default)]
-pub(crate) struct Targets(BTreeMap<Side, Target>);
+pub(crate) struct Targets {
+    hosting: Hosting,
+    running: BTreeMap<Side, Target>,
+}
 
 impl Targets {
     /// Runs `work` on a side's cluster. After a failure the cluster is replaced, except for a Kafka
-    /// that still serves: its warm-up would be lost.
+    /// that still serves: its warm-up would be lost. A single node is always replaced, because a
+    /// failed tenant may have left it with a backlog or without memory.
     pub(crate) fn on<T>(
         &mut self,
         bench: &Bench,
         side: Side,
         work: impl FnOnce(&mut Target) -> Result<T>,
     ) -> Result<T> {
-        let target = match self.0.entry(side) {
+        let target = match self.running.entry(side) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Target::start(bench, side).context(side)?),
+            Entry::Vacant(entry) => {
+                entry.insert(Target::start(bench, side, self.hosting).context(side)?)
+            }
         };
         let result = target.running(work).context(side);
-        if result.is_err() && (side != Side::Kafka || target.running(Target::reset).is_err()) {
-            self.0.remove(&side);
+        let is_worth_keeping = side == Side::Kafka && self.hosting == Hosting::ThreeNodes;
+        if result.is_err() && (!is_worth_keeping || target.running(Target::reset).is_err()) {
+            self.running.remove(&side);
         }
         result
     }
 
     pub(crate) fn stop(&mut self) {
-        self.0.clear();
+        self.running.clear();
+    }
+
+    /// Stops the clusters of another kind, so that each side starts one of this kind.
+    fn select(&mut self, hosting: Hosting) {
+        if self.hosting != hosting {
+            self.stop();
+            self.hosting = hosting;
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! A minimal consumer that reads only batch headers.
 
-use crate::connection::Connection;
+use crate::connection::{Connection, encode};
 use crate::stub::FETCH_VERSION;
 use anyhow::{Context, Result, ensure};
 use protocol::api::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -85,6 +85,11 @@ impl Fetcher {
             fetched.lag += data.high_watermark.0 - *position;
         }
         Ok(fetched)
+    }
+
+    /// The next fetch, for a client that reads the response itself.
+    pub(crate) fn encoded_request(&self, max_wait_ms: i32) -> Vec<u8> {
+        encode(&self.request(max_wait_ms), FETCH_VERSION, 0)
     }
 
     fn request(&self, max_wait_ms: i32) -> FetchRequest {

@@ -2,7 +2,9 @@
 // This developer tool never runs in the simulator: it starts processes, reads files and prints.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
+mod appender;
 mod bench;
+mod bystander;
 mod cell;
 mod cells;
 mod cluster;
@@ -15,6 +17,7 @@ mod failover;
 mod fetcher;
 mod frame;
 mod franz_go;
+mod groups;
 mod kafka;
 mod linux;
 mod load;
@@ -24,6 +27,7 @@ mod offsets;
 mod payload;
 mod prepared;
 mod publish;
+mod registry;
 mod report;
 mod schedule;
 mod server;

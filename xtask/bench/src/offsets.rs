@@ -1,4 +1,4 @@
-//! Coordinator lookup, and the offset commits of clients that are not group members.
+//! Coordinator lookup, and the offset requests of clients that are not group members.
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -8,6 +8,7 @@ use protocol::api::find_coordinator::KEY_GROUP;
 use protocol::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use protocol::api::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use protocol::{BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, TopicName};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,6 +17,9 @@ use testkit::wait;
 
 /// The last OffsetCommit version that identifies topics by name.
 const COMMIT_VERSION: i16 = 9;
+
+/// The last OffsetFetch version for a single group.
+const FETCH_VERSION: i16 = 7;
 
 /// Waits until every group has a coordinator, and returns the coordinators.
 pub(crate) fn coordinators(
@@ -63,6 +67,40 @@ pub(crate) fn send(connection: &mut Connection, request: &OffsetCommitRequest) -
         ensure!(code.is_retriable(), "offset commit failed: {code}");
         Ok(false)
     })
+}
+
+/// Commits offset 0 of the first `partitions` partitions for each group, which all have the same
+/// coordinator.
+pub(crate) fn commit_for_groups(
+    coordinator: &mut Connection,
+    groups: &[GroupId],
+    topic: &TopicName,
+    partitions: i32,
+) -> Result<()> {
+    groups.iter().try_for_each(|group| send(coordinator, &commit(group, topic, 0..partitions, 0)))
+}
+
+/// Returns a group's committed offset in partition 0.
+pub(crate) fn fetch(
+    coordinator: &mut Connection,
+    group: &GroupId,
+    topic: &TopicName,
+) -> Result<Offset> {
+    let wanted = OffsetFetchRequestTopic {
+        name: topic.clone(),
+        partition_indexes: vec![PartitionIndex(0)],
+        ..Default::default()
+    };
+    let request = OffsetFetchRequest {
+        group_id: group.clone(),
+        topics: Some(vec![wanted]),
+        ..Default::default()
+    };
+
+    let response = coordinator.call(&request, FETCH_VERSION)?;
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let offset = partitions.map(|found| found.committed_offset).find(|offset| offset.0 >= 0);
+    offset.with_context(|| format!("{group} has no offset in {topic}: {}", response.error_code))
 }
 
 /// Generates `count` group ids.

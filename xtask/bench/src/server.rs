@@ -6,11 +6,15 @@ use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 use testkit::{DIE_WITH_PARENT, Node, Process, Signal, send_signal};
 
 /// A node may have gigabytes to sync.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A process is quiet if it uses less than a twentieth of this interval.
+const QUIET_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(crate) struct Server {
@@ -77,6 +81,22 @@ impl Server {
 
     pub(crate) fn cpu(&self) -> Result<Duration> {
         usage::cpu(self.pid()?)
+    }
+
+    /// Waits until the process uses next to no CPU. After `limit`, it returns all the same.
+    pub(crate) fn wait_until_quiet(&self, limit: Duration) -> Result<()> {
+        let (pid, started_at) = (self.pid()?, Instant::now());
+        let mut before = usage::thread_cpu(pid, |_| true)?;
+
+        while started_at.elapsed() < limit {
+            thread::sleep(QUIET_INTERVAL);
+            let after = usage::thread_cpu(pid, |_| true)?;
+            if usage::thread_cpu_between(&before, &after) < QUIET_INTERVAL / 20 {
+                break;
+            }
+            before = after;
+        }
+        Ok(())
     }
 
     pub(crate) fn memory(&self) -> Result<Memory> {

@@ -2,12 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::{coordinators, topics};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use protocol::api::describe_configs::RESOURCE_GROUP;
 use protocol::api::find_coordinator::{KEY_GROUP, KEY_SHARE};
-use protocol::api::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, SET,
-};
 use protocol::{BrokerId, TopicName};
 
 /// The settings of every side.
@@ -17,8 +14,6 @@ pub(crate) const SETTINGS: [&str; 3] = [
     "group.share.min.heartbeat.interval.ms=1000",
     "group.share.assignment.interval.ms=0",
 ];
-
-const ALTER_CONFIGS_VERSION: i16 = 1;
 
 /// The number of group ids to choose from. On three nodes, at least two in nine fit.
 const CANDIDATES: u32 = 100;
@@ -38,20 +33,7 @@ pub(crate) fn prepare(cluster: &Cluster, topic: &TopicName) -> Result<String> {
         groups.into_iter().zip(keys).find(|(group, key)| !is_on(group, 1) && is_on(key, 2));
     let (group, _) = fitting.context("no group id has its coordinators on the wanted nodes")?;
 
-    let resource = AlterConfigsResource {
-        resource_type: RESOURCE_GROUP,
-        resource_name: group.clone(),
-        configs: vec![AlterableConfig {
-            name: "share.auto.offset.reset".to_owned(),
-            config_operation: SET,
-            value: Some("earliest".to_owned()),
-        }],
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    for result in connection.call(&request, ALTER_CONFIGS_VERSION)?.responses {
-        let (code, message) = (result.error_code, result.error_message);
-        ensure!(code.is_none(), "configuring the group {group}: {code:?}, {message:?}");
-    }
+    let config = ("share.auto.offset.reset", "earliest");
+    topics::set_config(&mut connection, RESOURCE_GROUP, &group, config)?;
     Ok(group)
 }

@@ -1,5 +1,5 @@
-//! Admin requests: topic creation and deletion, leader lookup and election, end offsets, and waiting
-//! for metadata changes.
+//! Admin requests: topic creation and deletion, configs, leader lookup and election, offset lookups,
+//! and waiting for metadata changes.
 
 use crate::cluster::Leaders;
 use crate::connection::Connection;
@@ -12,18 +12,22 @@ use protocol::api::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, METADATA_TOPIC,
 };
 use protocol::api::elect_leaders::{ELECTION_PREFERRED, ElectLeadersRequest};
+use protocol::api::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, SET,
+};
 use protocol::api::list_offsets::{
     LATEST, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use protocol::api::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition,
 };
-use protocol::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
+use protocol::{BrokerId, ErrorCode, PartitionIndex, Timestamp, TopicId, TopicName};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use testkit::wait;
 
+const ALTER_CONFIGS_VERSION: i16 = 1;
 const METADATA_VERSION: i16 = 9;
 const METADATA_WITH_IDS_VERSION: i16 = 12;
 const CREATE_TOPICS_VERSION: i16 = 5;
@@ -31,6 +35,8 @@ const DELETE_TOPICS_VERSION: i16 = 5;
 const DESCRIBE_QUORUM_VERSION: i16 = 0;
 const ELECT_LEADERS_VERSION: i16 = 1;
 const LIST_OFFSETS_VERSION: i16 = 6;
+
+const TOPICS_PER_REQUEST: usize = 500;
 
 /// The limit for a metadata change to become visible.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -66,6 +72,25 @@ pub(crate) fn create_topics(
     configs: &[(&str, &str)],
 ) -> Result<()> {
     create(connection, topics.iter().map(|name| creatable(name, layout, configs)).collect())
+}
+
+/// Creates those of any number of topics that do not exist, and waits for their leaders.
+pub(crate) fn create_missing(
+    connection: &mut Connection,
+    topics: &[TopicName],
+    layout: TopicLayout,
+) -> Result<()> {
+    for topics in topics.chunks(TOPICS_PER_REQUEST) {
+        let listed = metadata(connection, topics)?.topics.into_iter();
+        let missing = listed.filter(|topic| topic.partitions.is_empty());
+        let missing: Vec<TopicName> = missing.filter_map(|topic| topic.name).collect();
+
+        if !missing.is_empty() {
+            create_topics(connection, &missing, layout, &[])?;
+        }
+        wait_for_leaders(connection, topics, layout)?;
+    }
+    Ok(())
 }
 
 /// Creates a topic on the first `layout.replicas` nodes, which lead its partitions in rotation, and
@@ -122,6 +147,33 @@ pub(crate) fn delete_topic(connection: &mut Connection, topic: &TopicName) -> Re
     };
     for result in connection.call(&request, DELETE_TOPICS_VERSION)?.responses {
         ensure!(result.error_code.is_none(), "deleting {topic}: {:?}", result.error_code);
+    }
+    Ok(())
+}
+
+/// Sets one config of a topic or a group.
+pub(crate) fn set_config(
+    connection: &mut Connection,
+    resource_type: i8,
+    name: &str,
+    (key, value): (&str, &str),
+) -> Result<()> {
+    let config = AlterableConfig {
+        name: key.to_owned(),
+        config_operation: SET,
+        value: Some(value.to_owned()),
+    };
+    let resource = AlterConfigsResource {
+        resource_type,
+        resource_name: name.to_owned(),
+        configs: vec![config],
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+
+    for result in connection.call(&request, ALTER_CONFIGS_VERSION)?.responses {
+        let (code, message) = (result.error_code, result.error_message);
+        ensure!(code.is_none(), "setting {key} of {name}: {code:?}, {message:?}");
     }
     Ok(())
 }
@@ -194,9 +246,19 @@ pub(crate) fn end_offsets_on(
     topic: &TopicName,
     partitions: &[i32],
 ) -> Result<EndOffsets> {
+    list_offsets(leader, topic, partitions, LATEST)
+}
+
+/// The first offset at or after `timestamp` in each partition, or -1.
+pub(crate) fn list_offsets(
+    leader: &mut Connection,
+    topic: &TopicName,
+    partitions: &[i32],
+    timestamp: Timestamp,
+) -> Result<BTreeMap<PartitionIndex, i64>> {
     let partitions = partitions.iter().map(|&index| ListOffsetsPartition {
         partition_index: index.into(),
-        timestamp: LATEST,
+        timestamp,
         ..ListOffsetsPartition::default()
     });
     let request = ListOffsetsRequest {
@@ -229,6 +291,18 @@ pub(crate) fn metadata(
     topics: &[TopicName],
 ) -> Result<MetadataResponse> {
     connection.call(&metadata_request(topics), METADATA_VERSION)
+}
+
+pub(crate) fn all_metadata(connection: &mut Connection) -> Result<MetadataResponse> {
+    connection.call(&MetadataRequest { topics: None, ..metadata_request(&[]) }, METADATA_VERSION)
+}
+
+/// Connects, and waits for a first response. Many connections in a row would otherwise overflow the
+/// listener's backlog.
+pub(crate) fn accepted_connection(address: SocketAddr) -> Result<Connection> {
+    let mut connection = Connection::open(address)?;
+    metadata(&mut connection, &[])?;
+    Ok(connection)
 }
 
 pub(crate) fn topic_id(connection: &mut Connection, topic: &TopicName) -> Result<TopicId> {

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
-use testkit::{Node, Port, Signal};
+use testkit::{Layout, Node, Port, Signal};
 use tls::generate::Authority;
 
 const TURN_TIME: Duration = Duration::from_secs(1);
@@ -49,6 +49,28 @@ const COORDINATOR_KEY: &str = "any:b3R0bGEtdGVzdC1raXQtMQ:0";
 
 const CONNECTIONS_PER_NODE: usize = 2;
 const PARTITIONS_PER_REQUEST: usize = 500;
+
+/// As much as Kafka's heap. Ottla would otherwise size its buffers for the whole machine.
+const SINGLE_NODE_MEMORY: &str = "ottla.memory.bytes=1073741824";
+
+/// The kind of a side's cluster.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hosting {
+    #[default]
+    ThreeNodes,
+    /// One node with limited memory, so that a tenant and a bystander share everything.
+    SingleNode,
+}
+
+impl Hosting {
+    fn layout(self, bench: &Bench, side: Side) -> Result<Layout> {
+        let layout = match self {
+            Self::ThreeNodes => bench.layout(side, NODES)?.with(share_groups::SETTINGS),
+            Self::SingleNode => bench.layout(side, 1)?.with([SINGLE_NODE_MEMORY]),
+        };
+        Ok(layout.with(SETTINGS))
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Topology {
@@ -122,6 +144,8 @@ pub(crate) struct Target {
     /// Multiplies the time of the current workload's turns.
     pub(super) turn_times: u32,
     pub(super) waits_for_compilers: bool,
+    /// The result of a single Kafka node's warm-up, once it has had one.
+    pub(super) is_warm: Option<bool>,
     turn_time: Duration,
     directory: PathBuf,
     /// The port of the first node's TLS listener, and its client's settings.
@@ -131,14 +155,14 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    pub(super) fn start(bench: &Bench, side: Side) -> Result<Self> {
+    pub(super) fn start(bench: &Bench, side: Side, hosting: Hosting) -> Result<Self> {
         let directory = bench.subdirectory(&side.to_string());
         let key_store = directory.with_extension("pem");
         let (port, tls) = prepare_tls(&key_store)?;
         let cluster = if side == Side::Stub {
             stub_without_topic(&directory)?
         } else {
-            let layout = bench.layout(side, NODES)?.with(SETTINGS).with(share_groups::SETTINGS);
+            let layout = hosting.layout(bench, side)?;
             let cluster = Cluster::start(kafka::for_turns(layout), |node| {
                 if node.id == 1 {
                     add_tls_listener(node, &port, &key_store);
@@ -156,6 +180,7 @@ impl Target {
             cluster,
             turn_times: 1,
             waits_for_compilers: side == Side::Kafka && !bench.warm_up.is_zero(),
+            is_warm: None,
             turn_time: if bench.quick { TURN_TIME_QUICK } else { TURN_TIME },
             directory,
             tls: (port, tls),
