@@ -170,7 +170,7 @@ impl<T> ClassAccounts<T> {
 #[cfg(test)]
 mod tests {
     use super::{
-        SizeClass::{Large, Medium, Small},
+        SizeClass::{Large, Medium},
         *,
     };
 
