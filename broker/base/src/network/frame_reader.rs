@@ -268,8 +268,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let budget = reserve.as_ref().filter(|_| body.uses_reserve).unwrap_or(budget);
         if pending_permit.is_none() {
             // Small steps would spread a scarce budget over many frames, of which none could complete.
-            let step_min = if budget.is_low() { STEP_BYTES_MAX } else { STEP_BYTES_MIN };
-            body.step = granted.clamp(step_min, STEP_BYTES_MAX).min(length - granted);
+            // Most frames need only one step, and so avoid the budget's lock here.
+            let (step, missing) = (granted.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX), length - granted);
+            let is_enlarged = step < missing.min(STEP_BYTES_MAX) && budget.is_low();
+            body.step = missing.min(if is_enlarged { STEP_BYTES_MAX } else { step });
         }
         let (step, class) = (body.step, SizeClass::of(length));
         let immediate = match pending_permit {
