@@ -15,12 +15,10 @@ use crate::{
     log::check_epoch,
     page_tracker::Residency,
     read_buffer::ReadBuffer,
+    scan::CRC_COVERS_FROM,
     segment::corrupt,
     segment_file::{ReadMode, SegmentFile},
 };
-
-/// The position in a batch from which its CRC covers it.
-const CRC_COVERS_FROM: usize = 21;
 
 /// The read size for the bytes before a part, which only the check needs.
 const SKIPPED_READ_BYTES_MAX: usize = 256 << 10;

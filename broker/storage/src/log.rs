@@ -70,7 +70,7 @@ pub(crate) use swap::remove_cleaned;
 pub use swap_job::SwapJob;
 pub use sync::SyncJob;
 pub use tiering::{BootCheckpoint, SegmentSummary, SnapshotRead};
-pub use timestamp::{TimestampOffset, TimestampSearch};
+pub use timestamp::{SearchOutcome, TimestampOffset, TimestampSearch};
 pub(crate) use truncation::TruncationWatch;
 pub use zero_copy::{ZeroCopy, ZeroCopyTerms};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::{
     limit,
-    records::{self, BatchError, BatchHeader, HEADER_SIZE},
+    records::{self, BatchError, BatchHeader, Crc32c, HEADER_SIZE},
     variation::Limit,
 };
 
@@ -19,9 +19,15 @@ use crate::{
 /// The default read size. One read covers many small batches, or the start of a large one.
 const READ_BYTES: Limit = limit!(64 * 1024, 64..=2048);
 
+/// The most that [`Scan::validate_in_pieces`] reads at a time.
+const PIECE_BYTES_MAX: Limit = limit!(1 << 20, 256..=8192);
+
 /// The positions of the length field and the CRC in a batch.
 const LENGTH_AT: usize = 8;
 const CRC_AT: usize = 17;
+
+/// The position of the first byte that a batch's CRC covers.
+pub(crate) const CRC_COVERS_FROM: usize = CRC_AT + 4;
 
 /// The largest batch whose length field is corrected.
 const CORRECTED_BYTES_MAX: usize = 16 << 20;
@@ -130,7 +136,7 @@ impl Scan {
             if (HEADER_SIZE..=remaining.min(CORRECTED_BYTES_MAX)).contains(&other)
                 && self
                     .read(position, other)?
-                    .and_then(|it| it.get(CRC_AT + 4..))
+                    .and_then(|it| it.get(CRC_COVERS_FROM..))
                     .map(records::crc32c)
                     == Some(crc)
             {
@@ -177,6 +183,39 @@ impl Scan {
         header: &BatchHeader,
     ) -> Result<Result<(), BatchError>, Error> {
         Ok(records::validate(self.batch_bytes(position, header)?).map(|_| ()))
+    }
+
+    /// Verifies a batch's CRC, without holding a large batch in memory. `None` if the read would block.
+    pub(crate) fn validate_in_pieces(
+        &mut self,
+        position: u64,
+        header: &BatchHeader,
+    ) -> Result<Option<Result<(), BatchError>>, Error> {
+        let (size, piece_bytes_max) = (header.size_in_bytes(), PIECE_BYTES_MAX.get());
+        // Several pieces are too much work for an async worker, even if they are cached.
+        if size > piece_bytes_max && self.read_mode == ReadMode::CacheOnly {
+            return Ok(None);
+        }
+
+        let (mut crc, mut checked) = (Crc32c::default(), CRC_COVERS_FROM);
+        while checked < size {
+            let wanted = (size - checked).min(piece_bytes_max);
+            let Some(piece) = self.read(position + checked as u64, wanted)? else {
+                return Ok(None);
+            };
+            crc.update(piece);
+            checked += piece.len();
+            if piece.len() < wanted {
+                return Ok(Some(Err(BatchError::Truncated { needed: size, left: checked })));
+            }
+        }
+
+        let (stored, computed) = (header.crc, crc.value());
+        Ok(Some(if stored == computed {
+            Ok(())
+        } else {
+            Err(BatchError::Crc { stored, computed })
+        }))
     }
 
     /// Borrows a batch's bytes, unvalidated. Only for a blocking scan.

@@ -301,6 +301,12 @@ impl Slice {
         Ok(())
     }
 
+    /// The same slice, with another treatment of its first batch.
+    #[must_use]
+    pub fn with_first_batch(self, first_batch: FirstBatch) -> Self {
+        Self { first_batch, ..self }
+    }
+
     /// The offset range that contains the batches, except that the first batch may start earlier.
     #[must_use]
     pub fn offsets(&self) -> Range<Offset> {
@@ -391,7 +397,7 @@ impl Slice {
         let gap = offsets_between(segment, previous.as_ref(), next.as_ref());
         let is_in_gap = !gap.is_empty() && (next.is_none() || gap.end > self.from);
         if is_in_gap && let Some(SkippedBatch { position, header }) = previous {
-            let Some(validated) = scan.read_validated(position, &header)? else {
+            let Some(validated) = scan.validate_in_pieces(position, &header)? else {
                 return Ok(Some(ReadOutcome::WouldBlock));
             };
             validated.map_err(|error| corrupt(&segment.log, position, &error))?;
@@ -535,9 +541,9 @@ impl Slice {
             return Err(corrupt(&segment.log, position, &OVERLAP));
         }
 
-        match scan.read_validated(position, header)? {
+        match scan.validate_in_pieces(position, header)? {
             None => Ok(ReadOutcome::WouldBlock),
-            Some(Ok(_)) => Ok(ReadOutcome::Batches(Bytes::new())),
+            Some(Ok(())) => Ok(ReadOutcome::Batches(Bytes::new())),
             Some(Err(error)) => Err(corrupt(&segment.log, position, &error)),
         }
     }

@@ -1,7 +1,7 @@
 //! Log tests on a real file system: file layout, rolling, retention and reads. Crash recovery is
 //! tested in `tests/it`.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{fs::OpenOptions, os::unix::fs::FileExt as _, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use protocol::{
@@ -9,7 +9,7 @@ use protocol::{
     records::{BatchBuilder, BatchHeader, BatchOptions},
 };
 
-use super::{FirstBatch, Log};
+use super::{FirstBatch, Log, SearchOutcome};
 use crate::{EpochEnd, Error, LogConfig, LogDir, Replay, disk::OsDisk};
 
 const TOPIC_ID: Uuid = Uuid([9; 16]);
@@ -299,6 +299,38 @@ fn slice_located_before_truncation_reads_empty() {
     fixture.log.truncate_to(Offset(0), Timestamp(0)).unwrap();
     fixture.append(7, 10).unwrap();
     assert!(slice.read().unwrap().is_empty());
+}
+
+#[test]
+fn search_by_time_stops_only_at_a_large_batch_that_it_has_to_read() {
+    let mut fixture = Fixture::new(LogConfig::default());
+    fixture.append(10, 5000).unwrap();
+    fixture.append(20, 10).unwrap();
+    let large_bytes = batch(Offset(0), 0, 10, 5000).len();
+    let search = |timestamp| fixture.log.find_timestamp(Timestamp(timestamp));
+    let finished = |timestamp| SearchOutcome::Finished(search(timestamp).run().unwrap());
+
+    let stopped = search(11).run_up_to(large_bytes - 1).unwrap();
+    assert_eq!(stopped, SearchOutcome::TooLarge(large_bytes));
+    assert_eq!(search(11).run_up_to(large_bytes).unwrap(), finished(11));
+    assert_eq!(search(20).run_up_to(large_bytes - 1).unwrap(), finished(20));
+}
+
+#[test]
+fn large_batch_before_a_gap_is_verified_to_its_last_piece() {
+    let mut fixture = Fixture::new(LogConfig { compact: true, ..LogConfig::default() });
+    let batches = [batch(Offset(0), 1, 10, 3 << 20), batch(Offset(20), 1, 20, 10)];
+    let headers = batches.each_ref().map(|batch| BatchHeader::parse(batch).unwrap());
+    fixture.log.append_fetched(&batches.concat(), &headers, Timestamp(0), Vec::new).unwrap();
+    let end = fixture.log.log_end_offset();
+    let slice = fixture.log.locate(Offset(7), 1, end, FirstBatch::Whole).unwrap();
+    assert_eq!(slice.read().unwrap(), batches[1]);
+
+    let path = fixture.path("00000000000000000000.log");
+    let file = OpenOptions::new().write(true).open(path).unwrap();
+    let last = batches[0].len() - 1;
+    file.write_all_at(&[!batches[0][last]], last as u64).unwrap();
+    assert!(matches!(slice.read(), Err(Error::Corrupt { .. })));
 }
 
 #[test]

@@ -30,6 +30,27 @@ pub struct TimestampOffset {
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
+/// The result of a search that reads only batches up to some size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SearchOutcome {
+    /// The record, if any matches.
+    Finished(Option<TimestampOffset>),
+    /// The search has to read a batch of this size.
+    TooLarge(usize),
+}
+
+/// Why a search has no result.
+enum Stop {
+    TooLarge(usize),
+    Failed(Error),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
 /// A timestamp lookup, prepared under the partition lock and run outside it.
 #[derive(Debug)]
 pub struct TimestampSearch {
@@ -38,6 +59,7 @@ pub struct TimestampSearch {
     /// The segments that may have the record, ascending.
     pub(super) segments: Vec<Segment>,
     holes: Vec<HoleLocation>,
+    batch_bytes_max: usize,
 }
 
 /// The end of a hole, and the file and position to report for it.
@@ -88,7 +110,8 @@ impl Log {
             path: self.path_of(&hole),
             position: hole.position,
         });
-        TimestampSearch { target, log_start_offset, segments, holes: holes.collect() }
+        let (holes, batch_bytes_max) = (holes.collect(), usize::MAX);
+        TimestampSearch { target, log_start_offset, segments, holes, batch_bytes_max }
     }
 
     /// Copies the segments that may have the first record at or after `timestamp`.
@@ -146,28 +169,46 @@ impl TimestampSearch {
     /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted a segment meanwhile),
     /// [`Error::LogDirOffline`].
     pub fn run(&self) -> Result<Option<TimestampOffset>, Error> {
+        self.find_outside_holes().map_err(|stop| match stop {
+            Stop::Failed(error) => error,
+            Stop::TooLarge(_) => unreachable!("the search has no limit"),
+        })
+    }
+
+    /// Like [`Self::run`], but it stops at a batch above `batch_bytes_max` that it has to read, so that
+    /// the caller can reserve the memory first.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn run_up_to(self, batch_bytes_max: usize) -> Result<SearchOutcome, Error> {
+        let limited = Self { batch_bytes_max, ..self };
+        match limited.find_outside_holes() {
+            Ok(found) => Ok(SearchOutcome::Finished(found)),
+            Err(Stop::TooLarge(batch_bytes)) => Ok(SearchOutcome::TooLarge(batch_bytes)),
+            Err(Stop::Failed(error)) => Err(error),
+        }
+    }
+
+    fn find_outside_holes(&self) -> Result<Option<TimestampOffset>, Stop> {
         let Some(found) = self.find()? else { return Ok(None) };
 
         // If the match directly follows a hole, the lost records may have had an earlier one.
         if let Some(hole) = self.holes.iter().find(|hole| hole.end_offset == found.offset) {
             let reason = "the first match may be among the lost records".to_owned();
-            return Err(Error::Corrupt {
-                path: hole.path.clone(),
-                position: hole.position,
-                reason,
-            });
+            let (path, position) = (hole.path.clone(), hole.position);
+            return Err(Error::Corrupt { path, position, reason }.into());
         }
         Ok(Some(found))
     }
 
-    fn find(&self) -> Result<Option<TimestampOffset>, Error> {
+    fn find(&self) -> Result<Option<TimestampOffset>, Stop> {
         match self.target {
             Target::AtOrAfter(timestamp) => self.first_at_or_after(timestamp, &self.segments),
             Target::Max => self.first_with_max_timestamp(),
         }
     }
 
-    fn first_with_max_timestamp(&self) -> Result<Option<TimestampOffset>, Error> {
+    fn first_with_max_timestamp(&self) -> Result<Option<TimestampOffset>, Stop> {
         // Among segments with the same largest timestamp, the first wins.
         let mut max = Timestamp::default();
         let mut max_segment = None;
@@ -187,7 +228,7 @@ impl TimestampSearch {
         &self,
         timestamp: Timestamp,
         segments: &[Segment],
-    ) -> Result<Option<TimestampOffset>, Error> {
+    ) -> Result<Option<TimestampOffset>, Stop> {
         for segment in segments {
             if segment.max_timestamp()?.timestamp >= timestamp
                 && let Some(found) = self.search_segment(segment, timestamp)?
@@ -199,7 +240,7 @@ impl TimestampSearch {
     }
 
     /// The largest timestamp among a segment's records at or above the log start offset.
-    fn max_timestamp(&self, segment: &Segment) -> Result<Timestamp, Error> {
+    fn max_timestamp(&self, segment: &Segment) -> Result<Timestamp, Stop> {
         let segment_max = segment.max_timestamp()?;
         if segment.base_offset >= self.log_start_offset
             || self.is_batch_retained(segment, segment_max.offset)?
@@ -214,7 +255,7 @@ impl TimestampSearch {
             let mut latest = max_record_timestamp(&header);
             // The header of a batch that spans the log start offset also counts deleted records.
             if header.base_offset < self.log_start_offset {
-                let batch = read_batch(segment, &mut scan, position, header)?;
+                let batch = self.read_batch(segment, &mut scan, position, header)?;
                 latest = self.max_timestamp_in_batch(&header, &batch).unwrap_or(latest);
             }
             max = max.max(latest);
@@ -242,7 +283,7 @@ impl TimestampSearch {
         &self,
         segment: &Segment,
         timestamp: Timestamp,
-    ) -> Result<Option<TimestampOffset>, Error> {
+    ) -> Result<Option<TimestampOffset>, Stop> {
         let from = last_offset_before(segment, timestamp)?;
         let mut scan = segment.scan_from(from.max(self.log_start_offset))?;
 
@@ -251,7 +292,7 @@ impl TimestampSearch {
                 continue;
             }
 
-            let batch = read_batch(segment, &mut scan, position, header)?;
+            let batch = self.read_batch(segment, &mut scan, position, header)?;
             let found = self.first_in_batch(&header, &batch, timestamp);
             // A malformed batch that was stored without validation counts as its first record.
             let found = found.unwrap_or_else(|_| {
@@ -283,6 +324,23 @@ impl TimestampSearch {
                 Step::WouldBlock => unreachable!("a blocking scan always completes"),
             }
         }
+    }
+
+    /// Reads a batch and verifies its CRC. Its records may still be malformed.
+    fn read_batch(
+        &self,
+        segment: &Segment,
+        scan: &mut Scan,
+        position: u64,
+        header: BatchHeader,
+    ) -> Result<Bytes, Stop> {
+        if header.size_in_bytes() > self.batch_bytes_max {
+            return Err(Stop::TooLarge(header.size_in_bytes()));
+        }
+
+        let bytes = scan.read_validated(position, &header)?;
+        let bytes = bytes.expect("a blocking scan always completes");
+        bytes.map_err(|error| corrupt(&segment.log, position, &error).into())
     }
 
     fn first_in_batch(
@@ -334,16 +392,4 @@ fn last_offset_before(segment: &Segment, timestamp: Timestamp) -> Result<Offset,
         Some(entry) if segment.has_matching_batch(entry)? => entry.offset,
         _ => segment.base_offset,
     })
-}
-
-/// Reads a batch and verifies its CRC. Its records may still be malformed.
-fn read_batch(
-    segment: &Segment,
-    scan: &mut Scan,
-    position: u64,
-    header: BatchHeader,
-) -> Result<Bytes, Error> {
-    let bytes = scan.read_validated(position, &header)?;
-    let bytes = bytes.expect("a blocking scan always completes");
-    bytes.map_err(|error| corrupt(&segment.log, position, &error))
 }
