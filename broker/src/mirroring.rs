@@ -36,7 +36,7 @@ use std::{
 use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
     config::BrokerConfig,
-    network::FetchedMemory,
+    network::LargeBatchMemory,
     runtime::{Env, offload, watchdog},
 };
 use client::{connection::ResponseMemory, net::Net};
@@ -182,11 +182,12 @@ impl Mirrors {
         partitions: Arc<Partitions>,
         groups: Arc<GroupCoordinator>,
         schemas: Arc<SchemaRegistry>,
+        fetched_memory: LargeBatchMemory,
     ) -> Self {
         let context = Context {
             channel: BrokerChannel::new(&config, Arc::clone(&cluster), brokers, "mirror"),
             read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
-            fetched_memory: FetchedMemory::for_mirrors(&config),
+            fetched_memory: Arc::new(fetched_memory),
             needed_topics: Mutex::default(),
             topic_needed: Notify::new(),
             running: Mutex::default(),

@@ -18,9 +18,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use base::{
     cluster::{BrokerChannel, ClusterView, Forwarder},
-    config::{BrokerConfig, Share, group_layers},
+    config::{BrokerConfig, group_layers},
     metrics::Counter,
-    network::MemoryBudget,
     runtime::{Env, Shutdown},
 };
 use client::env::{Clock, Entropy};
@@ -75,8 +74,6 @@ pub(crate) struct SharePartitionManager {
     entropy: Arc<dyn Entropy>,
     /// For dead letters and the bounds of other brokers' logs.
     channel: BrokerChannel,
-    /// For the large batches from which dead letters are copied.
-    dead_letter_memory: MemoryBudget,
     forwarder: Forwarder,
     shutdown: Shutdown,
     sessions: Mutex<ShareSessions>,
@@ -102,7 +99,6 @@ impl SharePartitionManager {
                 config.request_timeout,
                 shutdown.clone(),
             ),
-            dead_letter_memory: MemoryBudget::new(config.memory.bytes(Share::Responses) / 4),
             sessions: Mutex::new(ShareSessions::new(config.share.sessions_max)),
             config,
             cluster,

@@ -6,10 +6,10 @@ mod attachments;
 mod connection;
 mod connection_quotas;
 mod creation_rate;
-mod fetched_memory;
 mod file_transfer;
 mod frame_reader;
 mod handler;
+mod large_batches;
 mod listener;
 mod memory_budget;
 mod read_reservation;
@@ -20,12 +20,12 @@ mod socket_memory;
 mod socket_server;
 
 pub use attachments::{Attachments, Part};
-pub use fetched_memory::FetchedMemory;
 pub use frame_reader::Frame;
 pub use handler::{
     ConnectionContext, Handled, Handler, Handling, ListenerKind, LoginLimits, Outcome,
     StartedRequest,
 };
+pub use large_batches::{BatchTurn, LargeBatchMemory, LargeBatches};
 pub use listener::Acceptor;
 pub use memory_budget::{MemoryBudget, MemoryPermit};
 pub use read_reservation::ReadReservation;

@@ -33,10 +33,10 @@ use base::{
     cluster::{BrokerChannel, ClusterView},
     config::{BrokerConfig, dynamic::DynamicConfig},
     metrics::Metrics,
-    network::FetchedMemory,
     remote_storage::RemoteStorage,
     runtime::{Env, Shutdown, Supervisor},
 };
+use client::connection::ResponseMemory;
 use futures_util::future::BoxFuture;
 use protocol::{PartitionIndex, TopicId, sync::Mutex};
 use tokio::task::JoinHandle;
@@ -89,12 +89,14 @@ impl ReplicaManager {
         supervisor: Supervisor,
     ) -> Self {
         let throttles = Arc::new(Throttles::new(Arc::clone(&config)));
+        let fetched_memory: Arc<dyn ResponseMemory> =
+            Arc::new(log_dirs.large_batches.replication.clone());
         let context = FetcherContext {
             config: Arc::clone(&config),
             cluster: Arc::clone(&cluster),
             net: Arc::clone(&env.net),
             throttles: Arc::clone(&throttles),
-            fetched_memory: FetchedMemory::for_followers(&config),
+            fetched_memory: Arc::clone(&fetched_memory),
         };
 
         let partitions = Arc::<Partitions>::default();
@@ -107,7 +109,8 @@ impl ReplicaManager {
                 Arc::clone(&cluster),
                 Arc::clone(&env.net),
                 "repair",
-            ),
+            )
+            .with_response_memory(fetched_memory),
             clock: Arc::clone(&env.clock),
             metrics: Arc::clone(&log_dirs.metrics),
         };

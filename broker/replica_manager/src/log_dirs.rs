@@ -37,6 +37,7 @@ use arc_swap::ArcSwapOption;
 use base::{
     config::BrokerConfig,
     metrics::Metrics,
+    network::LargeBatches,
     runtime::{
         Env, blocking,
         log::{error, info, warn},
@@ -111,6 +112,7 @@ pub struct LogManager {
     image: ArcSwapOption<ClusterImage>,
     pub(crate) metrics: Arc<Metrics>,
     pub signals: Arc<ReplicaSignals>,
+    pub large_batches: LargeBatches,
     dirs: Vec<Arc<LogDirHandle>>,
     /// Whether any directory in `log.dirs` could not be opened at startup.
     has_unopened_dirs: bool,
@@ -179,6 +181,8 @@ impl LogManager {
                 "a moved log is missing from its new directory; moved its former copy to the trash"
             );
         }
+
+        let large_batches = LargeBatches::new(&config);
         let (mut handles, signals) = (Vec::new(), Arc::<ReplicaSignals>::default());
         for (dir, id) in dirs {
             for error in dir.checkpoint_errors() {
@@ -186,7 +190,8 @@ impl LogManager {
             }
             // Later lookups of an entry then need no I/O.
             dir.list_trash()?;
-            let handle = LogDirHandle::new(dir, id, &config, Arc::clone(&signals));
+            let handle =
+                LogDirHandle::new(dir, id, &config, Arc::clone(&signals), large_batches.clone());
             handle.check_disk_space();
             handles.push(Arc::new(handle));
         }
@@ -198,6 +203,7 @@ impl LogManager {
             env,
             metrics,
             signals,
+            large_batches,
             busy: Mutex::default(),
             pending_opens: Mutex::default(),
             dirs: handles,

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc};
 
-use base::{config::topic_config, metrics::count, network::SizeClass, runtime::blocking};
+use base::{config::topic_config, metrics::count, runtime::blocking};
 use bytes::Bytes;
 use coordinator::share::{DeadLetter, StateRequest};
 use metadata::ConfigResource;
@@ -102,15 +102,7 @@ async fn copy(
     let manager = task.manager;
     prepare_topic(task, topic).await?;
 
-    // The records keep their whole batch in memory until their copies are written.
-    let batch_bytes_max = task.handle.partition.batch_bytes_max();
-    let _memory = match SizeClass::of(batch_bytes_max) {
-        SizeClass::Large if copies_records => {
-            Some(manager.dead_letter_memory.acquire(SizeClass::Large, batch_bytes_max).await)
-        }
-        _ => None,
-    };
-
+    // The records keep their batch, and with it the turn of a large one, until their copies are written.
     let mut records =
         if copies_records { read_records(task, letters).await? } else { BTreeMap::new() };
     let config = topic_config::resolve(&manager.config, &manager.cluster.metadata.image(), topic);

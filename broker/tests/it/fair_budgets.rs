@@ -1,7 +1,7 @@
 //! Slow clients with large batches stay within the memory budgets, and delay no client with small ones.
 
 use bytes::Bytes;
-use protocol::{CorrelationId, api::fetch::FetchRequest};
+use protocol::{CorrelationId, Timestamp, api::fetch::FetchRequest};
 
 use crate::{
     client::{Client, Topic, encode, fetch_request, frame, only_partition, produce_request},
@@ -70,6 +70,17 @@ async fn consumers_of_a_large_batch_take_turns_and_delay_no_small_one() {
     for response in futures_util::future::join_all(receiving).await {
         assert_eq!(only_partition(response).records.unwrap().len(), fixture.large_batch.len());
     }
+}
+
+#[tokio::test]
+async fn lookup_by_time_in_a_large_batch_gets_a_turn_and_returns_it() {
+    let mut fixture = Fixture::start(&[BUDGET]).await;
+    fixture.client.append(&fixture.large, fixture.large_batch.clone()).await;
+
+    let found = fixture.client.list_offset(11, &fixture.large, Timestamp(0)).await;
+
+    assert_eq!(found.offset.0, 0);
+    assert_eq!(fixture.used_bytes("large_reads").await, 0);
 }
 
 #[tokio::test]

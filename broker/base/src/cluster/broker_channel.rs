@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use client::{Connection, ConnectionOptions, net::Net};
+use client::{Connection, ConnectionOptions, connection::ResponseMemory, net::Net};
 use protocol::{BrokerEpoch, BrokerId, Request, sync::Mutex};
 use tokio::{sync::Semaphore, time::sleep};
 
@@ -33,6 +33,7 @@ pub struct BrokerChannel {
     net: Arc<dyn Net>,
     listener: String,
     options: ConnectionOptions,
+    response_memory: Option<Arc<dyn ResponseMemory>>,
     pools: Mutex<BTreeMap<BrokerId, Arc<Pool>>>,
 }
 
@@ -62,7 +63,13 @@ impl BrokerChannel {
             ..ConnectionOptions::default()
         };
         let listener = config.inter_broker_listener_name.clone();
-        Self { cluster, net, listener, options, pools: Mutex::default() }
+        Self { cluster, net, listener, options, response_memory: None, pools: Mutex::default() }
+    }
+
+    /// Makes large responses wait for `memory`.
+    #[must_use]
+    pub fn with_response_memory(self, memory: Arc<dyn ResponseMemory>) -> Self {
+        Self { response_memory: Some(memory), ..self }
     }
 
     /// Sends a request once, at the highest common version. Gives up after `request.timeout.ms`, or
@@ -102,6 +109,10 @@ impl BrokerChannel {
                 self.cluster.connect_to_broker(&*self.net, broker, at, &self.options).await?
             }
         };
+        if let Some(memory) = &self.response_memory {
+            connection.count_responses_towards(Arc::clone(memory));
+        }
+
         let response = connection.call(request).await?;
         pool.idle.lock().push(connection);
         Ok(response)

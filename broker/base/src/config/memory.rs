@@ -1,6 +1,6 @@
 //! The node's one memory budget, of which each large buffer and cache gets a share.
 //!
-//! The shares add up to seven eighths of the memory beyond [`RESERVED_BYTES`]. The rest is for the state
+//! The shares add up to 15/16 of the memory beyond [`RESERVED_BYTES`]. The rest is for the state
 //! that grows with partitions, producers and connections, and for the page cache.
 
 use std::collections::BTreeMap;
@@ -30,10 +30,12 @@ pub enum Share {
     RemoteMetadata,
     RemoteUploads,
     Journal,
+    LargeReplication,
+    LargeReads,
 }
 
 impl Share {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::Requests,
         Self::Responses,
         Self::Sockets,
@@ -45,6 +47,8 @@ impl Share {
         Self::RemoteMetadata,
         Self::RemoteUploads,
         Self::Journal,
+        Self::LargeReplication,
+        Self::LargeReads,
     ];
 
     /// The label in the metrics.
@@ -61,6 +65,8 @@ impl Share {
             Self::RemoteMetadata => "remote_metadata",
             Self::RemoteUploads => "remote_uploads",
             Self::Journal => "journal",
+            Self::LargeReplication => "large_replication",
+            Self::LargeReads => "large_reads",
         }
     }
 
@@ -85,6 +91,7 @@ impl Share {
             Self::Cleaner => (16, 128),
             Self::RemoteMetadata => (32, 32),
             Self::Journal => (32, 1024),
+            Self::LargeReplication | Self::LargeReads => (32, 256),
         };
         (divisible(budget) / divisor).min(mib_max << 20)
     }
@@ -193,7 +200,7 @@ mod tests {
             let Loaded { config, warnings } = load(sets, mib);
             assert_eq!(
                 Share::ALL.map(|it| config.memory.bytes(it) >> 20),
-                [24, 24, 24, 12, 12, 12, 12, 24, 6, 12, 6]
+                [24, 24, 24, 12, 12, 12, 12, 24, 6, 12, 6, 6, 6]
             );
             assert_eq!(
                 (
@@ -206,6 +213,14 @@ mod tests {
             );
         }
         assert_eq!(load(&[], 1 << 20).config.request_bytes_queued_max, 512 << 20);
+    }
+
+    #[test]
+    fn shares_leave_a_sixteenth_of_any_budget() {
+        for budget in [64, 256, 1024, 1 << 20].map(|mib: u64| mib << 20) {
+            let sum: u64 = Share::ALL.into_iter().map(|share| share.of(budget)).sum();
+            assert!(sum <= divisible(budget) / 16 * 15, "{sum} of {budget}");
+        }
     }
 
     #[test]

@@ -210,7 +210,12 @@ impl MemoryBudget {
     /// Accounts for data that is already in memory, even beyond the budget. Later holders of its class
     /// then wait for it.
     pub fn charge(&self, bytes: usize) -> MemoryPermit {
-        let (class, kibibytes) = (SizeClass::of(bytes), bytes.div_ceil(KIB));
+        self.overdraw(SizeClass::of(bytes), bytes)
+    }
+
+    /// Takes `bytes` for a holder of `class`, whatever the limits.
+    pub(super) fn overdraw(&self, class: SizeClass, bytes: usize) -> MemoryPermit {
+        let kibibytes = bytes.div_ceil(KIB);
         self.0.accounts.lock().take(class, kibibytes);
         self.permit(class, kibibytes)
     }

@@ -14,7 +14,7 @@ use std::{
 use base::{
     config::{BrokerConfig, Share},
     metrics::{Histogram, HistogramSnapshot},
-    network::MemoryBudget,
+    network::{LargeBatches, MemoryBudget},
     runtime::{
         Shutdown, blocking,
         log::{error, info, warn},
@@ -84,7 +84,9 @@ pub struct LogDirHandle {
     sync_queue: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
     wake: Notify,
     pub(super) journal: JournalTasks,
-    timestamp_lookups: Semaphore,
+    timestamp_lookups: Arc<Semaphore>,
+    /// All directories share these budgets.
+    pub(crate) large_batches: LargeBatches,
     pub consumer_reads: ConsumerReads,
     unreplicated_memory: MemoryBudget,
     reads_ahead: Semaphore,
@@ -123,6 +125,7 @@ impl LogDirHandle {
         id: DirectoryId,
         config: &BrokerConfig,
         signals: Arc<ReplicaSignals>,
+        large_batches: LargeBatches,
     ) -> Self {
         let sync_times = Arc::<Histogram>::default();
         // The journal has two buffers.
@@ -142,7 +145,8 @@ impl LogDirHandle {
             disk_space: DiskSpace::new(config.log_dir_reserve()),
             space: Mutex::default(),
             sync_queue: Mutex::default(),
-            timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX.get()),
+            timestamp_lookups: Arc::new(Semaphore::new(TIMESTAMP_LOOKUPS_MAX.get())),
+            large_batches,
             consumer_reads: ConsumerReads::new(),
             unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX.get().min(
                 config.memory.bytes(Share::UnreplicatedBatches) / config.log_dirs.len().max(1),
@@ -249,8 +253,9 @@ impl LogDirHandle {
     }
 
     /// Waits for a permit to look up a timestamp in a log of this directory.
-    pub(crate) async fn timestamp_lookup_permit(&self) -> SemaphorePermit<'_> {
-        self.timestamp_lookups.acquire().await.expect("the semaphore is never closed")
+    pub(crate) async fn timestamp_lookup_permit(&self) -> OwnedSemaphorePermit {
+        let permit = Arc::clone(&self.timestamp_lookups).acquire_owned().await;
+        permit.expect("the semaphore is never closed")
     }
 
     /// Waits for a permit to read ahead of a consumer, on the blocking pool.

@@ -64,7 +64,9 @@ impl Partition {
         let last_offset = log.end_offset.plus(-1);
         let located = self.state().log.locate(last_offset, 1, log.end_offset, FirstBatch::Whole);
         let slice = located.map_err(|error| self.handle_read_error(&error, last_offset))?;
-        let bytes = self.read_slice(slice, last_offset).await?;
+
+        let memory = &self.log_dir.large_batches.reads;
+        let bytes = self.read_slice_in_turn(&slice, last_offset, memory).await?;
         Ok(Batches::new(&bytes).next().and_then(Result::ok).map(|(header, _)| header))
     }
 

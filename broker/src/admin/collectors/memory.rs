@@ -15,6 +15,7 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     }
     let mut used = page.family(&catalog::MEMORY_SHARE_USED);
     let replicas = &broker.replicas;
+    let large_batches = &replicas.log_dirs.large_batches;
     for share in Share::ALL {
         let bytes = match share {
             Share::Requests => count(server.request_memory(ListenerKind::Broker).used_bytes()),
@@ -26,6 +27,8 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
             Share::UnreplicatedBatches | Share::Journal => {
                 replicas.log_dirs.all().iter().map(|dir| count(dir.used_memory(share))).sum()
             }
+            Share::LargeReplication => count(large_batches.replication.used_bytes()),
+            Share::LargeReads => count(large_batches.reads.used_bytes()),
             Share::Cleaner | Share::RemoteMetadata | Share::RemoteUploads => continue,
         };
         used.sample(&[share.name()], bytes);

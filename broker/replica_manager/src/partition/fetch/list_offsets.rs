@@ -1,11 +1,11 @@
 //! The lookups of ListOffsets: the earliest and the latest offset, and the offset for a timestamp.
 
-use std::{sync::Arc, time::Duration};
+use std::{mem::take, sync::Arc, time::Duration};
 
-use base::runtime::blocking;
+use base::{network::BatchTurn, runtime::blocking};
 use protocol::{ErrorCode, LeaderEpoch, Offset};
 use replica::{OffsetSpec, Operation, ServedBy, TimestampAndOffset};
-use storage::TimestampOffset;
+use storage::{SearchOutcome, TimestampOffset, TimestampSearch};
 use tokio::time::{Instant, sleep};
 
 use crate::partition::{FetchIsolation, Partition};
@@ -52,6 +52,22 @@ impl Partition {
         }
     }
 
+    /// Runs a search on the blocking pool, since it reads and decompresses batches.
+    async fn search_local(
+        &self,
+        search: TimestampSearch,
+        turn: BatchTurn,
+    ) -> Result<SearchOutcome, storage::Error> {
+        let permit = self.log_dir.timestamp_lookup_permit().await;
+        let searching = blocking::spawn(move || {
+            // The search outlives a connection that closes, and so must its permit and its turn.
+            let outcome = search.run_up_to(turn.batch_bytes_max());
+            drop((permit, turn));
+            outcome
+        });
+        searching.await.expect("a timestamp lookup does not panic")
+    }
+
     /// Looks up an offset for ListOffsets. `remote_timeout` replaces `remote.list.offsets.request.timeout.ms`.
     pub async fn find_offset(
         self: &Arc<Self>,
@@ -62,6 +78,7 @@ impl Partition {
         received_at: Instant,
         remote_timeout: Option<Duration>,
     ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+        let mut turn = BatchTurn::default();
         loop {
             let (epoch, local_start, is_behind, search, remote) = {
                 let state = self.state();
@@ -78,19 +95,21 @@ impl Partition {
                 let remote = state.remote_search()?;
                 (replica.leader_epoch(), log.log_start_offset(), is_behind, search, remote)
             };
-            // Finding the record reads and decompresses batches.
-            let found = {
-                let _permit = self.log_dir.timestamp_lookup_permit().await;
-                blocking::spawn(move || search.run())
-                    .await
-                    .expect("a timestamp lookup does not panic")
-            };
-            let mut found = match found.map_err(|error| self.handle_read_error(&error, local_start))
-            {
-                // Retention deleted the segment during the lookup. Search the remaining log.
-                Err(ErrorCode::OffsetOutOfRange) => continue,
-                found => found?,
-            };
+
+            let outcome = self.search_local(search, take(&mut turn)).await;
+            let mut found =
+                match outcome.map_err(|error| self.handle_read_error(&error, local_start)) {
+                    Ok(SearchOutcome::Finished(found)) => found,
+                    // The wait holds no permit, so that it delays no lookup among ordinary batches.
+                    Ok(SearchOutcome::TooLarge(batch_bytes)) => {
+                        self.log_dir.large_batches.reads.take_turn(&mut turn, batch_bytes).await;
+                        continue;
+                    }
+                    // Retention deleted the segment during the lookup. Search the remaining log.
+                    Err(ErrorCode::OffsetOutOfRange) => continue,
+                    Err(error) => return Err(error),
+                };
+
             if let Some(remote) = &remote {
                 let search = self.search_remote(remote, spec, found, received_at, remote_timeout);
                 found = Box::pin(search).await?;

@@ -2,13 +2,16 @@
 
 use std::{ops::Range, sync::Arc};
 
-use base::runtime::{blocking, observer::Event};
+use base::{
+    network::{BatchTurn, LargeBatchMemory},
+    runtime::{blocking, observer::Event},
+};
 use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction};
 use replica::{
     Acknowledgement, Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy,
 };
-use storage::{EpochEnd, FirstBatch, Slice};
+use storage::{EpochEnd, Fetched, FirstBatch, Slice};
 use tokio::time::Instant;
 
 use crate::{
@@ -207,6 +210,35 @@ impl Partition {
             .map_err(|error| self.handle_read_error(&error, offset))
     }
 
+    /// Like [`Self::read_slice`], for a log that may have large batches. Such a batch waits for
+    /// `memory`, and holds it until the result is dropped.
+    pub(crate) async fn read_slice_in_turn(
+        &self,
+        slice: &Slice,
+        offset: Offset,
+        memory: &LargeBatchMemory,
+    ) -> Result<Bytes, ErrorCode> {
+        let mut turn = BatchTurn::default();
+        loop {
+            let slice = slice.clone().with_first_batch(FirstBatch::UpTo(turn.batch_bytes_max()));
+            let fetched = match slice.fetch_cached().transpose() {
+                Some(fetched) => fetched,
+                None => {
+                    let fetching = blocking::spawn(move || slice.fetch());
+                    fetching.await.expect("reading a slice does not panic")
+                }
+            };
+
+            match fetched.map_err(|error| self.handle_read_error(&error, offset))? {
+                Fetched::Bytes(batches) => return Ok(turn.attach_to(batches)),
+                Fetched::TooLarge(batch_bytes) => memory.take_turn(&mut turn, batch_bytes).await,
+                Fetched::File(_) => {
+                    unreachable!("only a fetch allows batches to stay in their file")
+                }
+            }
+        }
+    }
+
     /// Maps a read error to an error code. Retention may delete a segment between locating and
     /// reading it, which is OFFSET_OUT_OF_RANGE and not a storage failure.
     pub(crate) fn handle_read_error(&self, error: &storage::Error, offset: Offset) -> ErrorCode {
@@ -233,6 +265,7 @@ impl Partition {
     }
 
     /// Reads whole batches for the leader's own use: at least one, if there is any. An offset outside of the log gives none.
+    /// A large first batch waits for its turn, and keeps it until the result is dropped.
     pub async fn read_batches(
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
@@ -240,11 +273,16 @@ impl Partition {
         bytes_max: usize,
         isolation: FetchIsolation,
     ) -> Result<OwnBatches, ErrorCode> {
-        let spec = own_read(leader_epoch, offset, bytes_max, FirstBatch::Whole, isolation);
-        match self.read_own(&spec, true).await? {
-            OwnRead::Batches(bytes, aborted) => Ok((bytes, aborted)),
-            OwnRead::Pending(_) | OwnRead::TooLarge(_) => {
-                unreachable!("the read waits for the store, and takes any first batch")
+        let mut turn = BatchTurn::default();
+        loop {
+            let first_batch = FirstBatch::UpTo(turn.batch_bytes_max());
+            let spec = own_read(leader_epoch, offset, bytes_max, first_batch, isolation);
+            match self.read_own(&spec, true).await? {
+                OwnRead::Batches(bytes, aborted) => return Ok((turn.attach_to(bytes), aborted)),
+                OwnRead::TooLarge(batch_bytes) => {
+                    self.log_dir.large_batches.reads.take_turn(&mut turn, batch_bytes).await;
+                }
+                OwnRead::Pending(_) => unreachable!("the read waits for the store"),
             }
         }
     }

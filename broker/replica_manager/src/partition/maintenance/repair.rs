@@ -81,7 +81,9 @@ impl Partition {
                 log.locate(offsets.start, BYTES_MAX, offsets.end.min(end), FirstBatch::Whole);
             (response, slice.map_err(|_| ErrorCode::KafkaStorageError)?)
         };
-        let records = self.read_slice(slice.clone(), offsets.start).await;
+
+        let memory = &self.log_dir.large_batches.replication;
+        let records = self.read_slice_in_turn(&slice, offsets.start, memory).await;
         response.records =
             records.ok().filter(|_| !slice.is_outdated()).ok_or(ErrorCode::KafkaStorageError)?;
         let last = Batches::new(&response.records).map_while(Result::ok).last();

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use base::{
+    network::BatchTurn,
     remote_storage::RemoteStorage,
     runtime::log::{info, warn},
 };
@@ -16,7 +17,7 @@ use replica::{
     AppendOrigin, DropReason, FetchPosition, Operation, Refusal, Replica, Term, Tier,
     TransactionMarker,
 };
-use storage::{EpochEnd, FirstBatch, ProducerState as _};
+use storage::{EpochEnd, Fetched, FirstBatch, ProducerState as _};
 use tiering::{BatchDigest, FollowerLog, FollowerStart, LocalLog, Standing, TieredStart};
 
 use crate::partition::{FetchOutcome, Partition, PartitionState};
@@ -134,24 +135,34 @@ impl Partition {
         term: &Term,
         offset: Offset,
     ) -> Result<Option<BatchDigest>, ErrorCode> {
-        let located = {
-            let state = self.state();
-            state.replica.tier_in(term)?;
-            state.replica.admit(Operation::Inspect)?;
-            state.log.locate(offset, 1, state.log.log_end_offset(), FirstBatch::Whole)
-        };
+        let mut turn = BatchTurn::default();
+        loop {
+            let located = {
+                let state = self.state();
+                state.replica.tier_in(term)?;
+                state.replica.admit(Operation::Inspect)?;
+                let first_batch = FirstBatch::UpTo(turn.batch_bytes_max());
+                state.log.locate(offset, 1, state.log.log_end_offset(), first_batch)
+            };
 
-        let read = move || located.and_then(|slice| Ok((slice.read()?, slice.is_outdated())));
-        match self.on_pool(read).await? {
-            Ok((_, true)) => Err(ErrorCode::ReplicaNotAvailable),
-            Ok((batch, false)) => {
-                let mut digests = BatchDigest::of_each(&batch);
-                Ok(digests.next())
-            }
-            Err(error) => {
-                // The manifest must load all the same, since consumers and the repair need it.
-                let _reported = self.handle_read_error(&error, offset);
-                Ok(None)
+            let read = move || located.and_then(|slice| Ok((slice.fetch()?, slice.is_outdated())));
+            match self.on_pool(read).await? {
+                Ok((_, true)) => return Err(ErrorCode::ReplicaNotAvailable),
+                Ok((Fetched::Bytes(batch), false)) => {
+                    let mut digests = BatchDigest::of_each(&batch);
+                    return Ok(digests.next());
+                }
+                Ok((Fetched::TooLarge(batch_bytes), false)) => {
+                    self.log_dir.large_batches.replication.take_turn(&mut turn, batch_bytes).await;
+                }
+                Ok((Fetched::File(_), false)) => {
+                    unreachable!("only a fetch allows batches to stay in their file")
+                }
+                Err(error) => {
+                    // The manifest must load all the same, since consumers and the repair need it.
+                    let _reported = self.handle_read_error(&error, offset);
+                    return Ok(None);
+                }
             }
         }
     }
