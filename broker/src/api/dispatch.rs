@@ -20,7 +20,7 @@ use base::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
         AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handled,
-        Handler, LoginLimits, MemoryPermit, Outcome, StartedRequest,
+        Handler, Handling, LoginLimits, MemoryPermit, Outcome, StartedRequest,
     },
     runtime::offload::{self, Lane},
 };
@@ -282,13 +282,18 @@ impl Call {
             client_id: self.header.client_id.take(),
             waiting: api.waiting,
         };
+        let started = |handling: Handling| StartedRequest {
+            summary,
+            handling,
+            outlives_connection: api.outlives_connection,
+        };
 
         if !is_supported {
             // The response has version 0, so that any client can read it and retry (KIP-511).
             let response =
                 EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
             let handled = Handled { outcome: Outcome::Response(response), waits: Waits::default() };
-            return Ok(StartedRequest { summary, handling: Box::pin(ready(handled)) });
+            return Ok(started(Box::pin(ready(handled))));
         }
 
         // A listing's size is known only once it is built. If it exceeds the free response memory,
@@ -298,16 +303,14 @@ impl Call {
                 let memory = &self.broker.socket_server.response_memory;
                 listing::within_budget(memory, || Box::pin(self.copy().serve(api))).await
             };
-            let handling = Box::pin(offload::movable(Box::pin(serving)));
-            return Ok(StartedRequest { summary, handling });
+            return Ok(started(Box::pin(offload::movable(Box::pin(serving)))));
         }
 
         if api.placement != Placement::Worker {
-            let handling = Box::pin(offload::movable(Box::pin(self.serve(api))));
-            return Ok(StartedRequest { summary, handling });
+            return Ok(started(Box::pin(offload::movable(Box::pin(self.serve(api))))));
         }
 
-        Ok(StartedRequest { summary, handling: Box::pin(self.serve(api)) })
+        Ok(started(Box::pin(self.serve(api))))
     }
 
     /// A copy of the request that shares its frame. The original keeps the frame's memory permit.

@@ -58,5 +58,5 @@ pub(super) fn start_bare(
         };
         Handled { outcome, waits: waiting.waits(started.elapsed()) }
     };
-    StartedRequest { summary, handling: Box::pin(handling) }
+    StartedRequest { summary, handling: Box::pin(handling), outlives_connection: false }
 }

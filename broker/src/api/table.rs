@@ -30,6 +30,8 @@ pub(super) struct Api {
     pub(super) releases_memory: bool,
     /// Whether a small request can have a response of any size, and may be served twice.
     pub(super) is_listing: bool,
+    /// Whether it is still served after its client has disconnected. Clients send these before they exit.
+    pub(super) outlives_connection: bool,
     pub(super) placement: Placement,
     /// How the time counts for which the handler is suspended, unless it reports its own waits.
     pub(super) waiting: Waiting,
@@ -84,12 +86,12 @@ static APIS: &[Api] = &[
     api!(fetch::handle, Brokers).on_worker().releasing_memory().long_polling(),
     api!(list_offsets::handle, Brokers).waiting_locally(),
     api!(metadata::handle, Brokers).listing().mostly_small(),
-    api!(offset_commit::handle, Brokers),
+    api!(offset_commit::handle, Brokers).outliving_connection(),
     api!(offset_fetch::handle, Brokers).listing().mostly_small(),
     api!(find_coordinator::handle, Brokers),
     api!(join_group::handle, Brokers).releasing_memory().long_polling(),
-    api!(heartbeat::handle, Brokers),
-    api!(leave_group::handle, Brokers),
+    api!(heartbeat::handle, Brokers).outliving_connection(),
+    api!(leave_group::handle, Brokers).outliving_connection(),
     api!(sync_group::handle, Brokers).releasing_memory().long_polling(),
     api!(describe_groups::handle, Brokers).listing(),
     api!(list_groups::handle, Brokers).listing(),
@@ -102,9 +104,9 @@ static APIS: &[Api] = &[
     api!(offset_for_leader_epoch::handle, Brokers).on_worker(),
     api!(add_partitions_to_txn::handle, Brokers),
     api!(add_offsets_to_txn::handle, Brokers),
-    api!(end_txn::handle, Brokers),
+    api!(end_txn::handle, Brokers).outliving_connection(),
     api!(write_txn_markers::handle, Brokers).on_worker(),
-    api!(txn_offset_commit::handle, Brokers),
+    api!(txn_offset_commit::handle, Brokers).outliving_connection(),
     api!(describe_acls::handle, Both).listing(),
     api!(alter_acls::create, Both).forwardable(),
     api!(alter_acls::delete, Both).forwardable(),
@@ -140,17 +142,17 @@ static APIS: &[Api] = &[
     api!(describe_transactions::handle, Brokers).listing().waiting_locally(),
     api!(list_transactions::handle, Brokers).listing().waiting_locally(),
     api!(allocate_producer_ids::handle, Controllers),
-    api!(consumer_group_heartbeat::handle, Brokers),
+    api!(consumer_group_heartbeat::handle, Brokers).outliving_connection(),
     api!(consumer_group_describe::handle, Brokers).listing(),
     api!(get_telemetry_subscriptions::handle, Brokers),
     api!(push_telemetry::handle, Brokers).waiting_locally(),
     api!(assign_replicas_to_dirs::handle, Controllers),
     api!(list_config_resources::handle, Brokers).listing(),
     api!(describe_topic_partitions::handle, Brokers).listing(),
-    api!(share_group_heartbeat::handle, Brokers),
+    api!(share_group_heartbeat::handle, Brokers).outliving_connection(),
     api!(share_group_describe::handle, Brokers).listing(),
     api!(share_fetch::fetch, Brokers).on_worker().releasing_memory().long_polling(),
-    api!(share_fetch::acknowledge, Brokers),
+    api!(share_fetch::acknowledge, Brokers).outliving_connection(),
     api!(voter_changes::add, Both).forwardable(),
     api!(voter_changes::remove, Both).forwardable(),
     api!(share_group_state::initialize, Brokers),
@@ -158,7 +160,7 @@ static APIS: &[Api] = &[
     api!(share_group_state::write, Brokers),
     api!(share_group_state::delete, Brokers),
     api!(share_group_state::summary, Brokers),
-    api!(streams_group_heartbeat::handle, Brokers),
+    api!(streams_group_heartbeat::handle, Brokers).outliving_connection(),
     api!(streams_group_describe::handle, Brokers).listing(),
     api!(describe_share_group_offsets::handle, Brokers).listing(),
     api!(alter_share_group_offsets::alter, Brokers),
@@ -215,6 +217,7 @@ impl Api {
             is_forwardable: false,
             releases_memory: false,
             is_listing: false,
+            outlives_connection: false,
             placement: Placement::BySize,
             waiting: Waiting::Remote,
             start,
@@ -227,6 +230,10 @@ impl Api {
 
     const fn releasing_memory(self) -> Self {
         Self { releases_memory: true, ..self }
+    }
+
+    const fn outliving_connection(self) -> Self {
+        Self { outlives_connection: true, ..self }
     }
 
     const fn listing(self) -> Self {

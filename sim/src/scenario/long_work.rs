@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use protocol::{ErrorCode, Offset, api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest};
+use tokio::time::{sleep, timeout};
 
 use super::group_fixture::{GroupFixture, three_brokers_with_groups};
 use crate::{cluster_spec::ClusterSpec, world::World};
@@ -19,6 +20,17 @@ pub(super) fn with_short_commit_timeout() -> ClusterSpec {
         .with(format!("offsets.commit.timeout.ms={}", COMMIT_TIMEOUT.as_millis()))
 }
 
+fn join_request(fixture: &GroupFixture, group: &str) -> ConsumerGroupHeartbeatRequest {
+    ConsumerGroupHeartbeatRequest {
+        group_id: group.into(),
+        member_id: "member".into(),
+        rebalance_timeout_ms: 10_000,
+        subscribed_topic_names: Some(vec![fixture.partition.topic.clone()]),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    }
+}
+
 /// The shard's task waits behind the joins for longer than the commit timeout. Their records are
 /// committed meanwhile, so none of them may time out.
 pub(super) async fn write_committed_during_long_work_does_not_time_out(world: World) -> Result<()> {
@@ -31,14 +43,7 @@ pub(super) async fn write_committed_during_long_work_does_not_time_out(world: Wo
         let pool = fixture.pool(coordinator.id()).await?;
         pool.connection(coordinator.id()).await?;
 
-        let request = ConsumerGroupHeartbeatRequest {
-            group_id: format!("group-{index}").as_str().into(),
-            member_id: "member".into(),
-            rebalance_timeout_ms: 10_000,
-            subscribed_topic_names: Some(vec![fixture.partition.topic.clone()]),
-            topic_partitions: Some(Vec::new()),
-            ..Default::default()
-        };
+        let request = join_request(&fixture, &format!("group-{index}"));
         let broker = coordinator.id();
         joins.push(async move {
             let response = pool.connection(broker).await?.call(&request).await?;
@@ -53,4 +58,32 @@ pub(super) async fn write_committed_during_long_work_does_not_time_out(world: Wo
 
     fixture.commit(Offset(1)).await?;
     fixture.expect_committed(Offset(1)).await
+}
+
+/// A client sends two commits and disconnects, seconds before another group's join releases the shard's
+/// lock. The second commit is the one that stays.
+pub(super) async fn queued_commits_outlive_their_connection(world: World) -> Result<()> {
+    /// Enough for a request to reach the coordinator.
+    const STEP: Duration = Duration::from_secs(1);
+
+    let fixture = GroupFixture::start(world.clone()).await?;
+    let coordinator = world.leader(&fixture.offsets_partition).await?;
+    let broker = coordinator.id();
+    let (staying, leaving) = (fixture.pool(broker).await?, fixture.pool(broker).await?);
+    let connection = staying.connection(broker).await?;
+    leaving.connection(broker).await?;
+
+    coordinator.latency().slow_down_long_work(5 * STEP);
+    let joining = connection.send(&join_request(&fixture, "other")).await?;
+    sleep(STEP).await;
+    coordinator.latency().slow_down_long_work(Duration::ZERO);
+
+    let commit = |offset: i64| fixture.commit_at(&leaving, broker, Offset(offset));
+    let committed = timeout(STEP, join(commit(1), commit(2))).await;
+    ensure!(committed.is_err(), "the commits did not wait for the lock: {committed:?}");
+    drop(leaving);
+
+    joining.response().await?;
+    sleep(2 * STEP).await;
+    fixture.expect_committed(Offset(2)).await
 }

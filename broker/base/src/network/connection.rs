@@ -9,6 +9,9 @@
 //! response is sent. A request that is pipelined behind a successful login is therefore read with
 //! the limits of an authenticated connection.
 //!
+//! A client may send its last commit or leave its group, and disconnect while the request is queued at
+//! the coordinator. Such requests are served after the socket has closed, in their order.
+//!
 //! The connection holds the [`RequestTrace`] of each request, so that a request is also measured if
 //! its client gives up. It reuses the clock reads of its timeouts where it can.
 
@@ -21,7 +24,7 @@ use futures_util::{FutureExt as _, future::BoxFuture};
 use protocol::{limit, variation::Limit};
 use tokio::{
     io::{ReadHalf, WriteHalf},
-    time::Instant,
+    time::{Instant, sleep},
 };
 
 use super::{
@@ -57,6 +60,9 @@ const COALESCE_BYTES_PER_REQUEST_MIN: usize = 8 << 10;
 /// The time allowed to finish pending requests after the client has closed its side.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 
+/// The time allowed for the requests that outlive their connection. It is Kafka's `request.timeout.ms`.
+const OUTLIVE_TIME_MAX: Duration = Duration::from_secs(30);
+
 pub(super) struct Connection<H> {
     handler: H,
     peer: SocketAddr,
@@ -68,6 +74,8 @@ pub(super) struct Connection<H> {
     read_ahead: VecDeque<ReceivedFrame>,
     /// The one request whose handler is running.
     starting: Option<InFlight<Handled>>,
+    /// Whether that request is still served after the connection has closed.
+    starting_outlives: bool,
     /// The responses that are deferred, or queued behind a deferred one, in request order.
     pending_responses: VecDeque<InFlight<EncodedResponse>>,
     /// Present while a quota keeps requests from starting. The connection is then not idle.
@@ -135,6 +143,7 @@ impl<H: Handler> Connection<H> {
                 .with_file_sender(file_sender),
             read_ahead: VecDeque::new(),
             starting: None,
+            starting_outlives: false,
             pending_responses: VecDeque::new(),
             mute: None,
             long_poll_ended: None,
@@ -180,12 +189,15 @@ impl<H: Handler> Connection<H> {
             Err(CloseReason::Io(error)) => debug!(%peer, %error, "connection lost"),
         }
 
-        self.abandon_requests();
-        self.handler.closed();
+        let closed = self.close();
+        drop(open);
+        Box::pin(closed.finish(&shutdown)).await;
     }
 
-    /// Reports the started requests whose response was not sent.
-    fn abandon_requests(&mut self) {
+    /// Closes the socket, and reports the started requests that end with it.
+    fn close(mut self) -> Closed<H> {
+        let outliving = if self.starting_outlives { self.starting.take() } else { None };
+
         let now = Instant::now();
         let pending = self.pending_responses.drain(..).map(|request| request.trace);
         let starting = self.starting.take().map(|request| request.trace);
@@ -193,6 +205,9 @@ impl<H: Handler> Connection<H> {
         for request in traces.filter_map(|trace| trace.abandon(now)) {
             self.handler.completed(&request);
         }
+
+        let Self { handler, peer, read_ahead, .. } = self;
+        Closed { handler, peer, starting: outliving, read_ahead }
     }
 
     /// The connection's event loop. Returns `Ok` if the client closes it, it is idle for too long, or
@@ -343,8 +358,9 @@ impl<H: Handler> Connection<H> {
         let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
         let now = Instant::now();
         match self.handler.start(frame, received) {
-            Ok(StartedRequest { summary, handling }) => {
+            Ok(StartedRequest { summary, handling, outlives_connection }) => {
                 let trace = RequestTrace::start(summary, queued, now);
+                self.starting_outlives = outlives_connection;
                 self.starting = Some(InFlight { future: handling, trace });
             }
             Err(reason) => self.refuse(reason),
@@ -418,6 +434,54 @@ impl<H: Handler> Connection<H> {
         self.is_reading = false;
         self.read_ahead.clear();
         self.close_reason = Some(CloseReason::Refused(reason));
+    }
+}
+
+/// A connection without its socket. It counts towards the limits on connections until it has finished.
+struct Closed<H> {
+    handler: H,
+    peer: SocketAddr,
+    /// The running request, if it outlives the connection.
+    starting: Option<InFlight<Handled>>,
+    read_ahead: VecDeque<ReceivedFrame>,
+}
+
+impl<H: Handler> Closed<H> {
+    /// Serves the requests that outlive the connection, up to the first that does not.
+    async fn finish(mut self, shutdown: &Shutdown) {
+        let deadline = Instant::now() + OUTLIVE_TIME_MAX;
+
+        while self.starting.is_some() {
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            let handled = tokio::select! {
+                biased;
+                handled = poll_in_place(&mut self.starting, self.peer) => Some(handled),
+                () = shutdown.requested() => None,
+                () = sleep(time_left) => None,
+            };
+            let trace = self.starting.take().expect("it was just polled").trace;
+            if let Some(request) = trace.abandon(Instant::now()) {
+                self.handler.completed(&request);
+            }
+
+            // After a failure the client may be retrying elsewhere, and its older commits must not follow.
+            let has_succeeded = handled.is_some_and(|handled| {
+                matches!(handled.outcome, Outcome::Response(response) if response.errors.is_empty())
+            });
+            if has_succeeded && self.handler.take_mute().is_none() {
+                self.starting = self.start_next();
+            }
+        }
+
+        self.handler.closed();
+    }
+
+    fn start_next(&mut self) -> Option<InFlight<Handled>> {
+        let ReceivedFrame { frame, received } = self.read_ahead.pop_front()?;
+        let started = self.handler.start(frame, received).ok()?;
+
+        let trace = RequestTrace::start(started.summary, received, Instant::now());
+        started.outlives_connection.then_some(InFlight { future: started.handling, trace })
     }
 }
 

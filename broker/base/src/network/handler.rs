@@ -51,6 +51,8 @@ pub struct LoginLimits {
 pub struct StartedRequest {
     pub summary: RequestSummary,
     pub handling: Handling,
+    /// Whether the request is still served if its client disconnects without the response.
+    pub outlives_connection: bool,
 }
 
 /// A running handler.
