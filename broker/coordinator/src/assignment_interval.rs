@@ -6,6 +6,11 @@
 
 use std::time::Duration;
 
+use protocol::{limit, sometimes, variation::Limit};
+
+/// The factor on a group's numbers. A simulation raises it, since its groups have only a few members.
+const SIZE_FACTOR: Limit = limit!(1, 64..=1024);
+
 /// A group with no more members is small, since they cause only as many assignments.
 const SMALL_GROUP_MEMBERS_MAX: usize = 16;
 
@@ -30,11 +35,11 @@ pub(crate) struct GroupSize {
 
 impl GroupSize {
     fn cost(self) -> usize {
-        self.members + self.partitions + self.subscribed_names
+        (self.members + self.partitions + self.subscribed_names) * SIZE_FACTOR.get()
     }
 
     pub(crate) fn is_large(self) -> bool {
-        self.members > SMALL_GROUP_MEMBERS_MAX && self.cost() > SMALL_GROUP_COST_MAX
+        self.members * SIZE_FACTOR.get() > SMALL_GROUP_MEMBERS_MAX && self.cost() > SMALL_GROUP_COST_MAX
     }
 
     /// The shortest time between two target assignments.
@@ -43,6 +48,7 @@ impl GroupSize {
             return configured;
         }
 
+        sometimes!("a group's size sets its assignment interval");
         let cost = u32::try_from(self.cost()).unwrap_or(u32::MAX);
         configured.max((INTERVAL_PER_COST * cost).min(LARGE_GROUP_INTERVAL_MAX))
     }
