@@ -128,6 +128,15 @@ impl ConsumerGroup {
         }
     }
 
+    /// Whether the last target assignment is so recent that the next one waits (KIP-1263). A group's
+    /// first member never waits.
+    fn is_within_assignment_interval(&self, configured: Duration, now: Duration) -> bool {
+        let interval = self.size().assignment_interval(configured);
+        self.assigned_at.is_some_and(|at| now < at + interval)
+            && self.assignment_epoch > GroupEpoch(0)
+            && !self.members.is_empty()
+    }
+
     /// The hash of the metadata of the topics in `subscriptions`.
     fn hash_of(&self, subscriptions: &SubscriptionsView<'_>, topics: &dyn Topics) -> i64 {
         if let Some(known) = self.known_hash

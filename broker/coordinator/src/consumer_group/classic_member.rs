@@ -1,13 +1,14 @@
 //! Classic protocol members of a consumer group, during an online migration.
 //!
 //! Such a member rejoins for each reconciliation step, prompted by REBALANCE_IN_PROGRESS. It
-//! doesn't wait for other members, there is no leader, and its generation is its member epoch.
+//! doesn't wait for other members, there is no leader, and its generation is its member epoch. Within the
+//! assignment interval it keeps the previous target assignment, and is prompted once the next is due.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use protocol::{
-    ErrorCode, GenerationId, GroupInstanceId, MemberEpoch, MemberId, Versioned,
+    ErrorCode, GenerationId, GroupEpoch, GroupInstanceId, MemberEpoch, MemberId, Versioned,
     api::{
         heartbeat::HeartbeatRequest,
         join_group::{JoinGroupRequest, JoinGroupResponse},
@@ -82,7 +83,10 @@ impl ConsumerGroup {
             .update_member_metadata(metadata, context.topic_access.as_deref(), now)
             .map_err(rejected)?;
         update.maybe_bump_group_epoch(config.consumer_assignors, events);
-        update.maybe_update_target_assignment(config.consumer_assignors);
+        // A change of protocol may downgrade the group, whose assignment must then be current.
+        if changes_protocol || !update.delays_assignment(config.consumer_assignment_interval, now) {
+            update.maybe_update_target_assignment(config.consumer_assignors);
+        }
         update.reconcile(Some(&owned));
         let Update { mut records, member, member_id, .. } = update;
         if changes_protocol {
@@ -159,9 +163,8 @@ impl ConsumerGroup {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        // A member behind the group epoch must rejoin, unless it first has to learn of a
-        // revocation.
-        let has_to_join = self.epoch.0 > member.current.epoch.0
+        // A member that is behind must rejoin, unless it first has to learn of a revocation.
+        let has_to_join = self.epoch_of_next_join(config, now).0 > member.current.epoch.0
             && member.current.state != State::UnrevokedPartitions;
         let assignment = classic_assignment(member, &member.current.assigned, topics);
         if has_to_join {
@@ -194,8 +197,9 @@ impl ConsumerGroup {
         let have_topics_changed = self.refresh_hash(topics) != self.metadata_hash;
         let (member_id, instance) = (&request.member_id, request.group_instance_id.as_ref());
         let member = self.classic_member(member_id, instance, request.generation_id)?;
+        let is_behind = member.current.epoch.0 < self.epoch_of_next_join(config, now).0;
         let has_to_join = match member.current.state {
-            _ if member.current.epoch.0 < self.epoch.0 || have_topics_changed => true,
+            _ if is_behind || have_topics_changed => true,
             State::Stable => false,
             State::UnrevokedPartitions => true,
             State::UnreleasedPartitions => {
@@ -210,6 +214,16 @@ impl ConsumerGroup {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
+    }
+
+    /// The epoch of the target assignment that a JoinGroup would get now. A member that is prompted for
+    /// a later one would rejoin in a tight loop.
+    fn epoch_of_next_join(&self, config: &GroupConfig, now: Now) -> GroupEpoch {
+        if self.is_within_assignment_interval(config.consumer_assignment_interval, now.elapsed) {
+            self.assignment_epoch
+        } else {
+            self.epoch
+        }
     }
 
     /// LeaveGroup. Admin clients may remove members of either protocol.

@@ -199,14 +199,10 @@ impl<'a> Update<'a> {
                 != preferred_assignor(self.group.members.values(), assignors)
     }
 
-    /// Whether the last target assignment is so recent that the next waits for a later heartbeat
-    /// (KIP-1263). A group's first member never waits, and neither does a member whose target has
-    /// topics that it has just unsubscribed from.
+    /// Whether the next target assignment waits for a later request. It does not if the member's target
+    /// has topics that it has just unsubscribed from.
     pub(super) fn delays_assignment(&self, configured: Duration, now: Now) -> bool {
-        let interval = self.group.size().assignment_interval(configured);
-        self.group.assigned_at.is_some_and(|at| now.elapsed < at + interval)
-            && self.assignment_epoch > GroupEpoch(0)
-            && !self.group.members.is_empty()
+        self.group.is_within_assignment_interval(configured, now.elapsed)
             && !self.has_stale_target()
     }
 

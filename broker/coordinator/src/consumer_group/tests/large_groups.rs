@@ -10,7 +10,7 @@ use protocol::{ErrorCode, TopicId, TopicName, group_record::CoordinatorRecord};
 use super::SECOND;
 use crate::{
     Topic, Topics,
-    scenario::{Cluster, Consumer, Scenario},
+    scenario::{ClassicConsumer, Cluster, Consumer, Scenario},
 };
 
 const MEMBERS: usize = 100;
@@ -114,6 +114,33 @@ fn members_that_start_together_share_one_assignment() {
     assert_eq!(assignments(&group), FIRST_MEMBERS + 1);
     assert!(members.iter().all(|member| member.owned.len() == PARTITIONS_PER_MEMBER));
     assert_eq!(full_heartbeat(&mut group, &mut members[MEMBERS - 1]), 5000);
+}
+
+#[test]
+fn classic_members_that_start_together_share_one_assignment() {
+    // More than the steps of a join with MEMBER_ID_REQUIRED, a sync and a heartbeat.
+    const STEPS: usize = 10;
+    let poll_all = |group: &mut Scenario, classic: &mut [ClassicConsumer]| {
+        for consumer in classic {
+            assert!((0..STEPS).any(|_| group.poll(consumer)), "the member keeps rejoining");
+        }
+    };
+
+    let (mut group, mut members) = deployment();
+    group.set_topic("orders", 3);
+    heartbeat_all(&mut group, &mut members);
+    settle(&mut group, &mut members);
+    let before = assignments(&group);
+
+    let mut classic = ["a", "b", "c"].map(ClassicConsumer::new);
+    poll_all(&mut group, &mut classic);
+    assert_eq!(assignments(&group), before);
+    assert!(classic.iter().all(|consumer| consumer.owned.is_empty()));
+
+    group.advance_time(SECOND);
+    poll_all(&mut group, &mut classic);
+    assert_eq!(assignments(&group), before + 1);
+    assert!(classic.iter().all(|consumer| consumer.owned.len() == 1));
 }
 
 #[test]
