@@ -26,7 +26,7 @@ use base::{
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::{ApiKey, DecodeError, Reader, Request, RequestHeader};
+use protocol::{ApiKey, DecodeError, Reader, Request, RequestHeader, limit, variation::Limit};
 use tokio::time::Instant;
 
 use super::{
@@ -40,6 +40,10 @@ use super::{
 /// The limit on the elements of all arrays in a request. A Fetch names some hundred thousand partitions
 /// at most, and a response can be a hundred times larger than a request that lists many short names.
 const REQUEST_ELEMENTS_MAX: usize = 1_000_000;
+
+/// The limit on the elements of a request with [`Placement::Worker`] that a worker decodes. Their number
+/// shows only during decoding, which starts again off the worker if there are more.
+const ELEMENTS_ON_WORKER_MAX: Limit = limit!(30_000, 2..=64);
 
 /// The first byte of a GSS-API token. No API key starts with this byte.
 const GSS_API_TOKEN_TAG: u8 = 0x60;
@@ -106,8 +110,15 @@ impl<Response: AnyResponse + 'static> IntoReply<Response> for (Reply<Response>, 
     }
 }
 
-/// A running handler, or the reason to close the connection.
-pub(super) type Started = Result<BoxFuture<'static, HandlerOutput>, String>;
+/// A running handler, unless its request could not be decoded.
+pub(super) type Started = Result<BoxFuture<'static, HandlerOutput>, Box<Undecoded>>;
+
+/// A request that could not be decoded.
+pub(super) struct Undecoded {
+    name: &'static str,
+    error: DecodeError,
+    arguments: Arguments,
+}
 
 /// A handler's arguments, with the request still encoded.
 pub(super) struct Arguments {
@@ -122,19 +133,31 @@ pub(super) struct Arguments {
 impl Arguments {
     /// Decodes the request, and starts its handler. Only this step is compiled for each API.
     pub(super) fn pass_to<R: Request + 'static, Replying>(
-        self,
+        mut self,
         handler: impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Replying,
     ) -> Started
     where
         Replying: Future<Output: IntoReply<R::Response>> + Send + 'static,
     {
-        let Self { broker, context, version, mut body, frame } = self;
-        let request =
-            R::read(&mut body, version).map_err(|error| malformed_body(R::NAME, error))?;
+        let request = match R::read(&mut self.body, self.version) {
+            Ok(request) => request,
+            Err(error) => return Err(Box::new(Undecoded { name: R::NAME, error, arguments: self })),
+        };
 
         // Produce can reuse the frame only if no reader shares it.
+        let Self { broker, context, body, frame, .. } = self;
         drop(body);
         Ok(Box::pin(handler(broker, context, request, frame).map(IntoReply::into_reply)))
+    }
+}
+
+impl Undecoded {
+    /// The request from the start of its body, to be decoded off the worker with the full element limit.
+    fn into_large_call(self, header: RequestHeader, body_start: usize, permit: MemoryPermit) -> Call {
+        let Arguments { broker, context, frame: bytes, .. } = self.arguments;
+        let body = Reader::with_elements_max(bytes.slice(body_start..), REQUEST_ELEMENTS_MAX);
+        let frame = Frame { bytes, permit };
+        Call { broker, context, header, frame, body, has_many_elements: true }
     }
 }
 
@@ -241,6 +264,8 @@ pub(super) struct Call {
     frame: Frame,
     /// Shares the frame's memory.
     body: Reader,
+    /// Whether the request has turned out to exceed [`ELEMENTS_ON_WORKER_MAX`].
+    has_many_elements: bool,
 }
 
 impl Call {
@@ -252,7 +277,7 @@ impl Call {
     ) -> Result<Self, DecodeError> {
         let mut body = Reader::with_elements_max(frame.bytes.clone(), REQUEST_ELEMENTS_MAX);
         let header = RequestHeader::read(&mut body)?;
-        Ok(Self { broker, context: context(&header), header, frame, body })
+        Ok(Self { broker, context: context(&header), header, frame, body, has_many_elements: false })
     }
 
     /// Starts the request's handler. The error is the reason to close the connection.
@@ -307,7 +332,7 @@ impl Call {
         }
 
         if api.placement != Placement::Worker {
-            return Ok(started(Box::pin(offload::movable(Box::pin(self.serve(api))))));
+            return Ok(started(self.serve_movably(api)));
         }
 
         Ok(started(Box::pin(self.serve(api))))
@@ -321,16 +346,34 @@ impl Call {
             header: self.header.clone(),
             frame: Frame { bytes: self.frame.bytes.clone(), permit: MemoryPermit::default() },
             body: self.body.clone(),
+            has_many_elements: self.has_many_elements,
         }
     }
 
+    /// Serves the request in a future that may leave the worker.
+    fn serve_movably(self, api: &'static Api) -> Handling {
+        Box::pin(offload::movable(Box::pin(self.serve(api))))
+    }
+
     /// Decodes the request, runs its handler, applies the quotas and encodes the reply.
-    async fn serve(self, api: &Api) -> Handled {
-        let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
+    async fn serve(self, api: &'static Api) -> Handled {
+        let Self { broker, context, header, frame, mut body, has_many_elements } = self;
+        let Frame { bytes, permit } = frame;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
 
-        if let Some(lane) = api.first_lane(context.connection.kind, bytes.len()) {
+        if has_many_elements {
+            offload::leave_worker(Lane::ManyPartitions).await;
+        } else if let Some(lane) = api.first_lane(context.connection.kind, bytes.len()) {
             offload::leave_worker(lane).await;
+        }
+
+        // An element takes at least one byte.
+        let body_start = body.position();
+        let may_have_many_elements = api.placement == Placement::Worker
+            && !has_many_elements
+            && body.remaining() > ELEMENTS_ON_WORKER_MAX.get();
+        if may_have_many_elements {
+            body = Reader::with_elements_max(bytes.slice(body_start..), ELEMENTS_ON_WORKER_MAX.get());
         }
 
         // No quota applies to the requests of a login.
@@ -343,28 +386,45 @@ impl Call {
         let arguments = Arguments { broker, context, version, body, frame: bytes };
         let mut replying = match (api.start)(arguments) {
             Ok(replying) => replying,
+            Err(undecoded)
+                if may_have_many_elements
+                    && matches!(undecoded.error, DecodeError::TooManyElements(_)) =>
+            {
+                let call = undecoded.into_large_call(header, body_start, permit);
+                let serving = call.serve_movably(api);
+                return serving.await;
+            }
             // Kafka has no response for a malformed body: it closes the connection.
-            Err(reason) => {
+            Err(undecoded) => {
+                let reason = malformed_body(undecoded.name, undecoded.error);
                 return Handled { outcome: Outcome::Close(reason), waits: Waits::default() };
             }
         };
 
         // A request that may wait for minutes releases its memory permit here. Any other holds it
         // until its handler returns.
-        let _request_memory = (!api.releases_memory).then_some(permit);
+        let request_memory = (!api.releases_memory).then_some(permit);
 
         let mut suspended = Duration::ZERO;
         let HandlerOutput { reply, waits } =
             time_suspensions(Pin::new(&mut replying), &mut suspended).await;
-        let waits = waits.unwrap_or_else(|| api.waiting.waits(suspended));
+        let mut waits = waits.unwrap_or_else(|| api.waiting.waits(suspended));
 
         // Charge the quotas before encoding, because the response carries the throttle time.
-        let reply = match meter {
+        let mut reply = match meter {
             Some(meter) => meter.finish(api.key, reply, waits),
             None => reply,
         };
 
-        if api.placement == Placement::Listing {
+        if has_many_elements {
+            // The connection would encode a deferred response on its worker.
+            drop(request_memory);
+            if let Reply::Later(mut deferred) = reply {
+                let response = time_suspensions(Pin::new(&mut deferred), &mut waits.remote).await;
+                reply = Reply::Now(response);
+            }
+            offload::leave_worker(Lane::ManyPartitions).await;
+        } else if api.placement == Placement::Listing {
             offload::leave_worker(Lane::Listings).await;
         }
 

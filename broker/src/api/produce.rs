@@ -89,6 +89,9 @@ pub(super) async fn handle(
     for topic in request.topic_data {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         let authorized = authorize_topic(&broker, &context, &topic);
+        if topic.partition_data.is_empty() {
+            budget.maybe_yield().await;
+        }
 
         for partition in &topic.partition_data {
             budget.maybe_yield().await;

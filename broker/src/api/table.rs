@@ -42,7 +42,8 @@ pub(super) struct Api {
 /// resumes on an async worker, and leaves it again itself before long work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Placement {
-    /// On the worker, which the handler yields in time. Records and replication wait in no lane.
+    /// On the worker, which the handler yields in time. The bytes of records cost nothing to decode, so
+    /// only a request with very many elements leaves it, in a lane of its own.
     Worker,
     /// A large request is decoded on the blocking pool.
     BySize,

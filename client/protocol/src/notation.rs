@@ -486,9 +486,12 @@ impl Tags {
     /// Reads the number of tagged fields.
     ///
     /// # Errors
-    /// A malformed varint.
+    /// A malformed varint, or more fields than the reader's element limit allows.
     pub fn start(from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Self { left: from.uvarint()?, last: None })
+        let left = from.uvarint()?;
+        // Even an unknown field takes time, so each counts as an element.
+        from.begin_array(left as usize)?;
+        Ok(Self { left, last: None })
     }
 
     /// The next tag, and a reader limited to its field.

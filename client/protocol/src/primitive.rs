@@ -296,6 +296,16 @@ mod tests {
     }
 
     #[test]
+    fn element_limit_counts_tagged_fields() {
+        let start = |elements_max| {
+            let mut from = Reader::with_elements_max(Bytes::from_static(&[2]), elements_max);
+            crate::__private::Tags::start(&mut from).err()
+        };
+        assert_eq!(start(2), None);
+        assert_eq!(start(1), Some(DecodeError::TooManyElements(2)));
+    }
+
+    #[test]
     fn array_of_zero_byte_elements_is_rejected() {
         crate::wire_struct! { Empty {} }
         assert_eq!(

@@ -70,8 +70,8 @@ impl Reader {
         Self::with_elements_max(bytes, usize::MAX)
     }
 
-    /// Creates a reader that decodes at most `elements_max` array elements in total. An element may
-    /// take one byte on the wire, and many times that in the memory needed to process it.
+    /// Creates a reader that decodes at most `elements_max` array elements and tagged fields in total.
+    /// An element may take one byte on the wire, and many times that in the memory needed to process it.
     pub fn with_elements_max(bytes: Bytes, elements_max: usize) -> Self {
         Self { bytes, at: 0, elements_left: elements_max }
     }

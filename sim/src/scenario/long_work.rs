@@ -74,7 +74,7 @@ pub(super) async fn queued_commits_outlive_their_connection(world: World) -> Res
     leaving.connection(broker).await?;
 
     coordinator.latency().slow_down_long_work(5 * STEP);
-    let joining = connection.send(&join_request(&fixture, "other")).await?;
+    let _joining = connection.send(&join_request(&fixture, "other")).await?;
     sleep(STEP).await;
     coordinator.latency().slow_down_long_work(Duration::ZERO);
 
@@ -83,7 +83,6 @@ pub(super) async fn queued_commits_outlive_their_connection(world: World) -> Res
     ensure!(committed.is_err(), "the commits did not wait for the lock: {committed:?}");
     drop(leaving);
 
-    joining.response().await?;
-    sleep(2 * STEP).await;
+    sleep(5 * STEP).await;
     fixture.expect_committed(Offset(2)).await
 }

@@ -25,6 +25,7 @@ const ITEMS_ON_WORKER_MAX: usize = 1000;
 const COORDINATOR_THREADS_MAX: usize = 4;
 const LISTING_THREADS_MAX: usize = 2;
 const LARGE_REQUEST_THREADS_MAX: usize = 2;
+const MANY_PARTITIONS_THREADS_MAX: usize = 2;
 
 /// A kind of long work. Each has its own threads and its own queue, in order of arrival, so that a
 /// flood of one kind neither delays the others nor takes the CPUs from the workers.
@@ -36,6 +37,9 @@ pub enum Lane {
     Listings,
     /// Decoding and checking a large request.
     LargeRequests,
+    /// Decoding a request on the path of records that names very many partitions, and encoding its
+    /// response.
+    ManyPartitions,
 }
 
 impl Lane {
@@ -44,11 +48,13 @@ impl Lane {
         static COORDINATORS: Semaphore = Semaphore::const_new(COORDINATOR_THREADS_MAX);
         static LISTINGS: Semaphore = Semaphore::const_new(LISTING_THREADS_MAX);
         static LARGE_REQUESTS: Semaphore = Semaphore::const_new(LARGE_REQUEST_THREADS_MAX);
+        static MANY_PARTITIONS: Semaphore = Semaphore::const_new(MANY_PARTITIONS_THREADS_MAX);
 
         match self {
             Self::Coordinators => &COORDINATORS,
             Self::Listings => &LISTINGS,
             Self::LargeRequests => &LARGE_REQUESTS,
+            Self::ManyPartitions => &MANY_PARTITIONS,
         }
     }
 }
