@@ -14,6 +14,7 @@ pub mod offload;
 pub mod priority;
 mod shutdown;
 mod supervisor;
+mod thread_activity;
 mod timer;
 mod token_bucket;
 pub mod watchdog;

@@ -39,7 +39,8 @@ impl GroupSize {
     }
 
     pub(crate) fn is_large(self) -> bool {
-        self.members * SIZE_FACTOR.get() > SMALL_GROUP_MEMBERS_MAX && self.cost() > SMALL_GROUP_COST_MAX
+        self.members * SIZE_FACTOR.get() > SMALL_GROUP_MEMBERS_MAX
+            && self.cost() > SMALL_GROUP_COST_MAX
     }
 
     /// The shortest time between two target assignments.

@@ -141,7 +141,9 @@ impl Arguments {
     {
         let request = match R::read(&mut self.body, self.version) {
             Ok(request) => request,
-            Err(error) => return Err(Box::new(Undecoded { name: R::NAME, error, arguments: self })),
+            Err(error) => {
+                return Err(Box::new(Undecoded { name: R::NAME, error, arguments: self }));
+            }
         };
 
         // Produce can reuse the frame only if no reader shares it.
@@ -153,7 +155,12 @@ impl Arguments {
 
 impl Undecoded {
     /// The request from the start of its body, to be decoded off the worker with the full element limit.
-    fn into_large_call(self, header: RequestHeader, body_start: usize, permit: MemoryPermit) -> Call {
+    fn into_large_call(
+        self,
+        header: RequestHeader,
+        body_start: usize,
+        permit: MemoryPermit,
+    ) -> Call {
         let Arguments { broker, context, frame: bytes, .. } = self.arguments;
         let body = Reader::with_elements_max(bytes.slice(body_start..), REQUEST_ELEMENTS_MAX);
         let frame = Frame { bytes, permit };
@@ -277,7 +284,14 @@ impl Call {
     ) -> Result<Self, DecodeError> {
         let mut body = Reader::with_elements_max(frame.bytes.clone(), REQUEST_ELEMENTS_MAX);
         let header = RequestHeader::read(&mut body)?;
-        Ok(Self { broker, context: context(&header), header, frame, body, has_many_elements: false })
+        Ok(Self {
+            broker,
+            context: context(&header),
+            header,
+            frame,
+            body,
+            has_many_elements: false,
+        })
     }
 
     /// Starts the request's handler. The error is the reason to close the connection.
@@ -373,7 +387,8 @@ impl Call {
             && !has_many_elements
             && body.remaining() > ELEMENTS_ON_WORKER_MAX.get();
         if may_have_many_elements {
-            body = Reader::with_elements_max(bytes.slice(body_start..), ELEMENTS_ON_WORKER_MAX.get());
+            body =
+                Reader::with_elements_max(bytes.slice(body_start..), ELEMENTS_ON_WORKER_MAX.get());
         }
 
         // No quota applies to the requests of a login.

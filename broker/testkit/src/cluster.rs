@@ -206,11 +206,13 @@ impl Cluster {
         Ok(statuses?.into_iter().flatten().filter(|status| status.code().is_none()).count())
     }
 
-    /// Fails if any node has logged a warning or an error.
+    /// Fails if any node has logged a warning or an error. Blocked workers do not count, since a slow
+    /// disk or an unoptimized build can cause them.
     pub fn ensure_quiet_logs(&self) -> Result<()> {
         let logs: String = self.nodes().map(Node::log).collect();
         let is_problem = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
-        let problems: Vec<_> = logs.lines().filter(is_problem).collect();
+        let lines = logs.lines().filter(|line| !line.contains("async worker "));
+        let problems: Vec<_> = lines.filter(is_problem).collect();
         ensure!(problems.is_empty(), "a healthy operation has logged:\n{}", problems.join("\n"));
         Ok(())
     }

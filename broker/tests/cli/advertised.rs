@@ -58,6 +58,9 @@ fn reachable_address_logs_no_warning() {
     let mut session = Session::with(&node);
     // These commands connect to the same address, so the check has finished once they succeed.
     session.run("topic create orders").run("topic list");
-    assert!(!node.log().contains("WARN"), "{}", node.log());
+    let log = node.log();
+    // A slow disk or an unoptimized build can block a worker.
+    let mut lines = log.lines().filter(|line| !line.contains("async worker "));
+    assert!(!lines.any(|line| line.contains("WARN")), "{log}");
     assert_golden!(session, "reachable_address_logs_no_warning");
 }

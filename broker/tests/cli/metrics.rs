@@ -121,6 +121,21 @@ fn misdirected_produce(acks: i16) -> ProduceRequest {
     ProduceRequest { acks, topic_data: vec![topic], ..Default::default() }
 }
 
+/// The release binary has no way to block a worker, so the reports are tested beside the watchdog.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_runs_the_watchdog() {
+    let node = Node::start();
+    let find_thread = || {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", node.pid()))?;
+        let mut names = threads
+            .filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("comm")).ok());
+        anyhow::ensure!(names.any(|name| name == "ottla-watchdog\n"), "no thread has its name");
+        Ok(())
+    };
+    testkit::wait::retry(format_args!("the watchdog runs"), WAIT_MAX, find_thread).unwrap();
+}
+
 #[test]
 fn a_node_exports_every_documented_metric() {
     let bucket = tempfile::tempdir().unwrap();

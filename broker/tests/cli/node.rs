@@ -84,6 +84,12 @@ impl Node {
         self.directory.path()
     }
 
+    /// The id of the node's process.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.pid().unwrap()
+    }
+
     /// The node's log so far.
     pub(crate) fn log(&self) -> String {
         self.process.log()

@@ -1,8 +1,8 @@
 //! The watchdog: a thread that logs and counts each async worker that is blocked.
 //!
 //! A worker marks each poll of a request or of a named task with a few stores to memory of its own. The
-//! watchdog samples the marks, and so reports a poll while it still runs. It counts samples rather than
-//! time, so that a paused process has no blocked worker.
+//! watchdog samples the marks, and so reports a poll while it still runs. It counts the poll's CPU time
+//! and the samples at which it waits, so neither a paused process nor a lack of CPUs blocks a worker.
 //!
 //! Workers belong to the process, and so does this state. Without [`start`], nothing is marked.
 
@@ -21,12 +21,16 @@ use std::{
 use futures_util::future::BoxFuture;
 use protocol::{ApiKey, CorrelationId, sync::Mutex};
 
-use super::{line_limit::truncated_to, log::warn};
+use super::{
+    line_limit::truncated_to,
+    log::warn,
+    thread_activity::{Activity, ThreadStat},
+};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A worker is blocked once a poll has lasted for this many whole intervals.
-const BLOCKED_INTERVALS_MIN: u64 = 3;
+/// A worker is blocked once a poll has computed or waited for this long.
+const BLOCKED_TIME_MIN: Duration = Duration::from_millis(300);
 
 /// The limit on the characters of a client id in a line.
 const CLIENT_ID_CHARS_MAX: usize = 128;
@@ -43,7 +47,7 @@ static TASK_NAMES: Mutex<Vec<&'static str>> = Mutex::new(Vec::new());
 
 thread_local! {
     static MARKS: Arc<Marks> = {
-        let marks = Arc::<Marks>::default();
+        let marks = Arc::new(Marks { stat: ThreadStat::of_current_thread(), ..Marks::default() });
         WATCHED.lock().push(WatchedThread::new(Arc::clone(&marks)));
         marks
     };
@@ -93,7 +97,8 @@ struct Marks {
     work: AtomicU64,
     /// Written by the watchdog: the sequence of the last blocked poll, and its length so far.
     blocked_sequence: AtomicU64,
-    blocked_intervals: AtomicU64,
+    blocked_ms: AtomicU64,
+    stat: Option<ThreadStat>,
 }
 
 /// Marks the end of a poll, also of one that panics.
@@ -109,6 +114,10 @@ impl Drop for Polling<'_> {
 }
 
 impl Marks {
+    fn read_activity(&self) -> Option<Activity> {
+        self.stat.as_ref()?.read()
+    }
+
     /// Runs a poll. If the watchdog has found it blocked, also returns its least duration.
     fn during<T>(&self, work: Work, poll: impl FnOnce() -> T) -> (T, Option<Duration>) {
         let sequence = self.sequence.load(Ordering::Relaxed) + 1;
@@ -124,7 +133,10 @@ impl Marks {
         drop(polling);
 
         let was_blocked = self.blocked_sequence.load(Ordering::Acquire) == sequence;
-        (output, was_blocked.then(|| time_of(self.blocked_intervals.load(Ordering::Relaxed))))
+        (
+            output,
+            was_blocked.then(|| Duration::from_millis(self.blocked_ms.load(Ordering::Relaxed))),
+        )
     }
 }
 
@@ -132,36 +144,53 @@ impl Marks {
 #[derive(Debug)]
 struct WatchedThread {
     marks: Arc<Marks>,
-    /// The sequence at the last sample, and the intervals for which it has not changed.
+    /// The sequence and the CPU time at the last sample.
     sequence: u64,
-    intervals: u64,
+    cpu_time: Option<Duration>,
+    /// How long the poll with that sequence has occupied the thread.
+    occupied: Duration,
 }
 
 impl WatchedThread {
     fn new(marks: Arc<Marks>) -> Self {
-        Self { marks, sequence: 0, intervals: 0 }
+        Self { marks, sequence: 0, cpu_time: None, occupied: Duration::ZERO }
     }
 
     /// Takes a sample. Returns the subject of a blocked poll, once for each such poll.
-    fn sample(&mut self) -> Option<Work> {
+    fn sample(&mut self, read_activity: impl FnOnce(&Marks) -> Option<Activity>) -> Option<Work> {
         let sequence = self.marks.sequence.load(Ordering::Acquire);
         let work = Work::from_bits(self.marks.work.load(Ordering::Relaxed));
+        let is_polling = !sequence.is_multiple_of(2);
+        let activity = if is_polling { read_activity(&self.marks) } else { None };
 
-        let is_same_poll = sequence == self.sequence && !sequence.is_multiple_of(2);
-        self.intervals = if is_same_poll { self.intervals + 1 } else { 0 };
+        let is_same_poll = is_polling && sequence == self.sequence;
+        let before = self.occupied;
+        self.occupied = if is_same_poll {
+            before + self.occupied_since_sample(activity)
+        } else {
+            Duration::ZERO
+        };
         self.sequence = sequence;
-        if self.intervals < BLOCKED_INTERVALS_MIN {
+        self.cpu_time = activity.map(|activity| activity.cpu_time);
+        if self.occupied < BLOCKED_TIME_MIN {
             return None;
         }
 
-        self.marks.blocked_intervals.store(self.intervals, Ordering::Relaxed);
+        self.marks.blocked_ms.store(millis(self.occupied), Ordering::Relaxed);
         self.marks.blocked_sequence.store(sequence, Ordering::Release);
-        (self.intervals == BLOCKED_INTERVALS_MIN).then_some(work)
+        (before < BLOCKED_TIME_MIN).then_some(work)
     }
-}
 
-fn time_of(intervals: u64) -> Duration {
-    SAMPLE_INTERVAL.saturating_mul(u32::try_from(intervals).unwrap_or(u32::MAX))
+    /// A thread that is runnable or stopped was occupied only while it ran. One that waits, or of which
+    /// the kernel shows nothing, was occupied for the whole interval.
+    fn occupied_since_sample(&self, activity: Option<Activity>) -> Duration {
+        match (activity, self.cpu_time) {
+            (Some(Activity { is_waiting: false, cpu_time }), Some(earlier)) => {
+                cpu_time.saturating_sub(earlier)
+            }
+            _ => SAMPLE_INTERVAL,
+        }
+    }
 }
 
 fn millis(time: Duration) -> u64 {
@@ -192,7 +221,7 @@ fn run() {
         let blocked: Vec<Work> = {
             let mut watched = WATCHED.lock();
             watched.retain(|thread| Arc::strong_count(&thread.marks) > 1);
-            watched.iter_mut().filter_map(WatchedThread::sample).collect()
+            watched.iter_mut().filter_map(|thread| thread.sample(Marks::read_activity)).collect()
         };
         blocked.into_iter().for_each(report);
     }
@@ -201,7 +230,7 @@ fn run() {
 fn report(work: Work) {
     BLOCKED_WORKERS.fetch_add(1, Ordering::Relaxed);
 
-    let blocked_ms = millis(time_of(BLOCKED_INTERVALS_MIN));
+    let blocked_ms = millis(BLOCKED_TIME_MIN);
     match work {
         Work::Request { api_key, correlation_id } => {
             let api = ApiKey::try_from(api_key).map_or("unknown", ApiKey::name);
@@ -292,25 +321,60 @@ mod tests {
     fn long_poll_is_reported_once_while_it_runs() {
         let (marks, mut thread) = watched_thread();
         for work in [REQUEST, Work::Task(3)] {
-            let (samples, blocked_for) = marks.during(work, || [(); 6].map(|()| thread.sample()));
+            let (samples, blocked_for) =
+                marks.during(work, || [(); 6].map(|()| thread.sample(|_| None)));
             assert_eq!(samples, [None, None, None, Some(work), None, None]);
             assert_eq!(blocked_for, Some(5 * SAMPLE_INTERVAL));
         }
     }
 
     #[test]
+    fn runnable_worker_is_blocked_only_by_its_cpu_time() {
+        let (marks, mut thread) = watched_thread();
+        let mut sample = |cpu_ms: u64| {
+            let cpu_time = Duration::from_millis(cpu_ms);
+            thread.sample(|_| Some(Activity { is_waiting: false, cpu_time }))
+        };
+
+        let starved = marks.during(REQUEST, || [500, 500, 510, 510, 510, 520].map(&mut sample));
+        assert_eq!(starved, ([None; 6], None));
+
+        let computing = marks.during(REQUEST, || [600, 700, 800, 850, 950].map(&mut sample));
+        let samples = [None, None, None, None, Some(REQUEST)];
+        assert_eq!(computing, (samples, Some(Duration::from_millis(350))));
+    }
+
+    #[tokio::test]
+    async fn watchdog_thread_counts_a_task_that_sleeps_on_its_worker() {
+        start().unwrap();
+        let before = blocked_workers();
+
+        let blocking = async move {
+            let is_reported = || {
+                let is_marked = MARKS.with(|marks| marks.blocked_ms.load(Ordering::Relaxed) > 0);
+                is_marked && blocked_workers() > before
+            };
+            (0..600).any(|_| {
+                thread::park_timeout(SAMPLE_INTERVAL);
+                is_reported()
+            })
+        };
+        assert!(watched("sleeper", Box::pin(blocking)).await);
+    }
+
+    #[test]
     fn neither_a_busy_nor_an_idle_worker_is_blocked() {
         let (marks, mut thread) = watched_thread();
         for _ in 0..10 {
-            assert_eq!(marks.during(REQUEST, || thread.sample()), (None, None));
+            assert_eq!(marks.during(REQUEST, || thread.sample(|_| None)), (None, None));
         }
-        assert_eq!([(); 10].map(|()| thread.sample()), [None; 10]);
+        assert_eq!([(); 10].map(|()| thread.sample(|_| None)), [None; 10]);
     }
 
     #[test]
     fn nested_polls_count_as_the_outer_one() {
         let (marks, mut thread) = watched_thread();
-        let nested = || [(); 4].map(|()| marks.during(REQUEST, || thread.sample()).0);
+        let nested = || [(); 4].map(|()| marks.during(REQUEST, || thread.sample(|_| None)).0);
         let (samples, _) = marks.during(Work::Task(0), nested);
         assert_eq!(samples, [None, None, None, Some(Work::Task(0))]);
     }
@@ -320,6 +384,6 @@ mod tests {
         let (marks, mut thread) = watched_thread();
         let panicking = || marks.during(REQUEST, || assert_eq!(task_index("any"), u32::MAX));
         std::panic::catch_unwind(panicking).unwrap_err();
-        assert_eq!([(); 10].map(|()| thread.sample()), [None; 10]);
+        assert_eq!([(); 10].map(|()| thread.sample(|_| None)), [None; 10]);
     }
 }
