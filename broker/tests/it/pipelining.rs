@@ -16,6 +16,31 @@ use crate::{
     records::{batch, sequenced, values},
 };
 
+/// Such a request is decoded twice: a worker gives up on it, and the blocking pool starts again.
+#[tokio::test]
+async fn produce_with_very_many_partitions_keeps_its_place() {
+    const PARTITIONS: usize = 30_001;
+
+    let node = TestNode::start(&[]).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 1, &[]).await;
+
+    // Only partition 0 exists. Its batch is the last, so its position in the frame must be right.
+    let mut batches = vec![(1, bytes::Bytes::new()); PARTITIONS - 1];
+    batches.push((0, batch(&["first"])));
+    let large = client.send(13, &produce_request(-1, &topic, &batches)).await;
+    let small = client.send(13, &produce_request(-1, &topic, &[(0, batch(&["second"]))])).await;
+
+    for (id, partitions, offset) in [(large, PARTITIONS, 0), (small, 1, 1)] {
+        let response = client.receive::<ProduceRequest>(13, id).await;
+        let results = &response.responses[0].partition_responses;
+        assert_eq!(results.len(), partitions);
+
+        let last = &results[partitions - 1];
+        assert_eq!((last.error_code, last.base_offset), (ErrorCode::None, Offset(offset)));
+    }
+}
+
 #[tokio::test]
 async fn pipelined_responses_are_in_request_order() {
     let node = TestNode::start(&[]).await;
