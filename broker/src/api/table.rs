@@ -17,6 +17,7 @@ const REQUEST_BYTES_ON_WORKER_MAX: usize = 16 << 10;
 
 /// A served API.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools)] // The properties are independent.
 pub(super) struct Api {
     pub(super) key: ApiKey,
     /// The versions that ApiVersions advertises.
