@@ -26,7 +26,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub use buffers::{BufferUsage, SocketBuffers};
 pub use resolver::Resolver;
 pub use secure::Login;
-pub(crate) use secure::{CredentialError, NoTls, SecureNet};
+pub(crate) use secure::{CredentialError, NoTls, SecureNet, connect_for};
 pub use tcp::{Tcp, TcpWithFallback};
 
 /// A network on which to listen and connect.
@@ -37,6 +37,17 @@ pub trait Net: Send + Sync + fmt::Debug + 'static {
 
     /// Opens a connection. There is no timeout: the caller must add one.
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>>;
+
+    /// Like [`Net::connect`], but if the lookup fails or hangs, a network that remembers addresses tries
+    /// the host's earlier ones. Another machine may have them by now, so send it no secret before it has
+    /// proved its identity.
+    fn connect_with_fallback(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> BoxFuture<'static, io::Result<Stream>> {
+        self.connect(host, port)
+    }
 
     /// The SASL login of a [`Connection`](crate::Connection) to this address, which is asked for
     /// after [`Net::connect`]. [`Env::with_security`](crate::Env::with_security) supplies one, and a

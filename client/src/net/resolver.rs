@@ -1,8 +1,8 @@
 //! Host name lookups that survive an outage of DNS.
 //!
 //! Every connection starts with a fresh lookup. If that fails or is slow, the addresses that the name
-//! had before are tried. They may belong to another machine by now, so the caller has to check the
-//! peer's identity.
+//! had before can be tried. They may belong to another machine by now, so the caller chooses whether
+//! they are.
 
 use std::{
     collections::BTreeMap,
@@ -79,8 +79,19 @@ impl Resolver {
         self.names.lock().get(host)?.failure.clone()
     }
 
-    /// Connects to a host. `connect_to_any` returns a connection to one of the given addresses, with
-    /// that address.
+    /// The current addresses of a host, and never earlier ones.
+    pub(super) async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        if let Ok(ip) = host.parse::<IpAddr>() {
+            return Ok(vec![SocketAddr::new(ip, port)]);
+        }
+
+        let (lookup, _) = self.look_up(host);
+        let addresses = lookup.await.map_err(|failure| copy_of(&failure))?;
+        Ok(with_port(addresses, port))
+    }
+
+    /// Connects to a host, at an earlier address if necessary. `connect_to_any` returns a connection to
+    /// one of the given addresses, with that address.
     ///
     /// If the fallback fails too, the error is the lookup's. A refusal at an old address must not
     /// pass for evidence that the peer's process has ended.
@@ -112,9 +123,7 @@ impl Resolver {
 
         let (connection, address) = match first {
             Either::Left(Ok(addresses)) => connect_to_any(with_port(addresses, port)).await?,
-            Either::Left(Err(failure)) => fall_back()
-                .await
-                .map_err(|_| io::Error::new(failure.kind(), failure.to_string()))?,
+            Either::Left(Err(failure)) => fall_back().await.map_err(|_| copy_of(&failure))?,
             Either::Right(connected) => connected,
         };
         if let Some(name) = self.names.lock().get_mut(host) {
@@ -196,10 +205,9 @@ impl Resolver {
         };
 
         match (was_failing, failure, known.first()) {
-            (false, Some(cause), Some(known)) => warn!(
-                host, cause, address = %known.ip(),
-                "cannot resolve a host name; using its last known address"
-            ),
+            (false, Some(cause), Some(known)) => {
+                warn!(host, cause, last_address = %known.ip(), "cannot resolve a host name");
+            }
             (false, Some(cause), None) => {
                 warn!(host, cause, "cannot resolve a host name, and no earlier address is known");
             }
@@ -213,6 +221,10 @@ impl fmt::Debug for Resolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Resolver").finish_non_exhaustive()
     }
+}
+
+fn copy_of(error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), error.to_string())
 }
 
 fn with_port(mut addresses: Vec<SocketAddr>, port: u16) -> Vec<SocketAddr> {

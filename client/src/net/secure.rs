@@ -54,7 +54,7 @@ impl Net for SecureNet {
     }
 
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
-        let connecting = self.inner.connect(host, port);
+        let connecting = connect_for(&*self.inner, self.tls.as_ref(), host, port);
         let Some(Tls(connector)) = self.tls.clone() else { return connecting };
         let (net, host) = (self.inner.clone(), host.to_owned());
         async move {
@@ -79,6 +79,21 @@ impl Net for SecureNet {
     }
 }
 
+/// Opens the connection that `tls`, if any, will secure. An earlier address of the host is used only if
+/// the handshake proves the server's name. A login cannot: a stranger could keep or relay it.
+pub(crate) fn connect_for(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    host: &str,
+    port: u16,
+) -> BoxFuture<'static, io::Result<Stream>> {
+    if tls.is_some_and(|Tls(connector)| connector.verifies_host_names()) {
+        net.connect_with_fallback(host, port)
+    } else {
+        net.connect(host, port)
+    }
+}
+
 /// Whether a server answers ApiVersions without TLS. Nothing else is sent, not even a client id.
 async fn speaks_plaintext(net: &dyn Net, host: &str, port: u16) -> bool {
     let options = ConnectionOptions { client_id: None, ..ConnectionOptions::default() };
@@ -87,4 +102,57 @@ async fn speaks_plaintext(net: &dyn Net, host: &str, port: u16) -> bool {
         Connection::handshake(stream, host, &options).await.ok()
     };
     matches!(timeout(DIAGNOSIS_TIME_MAX, handshake).await, Ok(Some(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+    use crate::{
+        Security, TlsBuilder,
+        env::{SystemClock, SystemEntropy},
+    };
+
+    /// Each connection fails, with the name of the method that was called.
+    #[derive(Debug)]
+    struct NamingNet;
+
+    impl Net for NamingNet {
+        fn listen(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+            unreachable!("a client does not listen")
+        }
+
+        fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
+            ready(Err(io::Error::other("connect"))).boxed()
+        }
+
+        fn connect_with_fallback(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
+            ready(Err(io::Error::other("connect_with_fallback"))).boxed()
+        }
+    }
+
+    async fn falls_back(security: Security) -> bool {
+        let env = Env {
+            net: Arc::new(NamingNet),
+            clock: Arc::new(SystemClock),
+            entropy: Arc::new(SystemEntropy),
+        };
+        let net = env.with_security(security).net;
+        let error = net.connect("broker.test", 9092).await.map(drop).unwrap_err();
+        error.to_string() == "connect_with_fallback"
+    }
+
+    #[tokio::test]
+    async fn only_tls_that_verifies_the_host_name_falls_back() {
+        let authority = concat!(env!("CARGO_MANIFEST_DIR"), "/tls/testdata/ca.pem");
+        let builder = Tls::builder().trust_file(authority);
+        let login = || Security::plaintext().with_sasl(Sasl::scram_sha_256("user", "password"));
+        let with_tls = |builder: TlsBuilder| login().with_tls(builder.build().unwrap());
+
+        assert!(falls_back(with_tls(builder.clone())).await);
+        assert!(!falls_back(with_tls(builder.without_host_name_verification())).await);
+        assert!(!falls_back(login()).await);
+        assert!(!falls_back(Security::plaintext()).await);
+    }
 }

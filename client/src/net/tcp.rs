@@ -45,10 +45,7 @@ impl Net for Tcp {
     }
 }
 
-/// Like [`Tcp`], but a lookup that fails or hangs falls back on the host's last known addresses.
-///
-/// Another machine may have such an address by now. Use this network only for connections on which
-/// the peer proves its identity, as those between nodes.
+/// Like [`Tcp`], but it remembers the addresses of host names, for [`Net::connect_with_fallback`].
 #[derive(Clone, Debug)]
 pub struct TcpWithFallback {
     resolver: Resolver,
@@ -66,6 +63,19 @@ impl Net for TcpWithFallback {
     }
 
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
+        let (resolver, host) = (self.resolver.clone(), host.to_owned());
+        async move {
+            let addresses = resolver.resolve(&host, port).await?;
+            Ok(Box::new(open(addresses).await?) as Stream)
+        }
+        .boxed()
+    }
+
+    fn connect_with_fallback(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> BoxFuture<'static, io::Result<Stream>> {
         let (resolver, host) = (self.resolver.clone(), host.to_owned());
         async move { resolver.connect(&host, port, open_with_address).await }.boxed()
     }
@@ -322,9 +332,10 @@ mod tests {
         let listener = net.listen("127.0.0.1", 0).await.unwrap();
         let port = listener.local_addr().port();
         net.connect("localhost", port).await.unwrap();
+        net.connect_with_fallback("localhost", port).await.unwrap();
 
         drop(listener);
-        let error = net.connect("127.0.0.1", port).await.map(|_| ()).unwrap_err();
+        let error = net.connect_with_fallback("127.0.0.1", port).await.map(|_| ()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     }
 

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use super::Tls;
 use crate::{
     endpoint::Endpoint,
-    net::{Net, Stream},
+    net::{Net, Stream, connect_for},
 };
 
 /// The limit on a response's head, and on its body.
@@ -70,7 +70,7 @@ pub(super) async fn post(
     form: &str,
 ) -> io::Result<Response> {
     let Url { endpoint: Endpoint { host, port }, authority, target, .. } = url;
-    let mut stream = net.connect(host, *port).await?;
+    let mut stream = connect_for(net, tls, host, *port).await?;
     if let Some(Tls(connector)) = tls {
         stream = Box::new(Box::pin(connector.connect(host, stream)).await?) as Stream;
     }

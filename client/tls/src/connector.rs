@@ -26,7 +26,13 @@ pub type BlockingStream<IO> = StreamOwned<ClientConnection, IO>;
 /// Opens TLS connections. Clones share their configuration.
 #[derive(Clone)]
 pub struct Connector {
-    config: Arc<RwLock<Arc<ClientConfig>>>,
+    loaded: Arc<RwLock<Loaded>>,
+}
+
+#[derive(Clone)]
+struct Loaded {
+    config: Arc<ClientConfig>,
+    verifies_host_names: bool,
 }
 
 impl Connector {
@@ -43,7 +49,8 @@ impl Connector {
     /// # Errors
     /// There is no trusted certificate.
     pub fn with_stores(settings: &Settings, stores: &Stores) -> Result<Self, Error> {
-        let verifier = Verifier::of_servers(stores.trust()?, settings.verifies_host_names());
+        let verifies_host_names = settings.verifies_host_names();
+        let verifier = Verifier::of_servers(stores.trust()?, verifies_host_names);
         let mut config = ClientConfig::builder_with_provider(settings.client_suites.provider())
             .with_protocol_versions(&settings.client_suites.versions())
             .map_err(|error| Error::new("ssl.cipher.suites", error.to_string()))?
@@ -52,18 +59,30 @@ impl Connector {
             .with_client_cert_resolver(Arc::new(Keys(stores.identities_for(Role::Client))));
         // Connections are long-lived, and each should verify the server's current certificate.
         config.resumption = Resumption::disabled();
-        Ok(Self { config: Arc::new(RwLock::new(Arc::new(config))) })
+
+        let loaded = Loaded { config: Arc::new(config), verifies_host_names };
+        Ok(Self { loaded: Arc::new(RwLock::new(loaded)) })
     }
 
     /// Gives later handshakes of this connector and its clones the configuration of `newer`.
     /// Established connections are not affected.
     pub fn replace(&self, newer: &Self) {
-        let config = newer.config();
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+        let loaded = newer.loaded();
+        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+    }
+
+    /// Whether a server's certificate must name its host. Otherwise any trusted certificate passes.
+    #[must_use]
+    pub fn verifies_host_names(&self) -> bool {
+        self.loaded().verifies_host_names
+    }
+
+    fn loaded(&self) -> Loaded {
+        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn config(&self) -> Arc<ClientConfig> {
-        Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner))
+        self.loaded().config
     }
 
     /// Performs the handshake with the server `host`, a name or an address. There is no timeout:

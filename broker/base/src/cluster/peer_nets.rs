@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 
 use client::{
     Security,
-    net::{Listener, Net, Stream},
+    net::{Listener, Login, Net, Stream},
 };
 use controller::{BrokerAccess, RequestRoute};
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -84,7 +84,8 @@ impl PeerNets {
                 (Arc::new(NoCredentials(reason)) as Arc<dyn Net>, RequestRoute::Closed)
             }
         };
-        let broker_access = BrokerAccess { transport: Arc::clone(&env.net), requests };
+        let transport = Arc::new(WithFallback(Arc::clone(&env.net)));
+        let broker_access = BrokerAccess { transport, requests };
         Ok(Self { brokers, controllers, broker_access })
     }
 
@@ -116,6 +117,10 @@ async fn net_of(
     env: &client::Env,
     tls: &NodeTls,
 ) -> Result<Arc<dyn Net>, String> {
+    if listener.protocol == SecurityProtocol::Plaintext {
+        return Ok(Arc::new(WithFallback(Arc::clone(&env.net))));
+    }
+
     let name = &listener.name;
     let mut security = match listener.login.clone() {
         None => Security::plaintext(),
@@ -144,6 +149,26 @@ async fn net_of(
         security = security.with_tls(connector.into());
     }
     Ok(env.clone().with_security(security).net)
+}
+
+/// A network that uses a host's earlier addresses in an outage of DNS, for connections without
+/// credentials. A stranger at such an address gains nothing from a PLAINTEXT listener's traffic that it
+/// could not get by connecting to that listener.
+#[derive(Debug)]
+struct WithFallback(Arc<dyn Net>);
+
+impl Net for WithFallback {
+    fn listen(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+        self.0.listen(host, port)
+    }
+
+    fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
+        self.0.connect_with_fallback(host, port)
+    }
+
+    fn login(&self, host: &str, port: u16) -> Option<Login> {
+        self.0.login(host, port)
+    }
 }
 
 /// A network whose connections all fail, so that nothing falls back to plaintext.

@@ -136,3 +136,13 @@ async fn names_are_limited() {
     }
     assert_eq!(resolver.names.lock().len(), NAMES_MAX);
 }
+
+#[tokio::test(start_paused = true)]
+async fn plain_lookup_returns_no_earlier_address() {
+    let (resolver, dns) = resolver(Some(OLD));
+    let old: SocketAddr = OLD.parse().unwrap();
+    assert_eq!(resolver.resolve(HOST, old.port()).await.unwrap(), [old]);
+
+    dns.lock().address = None;
+    assert_eq!(resolver.resolve(HOST, old.port()).await.unwrap_err().to_string(), "no such name");
+}
