@@ -29,8 +29,8 @@ pub(crate) struct Sessions {
     by_broker: BTreeMap<BrokerId, Session>,
     /// The full log directories from each broker's last heartbeat.
     full_log_dirs: FullLogDirs,
-    /// The peers whose check had no result yet at each broker's last heartbeat.
-    unchecked_peers: BTreeMap<BrokerId, Vec<BrokerId>>,
+    /// The peers that each broker had not reached at its last heartbeat.
+    unconfirmed_peers: BTreeMap<BrokerId, Vec<BrokerId>>,
     pub liveness: Liveness,
     pub slow_disks: SlowDisks,
 }
@@ -73,7 +73,7 @@ impl Sessions {
             listening_since: None,
             by_broker: BTreeMap::new(),
             full_log_dirs: FullLogDirs::new(),
-            unchecked_peers: BTreeMap::new(),
+            unconfirmed_peers: BTreeMap::new(),
             liveness: Liveness::default(),
             slow_disks: SlowDisks::default(),
         }
@@ -106,7 +106,7 @@ impl Sessions {
         self.term = Some(term);
         self.by_broker.clear();
         self.full_log_dirs.clear();
-        self.unchecked_peers.clear();
+        self.unconfirmed_peers.clear();
         self.start_grace_sessions(image, now);
     }
 
@@ -165,23 +165,25 @@ impl Sessions {
         &self.full_log_dirs
     }
 
-    /// Records the peers that a broker has not connected to. The image has those that it has failed
-    /// to reach.
+    /// Records the peers that a broker has not connected to.
     pub(crate) fn set_unconfirmed_peers(&mut self, id: BrokerId, peers: &[UnconfirmedPeer]) {
-        let unchecked = peers.iter().filter(|peer| !peer.has_failed).map(|peer| peer.broker_id);
-        self.unchecked_peers.insert(id, unchecked.collect());
+        self.unconfirmed_peers.insert(id, peers.iter().map(|peer| peer.broker_id).collect());
     }
 
-    /// Whether an active broker has yet to report if it can connect to `target`.
+    /// Whether an active broker has neither reached `target`, nor a failure in the image. A reported
+    /// failure gets there only after a commit, and an election must not slip in before.
     pub(crate) fn awaits_reachability(
         &self,
         target: &BrokerRegistration,
         image: &ClusterImage,
     ) -> bool {
         self.heartbeats().any(|(id, _, progress)| {
-            let is_unchecked = progress.applied_index <= target.registered_after
-                || self.unchecked_peers.get(&id).is_some_and(|peers| peers.contains(&target.id));
-            is_unchecked && id != target.id && image.brokers().is_active(id)
+            let is_unconfirmed = progress.applied_index <= target.registered_after
+                || self.unconfirmed_peers.get(&id).is_some_and(|peers| peers.contains(&target.id));
+            is_unconfirmed
+                && !target.unreachable_from.contains(&id)
+                && id != target.id
+                && image.brokers().is_active(id)
         })
     }
 
@@ -368,6 +370,12 @@ mod tests {
         let unchecked = UnconfirmedPeer { broker_id: target.id, ..Default::default() };
         assert!(is_awaited_after(11, &[unchecked]));
         assert!(!is_awaited_after(11, &[]));
+
+        let failed =
+            UnconfirmedPeer { broker_id: target.id, has_failed: true, ..Default::default() };
+        assert!(is_awaited_after(11, &[failed]), "the failure is not committed yet");
+        let recorded = BrokerRegistration { unreachable_from: vec![BROKER], ..target };
+        assert!(!sessions.awaits_reachability(&recorded, &image));
     }
 
     #[test]
