@@ -52,6 +52,13 @@ protocol::wire_struct! {
 }
 
 impl SegmentChecksums {
+    /// An entry that every closed segment at this offset contradicts, so that each start reads it.
+    pub(crate) fn contradicting(base_offset: Offset) -> Self {
+        let mut entry = Self { base_offset, end_offset: base_offset, size: 0, ..Self::default() };
+        entry.forget_content();
+        entry
+    }
+
     /// Keeps only the offsets and the size, so that the entry confirms no file.
     pub(crate) fn forget_content(&mut self) {
         (self.indexes_crc, self.txn_index_checksum) = (encode(None), encode(None));

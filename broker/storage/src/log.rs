@@ -267,6 +267,10 @@ impl Log {
 
     /// Replaces the log's configuration.
     pub fn set_config(&mut self, config: LogConfig) {
+        // In a compacted log, only its entry shows that a segment has lost its end.
+        if config.compact {
+            self.schedule_postponed_checksums();
+        }
         self.config = config;
     }
 

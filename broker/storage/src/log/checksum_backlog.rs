@@ -6,16 +6,16 @@
 
 use std::ops::Bound;
 
-use protocol::Offset;
+use protocol::{Offset, limit, sometimes, variation::Limit};
 
 use super::{Log, checksum_job::SyncPromise};
-use crate::checksums::Checksums;
+use crate::{checksums::Checksums, walk::EndGap};
 
-/// A log of up to this many segments writes the file after every roll.
-const EAGER_SEGMENTS_MAX: usize = 256;
+/// A log earns a postponed roll for each this many segments. So a roll costs about this many entries.
+const SEGMENTS_PER_POSTPONED_ROLL: Limit = limit!(32, 1..=2);
 
-/// One more roll may wait for each this many further segments. So a roll costs about this many entries.
-const SEGMENTS_PER_POSTPONED_ROLL: usize = 32;
+/// The first earned rolls are not used, so a log of up to 256 segments writes the file after every roll.
+const UNUSED_POSTPONED_ROLLS: usize = 8;
 
 /// The size of the waiting segments, for each segment of the log. Beyond it, the file costs little
 /// beside the records. It also bounds the reads after a crash.
@@ -34,9 +34,8 @@ impl ChecksumBacklog {
         self.segments += 1;
         self.bytes += segment_bytes;
 
-        let segments_max =
-            log_segments.saturating_sub(EAGER_SEGMENTS_MAX) / SEGMENTS_PER_POSTPONED_ROLL;
-        self.segments <= segments_max
+        let earned = log_segments / SEGMENTS_PER_POSTPONED_ROLL.get();
+        self.segments <= earned.saturating_sub(UNUSED_POSTPONED_ROLLS)
             && self.bytes <= log_segments as u64 * POSTPONED_BYTES_PER_SEGMENT
     }
 }
@@ -51,13 +50,18 @@ impl Log {
             self.config.compact || next != self.log_end_offset || self.cleaned_end() > base_offset;
         let may_wait = !may_have_gaps && size > 0 && self.synced_before_acks == SyncPromise::None;
 
-        if !(may_wait && self.checksum_backlog.add(size, self.segments.len())) {
+        if may_wait && self.checksum_backlog.add(size, self.segments.len()) {
+            sometimes!("a roll postpones its checksums");
+        } else {
             self.checksum_backlog = ChecksumBacklog::default();
             self.checksum_changes.changed += 1;
         }
     }
 
     /// Makes the next sync write the entries that wait, if there are any.
+    ///
+    /// This must follow each write without a sync. That omits the closed segments that are not durable,
+    /// and a start looks for waiting segments only after the last entry.
     pub(super) fn schedule_postponed_checksums(&mut self) {
         if std::mem::take(&mut self.checksum_backlog).segments > 0 {
             self.checksum_changes.changed += 1;
@@ -65,7 +69,7 @@ impl Log {
     }
 
     /// The base offsets of the segments that a start must read, because a crash may have left their
-    /// entries unwritten. Ascending.
+    /// entries unwritten. Ascending. Each was closed without a gap at its end.
     pub(super) fn postponed_segments(&self, checksums: Option<&Checksums>) -> Vec<Offset> {
         let Some(last) = checksums.and_then(|checksums| checksums.segments.last()) else {
             return Vec::new();
@@ -75,6 +79,7 @@ impl Log {
         let later = self.segments.range((Bound::Excluded(last.base_offset), Bound::Unbounded));
         later
             .take_while(|(_, segment)| backlog.add(segment.size, self.segments.len()))
+            .filter(|(_, segment)| self.end_gap_of(segment) == EndGap::Unexplained)
             .map(|(base_offset, _)| *base_offset)
             .collect()
     }

@@ -39,6 +39,7 @@ pub struct ChecksumJob {
     unread: Vec<Segment>,
     /// The log's count of checksum changes when the job was prepared.
     changes: u64,
+    follows_sync: bool,
     /// The index CRCs of `unread`, once the file is written.
     written: OnceLock<Vec<u32>>,
 }
@@ -167,6 +168,7 @@ impl Log {
             checksums,
             unread: self.all_segments().filter(is_recorded).filter(is_unread).cloned().collect(),
             changes: self.checksum_changes.changed,
+            follows_sync,
             written: OnceLock::new(),
         }
     }
@@ -199,6 +201,9 @@ impl Log {
     pub fn finish_checksums(&mut self, job: &ChecksumJob) {
         let Some(crcs) = job.written.get() else { return };
         self.checksum_changes.synced = self.checksum_changes.synced.max(job.changes);
+        if !job.follows_sync {
+            self.schedule_postponed_checksums();
+        }
 
         // A pending promise holds once the file records it. Until then, the file stays out of date.
         match (self.synced_before_acks, job.checksums.is_synced_before_acks) {

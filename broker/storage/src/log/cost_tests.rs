@@ -6,7 +6,7 @@ use super::{
     Log,
     tests::{Fixture, small},
 };
-use crate::{LogConfig, checksums::Checksums};
+use crate::{LogConfig, StartReason, checksums::Checksums};
 
 /// Enough for two rolls to wait for their checksums, and for no more before the log has 352.
 const MANY: i64 = 330;
@@ -89,6 +89,43 @@ fn start_after_a_crash_finds_damage_in_a_segment_without_checksums() {
     let fixture = fixture.reopen(config(), &mut ());
     let hole = fixture.log.holes().next().unwrap();
     assert_eq!(hole.offsets, Offset(2 * MANY)..Offset(2 * MANY + 2));
+}
+
+#[test]
+fn loss_of_a_segment_without_checksums_is_certain_at_every_start() {
+    let mut fixture = log_of(MANY, config());
+    assert_eq!([(); 2].map(|()| roll(&mut fixture, 10)), [false; 2]);
+    fixture.log.log_dir().checkpoint().unwrap();
+
+    let path = fixture.log.segments[&Offset(2 * MANY)].log.path().to_owned();
+    fixture.log.dir.disk().open_existing(&path).unwrap().truncate(0).unwrap();
+
+    for _ in 0..2 {
+        fixture = fixture.reopen(config(), &mut ());
+        let hole = fixture.log.holes().next().unwrap();
+        assert_eq!(hole.offsets, Offset(2 * MANY)..Offset(2 * MANY + 2));
+        assert!(hole.is_certain);
+
+        fixture.log.checksum_changes.changed += 1;
+        sync(&mut fixture.log);
+    }
+}
+
+#[test]
+fn retention_and_compaction_end_the_wait_for_checksums() {
+    let mut fixture = log_of(MANY, config());
+
+    // The deletion's own write omits the segment that this closes, because that is not synced.
+    fixture.append(0, 10).unwrap();
+    fixture.log.advance_log_start_offset(Offset(2), StartReason::DeleteRecords).unwrap();
+    assert_eq!(fixture.log.delete_old_segments(Timestamp(0), Offset(2), Vec::new).unwrap(), 1);
+    sync(&mut fixture.log);
+    let checksums = Checksums::read(&fixture.log.dir, &fixture.log.path).unwrap().unwrap();
+    assert!(checksums.segment(Offset(2 * MANY - 2)).is_some());
+
+    assert!(!roll(&mut fixture, 10));
+    fixture.log.set_config(LogConfig { compact: true, ..config() });
+    assert!(fixture.log.has_unwritten_checksums());
 }
 
 #[test]

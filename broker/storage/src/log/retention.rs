@@ -236,6 +236,8 @@ impl Log {
         if !job.has_written_checksums {
             self.checksum_changes.changed += 1;
         }
+        self.schedule_postponed_checksums();
+
         if job.is_complete {
             if let Some(start) = &job.start {
                 self.finish_storing_start(start);

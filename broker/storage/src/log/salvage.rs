@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     Error, Hole,
-    checksums::{self, Checksums},
+    checksums::{self, Checksums, SegmentChecksums},
     offset_index::OffsetEntry,
     segment::{BatchEnd, Segment},
     time_index::TimeEntry,
@@ -107,14 +107,15 @@ impl Log {
             self.damage.suspects.extend(unexplained.map(|segment| (segment.base_offset, None)));
         }
 
+        // A gap after such a segment is certain damage, which no repair may skip by itself.
         let postponed = self.postponed_segments(checksums);
+        for base_offset in &postponed {
+            self.set_end_gap(*base_offset, EndGap::Lost);
+        }
+
         let is_in_doubt = |segment: &&Segment| match segment.end_gap {
             EndGap::Lost => true,
-            EndGap::Unexplained => {
-                segment.size == 0
-                    || checks_all
-                    || postponed.binary_search(&segment.base_offset).is_ok()
-            }
+            EndGap::Unexplained => segment.size == 0 || checks_all,
             EndGap::Accepted => false,
         };
         let in_doubt: Vec<_> =
@@ -152,6 +153,9 @@ impl Log {
             } else {
                 // The entry stays in `partition.checksums`, as the evidence of the damage.
                 self.damage.recorded.extend(entry);
+                if postponed.binary_search(&base_offset).is_ok() {
+                    self.damage.recorded.push(SegmentChecksums::contradicting(base_offset));
+                }
             }
             self.checksum_changes.changed += 1;
             self.add_holes(holes);
