@@ -276,6 +276,7 @@ impl LogCopy {
                 path: self.future.path(),
                 offset: frozen.log_start_offset,
                 reason: frozen.start_reason,
+                former: None,
             };
             job.run()?;
         }

@@ -98,8 +98,13 @@ impl Files {
         {
             let offset = files.logs.first().copied().unwrap_or(restart_offset);
             let reason = StartReason::Restart;
-            let job =
-                start::StartJob { dir: Arc::clone(dir), path: path.to_owned(), offset, reason };
+            let job = start::StartJob {
+                dir: Arc::clone(dir),
+                path: path.to_owned(),
+                offset,
+                reason,
+                former: None,
+            };
             job.try_run()?;
             files.start = Some(StoredStart { offset, reason });
         }

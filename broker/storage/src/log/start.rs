@@ -95,6 +95,8 @@ pub struct StartJob {
     pub(super) path: PathBuf,
     pub(super) offset: Offset,
     pub(super) reason: StartReason,
+    /// The lower offset that is probably stored. It spares a listing of all segments.
+    pub(super) former: Option<Offset>,
 }
 
 impl StartJob {
@@ -117,16 +119,14 @@ impl StartJob {
     /// Like [`StartJob::run`]. `spare` is a file that is about to be deleted. It takes the name if the
     /// disk is too full for a new file.
     pub(super) fn run_with(&self, spare: Option<&Path>) -> Result<(), Error> {
-        let Self { dir, path, offset, reason } = self;
+        let Self { dir, path, offset, reason, .. } = self;
         dir.before_write()?;
         let (_, reason_text) = REASONS[*reason as usize];
         let to = path.join(file_name(&format!("{offset}-{reason_text}")));
         let rename = |from: &Path| dir.check(&to, dir.disk().rename(from, &to));
 
-        let mut former = dir.check(path, dir.disk().list(path))?;
-        former.retain(|entry| parse_name(&entry.name).is_some() && !to.ends_with(&entry.name));
-        for entry in &former {
-            rename(&path.join(&entry.name))?;
+        for former in self.stored_files()?.iter().filter(|former| **former != to) {
+            rename(former.as_path())?;
         }
 
         // If there was no file to rename, this creates one.
@@ -141,6 +141,23 @@ impl StartJob {
         }
 
         dir.sync_dir(path)
+    }
+
+    /// The files that store an offset now. A file with a lower one may be missed: the highest counts.
+    fn stored_files(&self) -> Result<Vec<PathBuf>, Error> {
+        let Self { dir, path, .. } = self;
+        if let Some(offset) = self.former {
+            for (_, reason_text) in REASONS {
+                let file = path.join(file_name(&format!("{offset}-{reason_text}")));
+                if dir.check(&file, dir.disk().exists(&file))? {
+                    return Ok(vec![file]);
+                }
+            }
+        }
+
+        let entries = dir.check(path, dir.disk().list(path))?;
+        let stored = entries.iter().filter(|entry| parse_name(&entry.name).is_some());
+        Ok(stored.map(|entry| path.join(&entry.name)).collect())
     }
 }
 
@@ -157,7 +174,8 @@ impl Log {
         if self.stored_start >= self.log_start_offset {
             return None;
         }
-        Some(self.start_job(self.log_start_offset, self.start_reason))
+        let job = self.start_job(self.log_start_offset, self.start_reason);
+        Some(StartJob { former: Some(self.stored_start), ..job })
     }
 
     /// Applies a job that has succeeded.
@@ -166,7 +184,13 @@ impl Log {
     }
 
     pub(super) fn start_job(&self, offset: Offset, reason: StartReason) -> StartJob {
-        StartJob { dir: Arc::clone(&self.dir), path: self.path.clone(), offset, reason }
+        StartJob {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            offset,
+            reason,
+            former: None,
+        }
     }
 
     /// Stores the log start offset, unless the disk is full. The checkpoint has it too. Blocks.
@@ -183,6 +207,26 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::tests::{Fixture, small};
+
+    #[test]
+    fn higher_offset_replaces_the_stored_file_without_a_listing() {
+        let mut fixture = Fixture::new(small(1000));
+        fixture.append(0, 10).unwrap();
+        let log = &mut fixture.log;
+        log.advance_log_start_offset(Offset(1), StartReason::Retention).unwrap();
+        log.try_store_start().unwrap();
+
+        // Only a listing would find this file.
+        let [unlisted, first, second] = ["0-checkpoint", "1-retention", "2-delete-records"]
+            .map(|body| log.path.join(file_name(body)));
+        drop(log.dir.disk().open(&unlisted, Mode::Write).unwrap());
+
+        log.advance_log_start_offset(Offset(2), StartReason::DeleteRecords).unwrap();
+        log.try_store_start().unwrap();
+        let exist = [unlisted, first, second].map(|file| log.dir.disk().exists(&file).unwrap());
+        assert_eq!(exist, [true, false, true]);
+    }
 
     #[test]
     fn name_with_a_flipped_bit_does_not_count() {
