@@ -11,6 +11,10 @@ use super::{KeptLogs, ReplicaManager, kept_logs::position};
 impl ReplicaManager {
     /// The replicas of partitions without a leader, and the kept logs. The replicas must reflect `image`.
     pub fn log_report(&self, kept: &KeptLogs, image: &ClusterImage) -> Vec<ReportedLog> {
+        if !image.topics().counts().has_leaderless() {
+            return kept.report().collect();
+        }
+
         let (hosted, mut logs) = (self.partitions.hosted.load(), Vec::new());
         let is_compared = |it: &Partition| {
             image.awaits_log_reports(it) || (image.compares_logs() && it.leader.is_none())

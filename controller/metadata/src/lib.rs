@@ -56,8 +56,8 @@ pub use feature::Feature;
 pub use history::HistoryPosition;
 pub use image::{
     BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, DeletedTopic,
-    DeletedTopics, Features, Mirrors, Partition, RemoteLogs, ResourceType, Restorations, Topic,
-    TopicState, Topics,
+    DeletedTopics, Features, Mirrors, Partition, PartitionCounts, RemoteLogs, ResourceType,
+    Restorations, Topic, TopicState, Topics,
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};

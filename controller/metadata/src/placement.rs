@@ -43,11 +43,7 @@ impl ReplicaPlacer {
     /// Creates a placer for the image's brokers, counting the preferred leaders of its topics.
     #[must_use]
     pub fn new(image: &ClusterImage) -> Self {
-        let mut preferred: BTreeMap<BrokerId, usize> = BTreeMap::new();
-        let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
-        for first in partitions.filter_map(|(_, partition)| partition.replicas.first()) {
-            *preferred.entry(*first).or_default() += 1;
-        }
+        let counts = image.topics().counts();
         let (mut active, mut unavailable, mut shut_down) = (Vec::new(), Vec::new(), Vec::new());
         let mut cordoned = Vec::new();
         for broker in image.brokers().iter() {
@@ -60,7 +56,7 @@ impl ReplicaPlacer {
                 (true, true) => &mut shut_down,
                 _ => &mut unavailable,
             };
-            let preferred_leader_count = preferred.get(&broker.id).copied().unwrap_or(0);
+            let preferred_leader_count = counts.with_preferred_leader(broker.id);
             list.push(Candidate {
                 broker: broker.id,
                 rack: broker.rack.clone(),

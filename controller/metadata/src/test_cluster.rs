@@ -264,6 +264,13 @@ impl TestCluster {
         let epochs: BTreeSet<_> = brokers.iter().map(|broker| broker.epoch).collect();
         assert_eq!(epochs.len(), brokers.len(), "broker epochs are unique");
         assert!(epochs.last().is_none_or(|last| *last <= brokers.last_epoch()));
+
+        let mut counts = crate::PartitionCounts::default();
+        for (_, partition) in self.image.topics().iter().flat_map(crate::Topic::partitions) {
+            counts.add(partition);
+        }
+        assert_eq!(*self.image.topics().counts(), counts);
+
         for topic in self.image.topics().iter() {
             assert_eq!(self.image.topics().by_id(topic.id), Some(topic));
             for (index, partition) in topic.partitions() {

@@ -47,11 +47,12 @@ impl BrokerMetadataPublisher {
                 continue;
             };
             let is_empty = request.logs.is_empty() && request.damaged_logs.is_empty();
-            // Any operation of a recovery needs the reports of all brokers.
+            // Any operation of a recovery needs the reports of all brokers. An empty report clears
+            // the damage that the metadata lists.
             let is_due = !is_empty
                 || !was_empty
                 || image.generation().is_recovered()
-                || self.is_listed_as_damaged(&image);
+                || image.topics().counts().has_damage_of(self.broker.id());
             drop(image);
             if is_due {
                 let result = channel.call(&request, |response| response.error_code).await;
@@ -78,13 +79,6 @@ impl BrokerMetadataPublisher {
                 false => changed.await,
             }
         }
-    }
-
-    /// Whether the metadata has damage of this broker, which an empty report clears.
-    fn is_listed_as_damaged(&self, image: &metadata::ClusterImage) -> bool {
-        let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
-        partitions
-            .any(|(_, partition)| partition.damage.iter().any(|it| it.broker == self.broker.id()))
     }
 
     /// `None` while the report waits for the search.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::{BrokerId, PartitionIndex, TopicId, TopicName};
 
-use super::Partition;
+use super::{Partition, PartitionCounts};
 use crate::{
     record::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord},
     shared_map::SharedMap,
@@ -18,6 +18,7 @@ pub struct Topics {
     names: SharedMap<TopicId, TopicName>,
     /// The names that can collide, each after its collision key. Restored topics may share a key.
     by_collision_key: SharedMap<(String, TopicName), ()>,
+    counts: PartitionCounts,
 }
 
 /// One topic with its partitions.
@@ -116,6 +117,12 @@ impl Topics {
         self.by_name.is_empty()
     }
 
+    /// Counts over the partitions of all topics.
+    #[must_use]
+    pub fn counts(&self) -> &PartitionCounts {
+        &self.counts
+    }
+
     /// The name of a topic that has this [`collision_key`].
     pub(crate) fn with_collision_key(&self, key: &str) -> Option<&TopicName> {
         let first = (key.to_owned(), TopicName::default());
@@ -141,7 +148,7 @@ impl Topics {
         record: &PartitionRecord,
         level: crate::MetadataVersion,
     ) {
-        let topic = self.topic_mut(record.topic_id);
+        let (topic, counts) = self.topic_mut(record.topic_id);
         let mut partition = Partition::from(record);
         if level >= crate::MetadataVersion::PROTECTED_RECORDS {
             partition = partition.at_level(level);
@@ -154,16 +161,20 @@ impl Topics {
             topic.name
         );
         partition.check();
+        counts.add(&partition);
         topic.partitions.push(Arc::new(partition));
     }
 
     pub(super) fn change_partition(&mut self, record: &PartitionChangeRecord) {
-        let topic = self.topic_mut(record.topic_id);
+        let (topic, counts) = self.topic_mut(record.topic_id);
         let partition = usize::try_from(record.partition.0)
             .ok()
             .and_then(|index| topic.partitions.get_mut(index))
             .unwrap_or_else(|| panic!("change record for unknown partition {}", record.partition));
+
+        counts.remove(partition);
         Arc::make_mut(partition).change(record);
+        counts.add(partition);
     }
 
     /// See [`Partition::at_level`].
@@ -171,8 +182,11 @@ impl Topics {
         let changes = |partition: &Arc<Partition>| partition.at_level(level) != **partition;
         let changing = self.iter().filter(|topic| topic.partitions.iter().any(changes));
         for id in changing.map(|topic| topic.id).collect::<Vec<_>>() {
-            for partition in self.topic_mut(id).partitions.iter_mut().filter(|of| changes(of)) {
+            let (topic, counts) = self.topic_mut(id);
+            for partition in topic.partitions.iter_mut().filter(|of| changes(of)) {
+                counts.remove(partition);
                 *partition = Arc::new(partition.at_level(level));
+                counts.add(partition);
             }
         }
     }
@@ -182,16 +196,22 @@ impl Topics {
         let id = record.topic_id;
         let name =
             self.names.remove(&id).unwrap_or_else(|| panic!("removal of unknown topic {id}"));
-        self.by_name.remove(&name).expect("every topic id maps to a topic");
+        let topic = self.by_name.remove(&name).expect("every topic id maps to a topic");
+        for partition in &topic.partitions {
+            self.counts.remove(partition);
+        }
+
         if let Some(key) = collision_key(name.as_str()) {
             self.by_collision_key.remove(&(key, name.clone()));
         }
         name
     }
 
-    fn topic_mut(&mut self, id: TopicId) -> &mut Topic {
+    /// A topic, and the counts that must follow its changes.
+    fn topic_mut(&mut self, id: TopicId) -> (&mut Topic, &mut PartitionCounts) {
         let name = self.names.get(&id).unwrap_or_else(|| panic!("unknown topic id {id}"));
-        Arc::make_mut(self.by_name.get_mut(name).expect("every topic id maps to a topic"))
+        let topic = self.by_name.get_mut(name).expect("every topic id maps to a topic");
+        (Arc::make_mut(topic), &mut self.counts)
     }
 
     pub(crate) fn shared(&self) -> &SharedMap<TopicName, Arc<Topic>> {
