@@ -110,8 +110,9 @@ mod tests {
 
     use super::*;
     use crate::{
-        Security, TlsBuilder,
+        Security,
         env::{SystemClock, SystemEntropy},
+        security::TlsBuilder,
     };
 
     /// Each connection fails, with the name of the method that was called.
