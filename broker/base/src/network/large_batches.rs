@@ -116,7 +116,7 @@ pub struct BatchTurn(Option<MemoryPermit>);
 impl BatchTurn {
     /// The largest batch that the holder may read.
     pub fn batch_bytes_max(&self) -> usize {
-        self.0.as_ref().map_or(WITHOUT_TURN_BYTES_MAX.get(), MemoryPermit::bytes)
+        self.0.as_ref().map_or_else(|| WITHOUT_TURN_BYTES_MAX.get(), MemoryPermit::bytes)
     }
 
     /// Makes the turn last until all slices of `batches` are dropped.
