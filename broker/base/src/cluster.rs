@@ -3,6 +3,7 @@
 mod active_controller;
 mod applied_position;
 mod broker_channel;
+pub mod client_ids;
 mod controller_channel;
 mod controller_net;
 mod controller_search;

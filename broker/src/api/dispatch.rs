@@ -17,12 +17,14 @@ use std::{
 };
 
 use base::{
+    cluster::client_ids,
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
         AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handled,
-        Handler, Handling, LoginLimits, MemoryPermit, Outcome, StartedRequest,
+        Handler, Handling, ListenerKind, LoginLimits, MemoryPermit, Outcome, StartedRequest,
     },
     runtime::offload::{self, Lane},
+    security::{Operation, Resource},
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -222,6 +224,25 @@ impl Handler for RequestHandler {
         }
     }
 
+    fn recognise_replication(&self) -> bool {
+        let Self { broker, connection, state } = self;
+        let is_replication =
+            state.first_client_id.get().is_some_and(|id| client_ids::is_of_replication(id))
+                && connection.kind == ListenerKind::Broker
+                && connection.listener == broker.config.inter_broker_listener_name
+                && broker.authorizer.may_see(
+                    state.principal(connection),
+                    connection.peer.ip(),
+                    Operation::ClusterAction,
+                    Resource::Cluster,
+                );
+
+        if is_replication {
+            state.carries_replication.store(true, Ordering::Relaxed);
+        }
+        is_replication
+    }
+
     fn take_mute(&self) -> Option<BoxFuture<'static, ()>> {
         self.state.mute.take(&self.broker.quotas)
     }
@@ -375,8 +396,11 @@ impl Call {
         let Frame { bytes, permit } = frame;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
 
+        let is_replication = context.connection_state.carries_replication.load(Ordering::Relaxed);
+        let many_elements_lane =
+            if is_replication { Lane::Replication } else { Lane::ManyPartitions };
         if has_many_elements {
-            offload::leave_worker(Lane::ManyPartitions).await;
+            offload::leave_worker(many_elements_lane).await;
         } else if let Some(lane) = api.first_lane(context.connection.kind, bytes.len()) {
             offload::leave_worker(lane).await;
         }
@@ -438,7 +462,7 @@ impl Call {
                 let response = time_suspensions(Pin::new(&mut deferred), &mut waits.remote).await;
                 reply = Reply::Now(response);
             }
-            offload::leave_worker(Lane::ManyPartitions).await;
+            offload::leave_worker(many_elements_lane).await;
         } else if api.placement == Placement::Listing {
             offload::leave_worker(Lane::Listings).await;
         }

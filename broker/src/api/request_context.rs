@@ -26,6 +26,8 @@ pub(super) struct ConnectionState {
     pub(super) mute: PendingMute,
     /// Whether a share session has used the connection, and may end with it.
     pub(super) has_share_session: AtomicBool,
+    /// Whether the connection has proved to be a follower's, or that of a sender of markers.
+    pub(super) carries_replication: AtomicBool,
     /// Reused by each waiting fetch.
     pub(super) fetch_timer: Mutex<Timer>,
     /// The name and version of the client's library, from its first ApiVersions request with them.

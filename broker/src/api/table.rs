@@ -107,7 +107,8 @@ static APIS: &[Api] = &[
     api!(add_partitions_to_txn::handle, Brokers),
     api!(add_offsets_to_txn::handle, Brokers),
     api!(end_txn::handle, Brokers).outliving_connection(),
-    api!(write_txn_markers::handle, Brokers).on_worker(),
+    // Markers wait for replication, so they must not hold the memory that followers' requests need.
+    api!(write_txn_markers::handle, Brokers).on_worker().releasing_memory(),
     api!(txn_offset_commit::handle, Brokers).outliving_connection(),
     api!(describe_acls::handle, Both).listing(),
     api!(alter_acls::create, Both).forwardable(),

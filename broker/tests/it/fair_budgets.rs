@@ -1,10 +1,17 @@
 //! Slow clients with large batches stay within the memory budgets, and delay no client with small ones.
 
-use bytes::Bytes;
-use protocol::{CorrelationId, Timestamp, api::fetch::FetchRequest};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use protocol::{
+    CorrelationId, Message as _, RequestHeader, Timestamp,
+    api::{fetch::FetchRequest, metadata::MetadataRequest},
+};
 
 use crate::{
-    client::{Client, Topic, encode, fetch_request, frame, only_partition, produce_request},
+    client::{
+        Client, Topic, encode, fetch_request, frame, header, only_partition, produce_request,
+    },
     dynamic_keys::eventually,
     node::{Host, TestNode},
     operators::{http, open_admin_port},
@@ -107,4 +114,46 @@ async fn partial_large_requests_delay_no_smaller_write() {
     }
     assert!(!senders.iter().all(tokio::task::JoinHandle::is_finished), "the others still wait");
     senders.iter().for_each(tokio::task::JoinHandle::abort);
+}
+
+/// Opens a connection whose first request has this client id.
+async fn connect_as(node: &TestNode, client_id: &str) -> Client {
+    let id = CorrelationId(1);
+    let client_id = Some(client_id.to_owned());
+    let mut content = BytesMut::new();
+    RequestHeader { client_id, ..header::<MetadataRequest>(13, id) }
+        .write::<MetadataRequest>(&mut content);
+    MetadataRequest::default().write(13, &mut content);
+
+    let mut client = node.connect().await;
+    client.send_frame(&content).await;
+    client.receive::<MetadataRequest>(13, id).await;
+    client
+}
+
+#[tokio::test]
+async fn partial_requests_of_the_same_size_delay_no_follower() {
+    // One request fills the budget, and another its reserve.
+    let fixture = Fixture::start(&["queued.max.request.bytes=16384"]).await;
+    let partitions: Vec<_> = (0..1000).map(|partition| (partition, 0)).collect();
+    let request = fetch_request(&fixture.small, &partitions);
+    let whole = frame(&encode(18, CorrelationId(1), &request));
+
+    let mut slow = Vec::new();
+    for _ in 0..SLOW_CLIENTS {
+        let mut sender = fixture.node.connect().await;
+        sender.send_bytes(&whole[..whole.len() - 1]).await;
+        slow.push(sender);
+        let is_full = async || fixture.used_bytes("requests").await > 16_384;
+        eventually("the budget is full", is_full).await;
+    }
+
+    let mut for_clients = connect_as(&fixture.node, "broker-2-registry").await;
+    for_clients.send(18, &request).await;
+
+    for client_id in ["broker-2-fetcher", "broker-2-txn-marker-sender"] {
+        let response = connect_as(&fixture.node, client_id).await.call(18, &request).await;
+        assert_eq!(response.responses[0].partitions.len(), partitions.len());
+    }
+    assert!(for_clients.is_silent_for(Duration::from_millis(50)).await, "other requests wait");
 }

@@ -9,7 +9,7 @@ use client::{Connection, ConnectionOptions, connection::ResponseMemory, net::Net
 use protocol::{BrokerEpoch, BrokerId, Request, sync::Mutex};
 use tokio::{sync::Semaphore, time::sleep};
 
-use super::ClusterView;
+use super::{ClusterView, client_ids};
 use crate::config::BrokerConfig;
 
 /// The limit on requests in flight to one broker. Further requests wait.
@@ -56,7 +56,7 @@ impl BrokerChannel {
         purpose: &str,
     ) -> Self {
         let options = ConnectionOptions {
-            client_id: Some(format!("broker-{}-{purpose}", cluster.node_id)),
+            client_id: Some(client_ids::of_broker(cluster.node_id, purpose)),
             connect_timeout: config.connection_setup_timeout,
             request_timeout: config.request_timeout,
             in_flight_max: 1,

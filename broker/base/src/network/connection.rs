@@ -28,8 +28,8 @@ use tokio::{
 };
 
 use super::{
-    ConnectionContext, EncodedResponse, Handled, Handler, ListenerKind, Outcome, SocketServer,
-    StartedRequest,
+    ConnectionContext, EncodedResponse, Handled, Handler, ListenerKind, MemoryBudget, Outcome,
+    SocketServer, StartedRequest,
     frame_reader::{Frame, FrameError, FrameReader},
     response_writer::ResponseWriter,
 };
@@ -69,6 +69,8 @@ pub(super) struct Connection<H> {
     /// `connections.max.idle.ms`.
     idle_max: Duration,
     frames: FrameReader<ReadHalf<Stream>>,
+    /// The budget that `frames` changes to, once the handler recognises a connection for replication.
+    replication_memory: Option<MemoryBudget>,
     writer: ResponseWriter<WriteHalf<Stream>, RequestTrace>,
     /// The requests that are read but not yet started.
     read_ahead: VecDeque<ReceivedFrame>,
@@ -139,6 +141,7 @@ impl<H: Handler> Connection<H> {
             peer,
             idle_max,
             frames,
+            replication_memory: Some(server.replication_request_memory.clone()),
             writer: ResponseWriter::new(write, idle_max, server.response_memory.clone())
                 .with_file_sender(file_sender),
             read_ahead: VecDeque::new(),
@@ -382,6 +385,15 @@ impl<H: Handler> Connection<H> {
         if has_just_logged_in {
             self.login_deadline = None;
             self.frames.end_login();
+        }
+
+        // A node awaits the response to its ApiVersions or its login, so no later request is being read.
+        if self.login_deadline.is_none()
+            && self.frames.is_between_frames()
+            && let Some(memory) =
+                self.replication_memory.take_if(|_| self.handler.recognise_replication())
+        {
+            self.frames.change_budget(memory);
         }
 
         if matches!(outcome, Outcome::Last(_)) {

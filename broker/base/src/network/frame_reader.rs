@@ -78,7 +78,7 @@ pub(crate) struct FrameReader<R> {
     stream: ReadAhead<R>,
     bytes_max: usize,
     budget: MemoryBudget,
-    /// For all requests but Produce while `budget` is low, so that producers delay no follower, consumer or operator.
+    /// For all requests but Produce while `budget` is low, so that producers delay no consumer or operator.
     reserve: Option<MemoryBudget>,
     /// Until a login: the size limit and the budget that apply after it.
     after_login: Option<(usize, MemoryBudget)>,
@@ -150,6 +150,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if let Some(limits) = self.after_login.take() {
             (self.bytes_max, self.budget) = limits;
         }
+    }
+
+    /// Takes the memory of all further frames from `budget` alone.
+    ///
+    /// # Panics
+    /// Inside a frame, whose memory must come from one budget.
+    pub(crate) fn change_budget(&mut self, budget: MemoryBudget) {
+        assert!(self.body.is_none(), "the budget changes only between frames");
+        (self.budget, self.reserve) = (budget, None);
     }
 
     /// Pauses or resumes reading new large frames, which would only hold memory behind a slow
@@ -500,6 +509,22 @@ mod tests {
                 frame.map(|it| it.unwrap().unwrap().bytes) == (key == 1).then(|| content.into())
             );
         }
+    }
+
+    #[tokio::test]
+    async fn changed_budget_replaces_the_budget_and_the_reserve() {
+        let (full, own) = (MemoryBudget::new(MIB), MemoryBudget::new(MIB));
+        let _all = full.charge(MIB);
+        let _low = own.charge(600 << 10);
+        let (mut client, frames) = reader(&full);
+        let mut frames = frames.with_reserve(Some(full.clone()));
+        frames.change_budget(own.clone());
+
+        client.write_all(&length_prefix(200 << 10)).await.unwrap();
+        client.write_all(&vec![1; 200 << 10]).await.unwrap();
+        let _frame = frames.next().now_or_never().expect("it does not wait").unwrap().unwrap();
+
+        assert_eq!((full.used_bytes(), own.used_bytes()), (MIB, 800 << 10));
     }
 
     #[tokio::test(start_paused = true)]

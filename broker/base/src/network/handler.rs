@@ -26,6 +26,10 @@ pub trait Handler: Send + Sync + 'static {
     /// Called when the node closes a connection that has yet to log in.
     fn login_aborted(&self, reason: &dyn Display);
 
+    /// Called between the requests of a connection that has logged in, until it returns true. The
+    /// connection's further requests then have a memory budget that no client shares.
+    fn recognise_replication(&self) -> bool;
+
     /// Called when a request has started. If its client is throttled, the connection starts no
     /// further request until the returned future completes (KIP-219).
     fn take_mute(&self) -> Option<BoxFuture<'static, ()>>;

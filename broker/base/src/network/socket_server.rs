@@ -49,6 +49,8 @@ pub struct SocketServer {
     request_memory: MemoryBudget,
     /// For the requests on broker listeners that must not wait behind producers.
     pub(super) request_reserve: MemoryBudget,
+    /// For the requests of followers and for transaction markers, which must wait behind no client.
+    pub(super) replication_request_memory: MemoryBudget,
     controller_request_memory: MemoryBudget,
     login_memory: MemoryBudget,
     controller_login_memory: MemoryBudget,
@@ -79,6 +81,7 @@ impl SocketServer {
             connections_accepted: Arc::default(),
             request_memory: MemoryBudget::new(queued_max),
             request_reserve: MemoryBudget::new(queued_max / 4),
+            replication_request_memory: MemoryBudget::new(queued_max / 4),
             controller_request_memory: MemoryBudget::new(queued_max.max(QUORUM_REQUEST_BYTES_MAX)),
             login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
             controller_login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),

@@ -26,6 +26,7 @@ const COORDINATOR_THREADS_MAX: usize = 4;
 const LISTING_THREADS_MAX: usize = 2;
 const LARGE_REQUEST_THREADS_MAX: usize = 2;
 const MANY_PARTITIONS_THREADS_MAX: usize = 2;
+const REPLICATION_THREADS_MAX: usize = 2;
 
 /// A kind of long work. Each has its own threads and its own queue, in order of arrival, so that a
 /// flood of one kind neither delays the others nor takes the CPUs from the workers.
@@ -40,6 +41,8 @@ pub enum Lane {
     /// Decoding a request on the path of records that names very many partitions, and encoding its
     /// response.
     ManyPartitions,
+    /// The same for a follower's request, or for transaction markers.
+    Replication,
 }
 
 impl Lane {
@@ -49,12 +52,14 @@ impl Lane {
         static LISTINGS: Semaphore = Semaphore::const_new(LISTING_THREADS_MAX);
         static LARGE_REQUESTS: Semaphore = Semaphore::const_new(LARGE_REQUEST_THREADS_MAX);
         static MANY_PARTITIONS: Semaphore = Semaphore::const_new(MANY_PARTITIONS_THREADS_MAX);
+        static REPLICATION: Semaphore = Semaphore::const_new(REPLICATION_THREADS_MAX);
 
         match self {
             Self::Coordinators => &COORDINATORS,
             Self::Listings => &LISTINGS,
             Self::LargeRequests => &LARGE_REQUESTS,
             Self::ManyPartitions => &MANY_PARTITIONS,
+            Self::Replication => &REPLICATION,
         }
     }
 }

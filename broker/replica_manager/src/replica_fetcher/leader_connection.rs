@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use base::cluster::client_ids;
 use client::{Connection, ConnectionOptions};
 use protocol::{
     BrokerId, Message as _,
@@ -99,7 +100,7 @@ async fn connect(context: &FetcherContext, leader: BrokerId) -> Result<Connectio
     let FetcherContext { config, cluster, net, fetched_memory, .. } = context;
     let image = cluster.metadata.owned_image();
     let options = ConnectionOptions {
-        client_id: Some(format!("broker-{}-fetcher", cluster.node_id)),
+        client_id: Some(client_ids::of_broker(cluster.node_id, client_ids::FETCHER)),
         connect_timeout: config.connection_setup_timeout,
         request_timeout: config.replica_socket_timeout,
         in_flight_max: 1,

@@ -17,6 +17,7 @@ use std::{
 
 use ::metadata::quota::{ClientQuotas, QuotaClient};
 use base::{
+    cluster::client_ids,
     metrics::{Waits, count},
     network::{AnyResponse, ListenerKind},
     security::{
@@ -151,7 +152,7 @@ impl Meter {
         let is_from_node = match api {
             ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch => false,
             ApiKey::Envelope | ApiKey::ProbeBroker | ApiKey::QuorumGeneration => true,
-            _ => self.context.client_id.as_deref().is_some_and(is_node_client_id),
+            _ => self.context.client_id.as_deref().is_some_and(client_ids::is_of_node),
         };
         is_from_node
             && self.context.may_see(&self.broker, Operation::ClusterAction, Resource::Cluster)
@@ -162,13 +163,6 @@ impl RequestContext {
     fn quota_client(&self) -> QuotaClient {
         QuotaClient::new(self.principal.name(), self.client_id.as_deref().unwrap_or_default())
     }
-}
-
-/// Whether nodes use this client id on their connections to brokers.
-fn is_node_client_id(client_id: &str) -> bool {
-    let node = client_id.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
-    node.is_some_and(|(id, _purpose)| id.parse::<i32>().is_ok())
-        || matches!(client_id, "ottla-probe" | "ottla-controller")
 }
 
 fn with_throttle_time(reply: AnyReply, delay: Duration) -> AnyReply {
@@ -194,19 +188,4 @@ fn to_millis(delay: Duration) -> i32 {
 
 fn from_millis(millis: i32) -> Option<Duration> {
     u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_client_ids_of_nodes_are_recognised() {
-        for id in ["broker-1-fetcher", "broker-12-txn-markers", "ottla-probe"] {
-            assert!(is_node_client_id(id), "{id}");
-        }
-        for id in ["", "ottla", "broker-1", "broker-monitor-1", "my-broker-1-fetcher"] {
-            assert!(!is_node_client_id(id), "{id}");
-        }
-    }
 }

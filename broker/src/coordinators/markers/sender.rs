@@ -10,7 +10,7 @@ use std::{
 };
 
 use base::{
-    cluster::{BrokerChannel, ClusterView, ReadBarrier},
+    cluster::{BrokerChannel, ClusterView, ReadBarrier, client_ids},
     config::BrokerConfig,
     runtime::Env,
 };
@@ -95,7 +95,12 @@ impl MarkerSender {
     ) -> Self {
         let net = Arc::clone(&env.net);
         Self {
-            channel: BrokerChannel::new(config, Arc::clone(&cluster), net, "txn-marker-sender"),
+            channel: BrokerChannel::new(
+                config,
+                Arc::clone(&cluster),
+                net,
+                client_ids::MARKER_SENDER,
+            ),
             cluster,
             local,
             entropy: Arc::clone(&env.entropy),
