@@ -133,9 +133,10 @@ async fn connect_as(node: &TestNode, client_id: &str) -> Client {
 
 #[tokio::test]
 async fn partial_requests_of_the_same_size_delay_no_follower() {
-    // One request fills the budget, and another its reserve.
-    let fixture = Fixture::start(&["queued.max.request.bytes=16384"]).await;
-    let partitions: Vec<_> = (0..1000).map(|partition| (partition, 0)).collect();
+    // One request of about 40 kB takes more than half of the budget, and another all of its reserve.
+    let memory = ["queued.max.request.bytes=65536", "socket.request.max.bytes=65536"];
+    let fixture = Fixture::start(&memory).await;
+    let partitions: Vec<_> = (0..1200).map(|partition| (partition, 0)).collect();
     let request = fetch_request(&fixture.small, &partitions);
     let whole = frame(&encode(18, CorrelationId(1), &request));
 
@@ -144,8 +145,8 @@ async fn partial_requests_of_the_same_size_delay_no_follower() {
         let mut sender = fixture.node.connect().await;
         sender.send_bytes(&whole[..whole.len() - 1]).await;
         slow.push(sender);
-        let is_full = async || fixture.used_bytes("requests").await > 16_384;
-        eventually("the budget is full", is_full).await;
+        let is_low = async || fixture.used_bytes("requests").await > 32_768;
+        eventually("half of the budget is used", is_low).await;
     }
 
     let mut for_clients = connect_as(&fixture.node, "broker-2-registry").await;
