@@ -20,9 +20,7 @@ use protocol::{
     group_record::{OffsetCommitKey, OffsetCommitValue},
     sometimes,
 };
-use tiering::{
-    CommittedOffset, Descent, LostOffsets, OffsetsUpload, UploadDirectory, UploadKind, seal,
-};
+use tiering::{CommittedOffset, LostOffsets, OffsetsUpload, UploadDirectory, UploadKind, seal};
 use tokio::{task::JoinHandle, time::sleep};
 use tracing::warn;
 
@@ -131,9 +129,16 @@ impl ShardState {
         }
 
         upload.uploaded_at = to.broker.env.clock.now();
-        upload.descent = Descent { last_epoch, end_offset, ..self.uploaded.descent() };
-        // A shard without offsets has no object, so a deleted topic leaves none behind.
-        let object = async { (!upload.groups.is_empty()).then(|| seal(&upload)) };
+        let descent = self.uploaded.descent();
+        let object = async move {
+            // A shard without offsets has no object, so a deleted topic leaves none behind.
+            if upload.groups.is_empty() {
+                return None;
+            }
+            let batch = to.batch_before(end_offset).await;
+            upload.descent = descent.up_to(last_epoch, end_offset, batch);
+            Some(seal(&upload))
+        };
         self.uploaded.update(to, digest, object).await
     }
 }

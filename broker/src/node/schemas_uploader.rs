@@ -11,7 +11,7 @@ use base::{metrics::count, remote_storage::RemoteStorage, runtime::blocking};
 use metadata::{ClusterImage, SCHEMAS_TOPIC};
 use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sometimes};
 use registry::Registry;
-use tiering::{Ancestry, Descent, SchemasRecord, SchemasUpload, UploadDirectory, UploadKind, seal};
+use tiering::{Ancestry, SchemasRecord, SchemasUpload, UploadDirectory, UploadKind, seal};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, warn};
 
@@ -166,18 +166,22 @@ async fn upload(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<Offset,
         return Ok(offset);
     }
 
-    // A mirror's records have the epochs of its source, which say nothing about this leader's.
     let mut descent = uploaded.descent();
-    if !broker.image().mirrors().is_read_only(topic_id) {
-        descent = Descent { last_epoch: state.position.last_epoch, end_offset: offset, ..descent };
-    }
+    let is_mirror = broker.image().mirrors().is_read_only(topic_id);
+    let object = async move {
+        // A mirror's records have the epochs of its source, which say nothing about this leader's.
+        if !is_mirror {
+            let batch = to.batch_before(offset).await;
+            descent = descent.up_to(state.position.last_epoch, offset, batch);
+        }
 
-    let encode = move || {
-        let records = state.registry.snapshot().into_iter();
-        let records = records.map(|(key, value)| SchemasRecord { key, value }).collect();
-        seal(&SchemasUpload { uploaded_at, records, descent })
+        let encode = move || {
+            let records = state.registry.snapshot().into_iter();
+            let records = records.map(|(key, value)| SchemasRecord { key, value }).collect();
+            seal(&SchemasUpload { uploaded_at, records, descent })
+        };
+        Some(blocking::spawn(encode).await.expect("encoding does not panic"))
     };
-    let object = async { Some(blocking::spawn(encode).await.expect("encoding does not panic")) };
     uploaded.update(to, offset.0.unsigned_abs(), object).await?;
     Ok(offset)
 }

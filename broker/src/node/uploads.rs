@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use base::remote_storage::RemoteStorage;
 use bytes::Bytes;
-use protocol::{LeaderEpoch, Uuid, bug};
+use protocol::{LeaderEpoch, Offset, Uuid, bug, records::BatchHeader};
+use replica_manager::partition::FetchIsolation;
 use tiering::{
     Ancestry, Descent, ObjectId, StoreError, StoreErrorKind, Upload, UploadDirectory, UploadKind,
     unseal,
@@ -98,7 +99,8 @@ impl Uploaded {
         for id in unread {
             let Some(upload) = self.read::<T>(to, id).await? else { continue };
             self.kept.extend(&upload.descent().kept);
-            found.push(Predecessor { id, ancestry: to.ancestry(upload.descent())?, upload });
+            let ancestry = to.ancestry(upload.descent()).await?;
+            found.push(Predecessor { id, upload, ancestry });
         }
         found.retain(|predecessor| !self.kept.contains(&predecessor.id));
 
@@ -246,12 +248,30 @@ impl Destination<'_> {
         Ok(ids)
     }
 
-    fn ancestry(&self, descent: &Descent) -> Result<Ancestry, Failure> {
+    /// The first batch that a read of the record before `end_offset` returns, if the local log can be read there.
+    pub(super) async fn batch_before(&self, end_offset: Offset) -> Option<BatchHeader> {
+        if end_offset <= Offset(0) {
+            return None;
+        }
+
+        let (topic_id, shard) = (self.directory.topic_id, self.directory.shard);
+        let hosted = self.broker.replicas.partitions.by_id(&self.broker.image(), topic_id, shard);
+        let partition = hosted.ok()?;
+        let (offset, isolation) = (end_offset.plus(-1), FetchIsolation::ReadUncommitted);
+        let reading = partition.read_batches(self.leader_epoch, offset, 1, isolation);
+        let (bytes, _aborted) = Box::pin(reading).await.ok()?;
+        BatchHeader::parse(&bytes).ok()
+    }
+
+    async fn ancestry(&self, descent: &Descent) -> Result<Ancestry, Failure> {
         let UploadDirectory { kind, topic_id, shard, .. } = self.directory;
         if kind == UploadKind::Topics {
             // The list comes from the metadata, and not from a topic's log.
             return Ok(Ancestry::Unknown);
         }
+
+        // It is read first, so that the check of the leadership covers it.
+        let batch = self.batch_before(descent.end_offset).await;
 
         let image = self.broker.image();
         let leads = image
@@ -262,6 +282,6 @@ impl Destination<'_> {
         let found = hosted.filter(|_| leads).and_then(|partition| {
             partition.epoch_end_offset(self.leader_epoch, descent.last_epoch).ok()
         });
-        Ok(descent.ancestry(self.leader_epoch, found.ok_or(Failure::NotLeader)?))
+        Ok(descent.ancestry(self.leader_epoch, found.ok_or(Failure::NotLeader)?, batch))
     }
 }
