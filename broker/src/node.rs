@@ -13,6 +13,7 @@ pub(crate) mod identity;
 mod initial_controllers;
 mod lifecycle;
 mod listeners;
+mod lost_uploads;
 mod metadata_publisher;
 pub mod recover;
 mod remote_log_purger;

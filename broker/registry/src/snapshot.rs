@@ -45,6 +45,12 @@ impl Registry {
             || self.conflict_with(other).is_some()
     }
 
+    /// Whether the records of a snapshot have begun, and not ended.
+    pub fn is_restoring(&self) -> bool {
+        let mode = self.settings.get(&Key::Mode(GLOBAL.to_owned()));
+        mode.is_some_and(|mode| mode.contains_key(RESTORING))
+    }
+
     /// Records that add this state to `other`, whose own settings stay. From the first until the last, it is read-only.
     pub fn records_missing_from(&self, other: &Self) -> Vec<RawRecord> {
         let (mode, mut records) = (Key::Mode(GLOBAL.to_owned()), Vec::new());

@@ -61,7 +61,7 @@ impl Broker {
     }
 
     /// The first change creates the topic, so a mirror or a restore can still bring one until then.
-    async fn create_schemas_topic(&self) -> Result<(), String> {
+    pub(crate) async fn create_schemas_topic(&self) -> Result<(), String> {
         if self.image().topics().get(SCHEMAS_TOPIC).is_some() {
             return Ok(());
         }

@@ -5,6 +5,7 @@
 
 mod liveness;
 mod lives;
+mod schemas;
 mod topic_lists;
 
 use std::{collections::BTreeSet, future, mem, ops::Range};
@@ -15,10 +16,10 @@ use base::{
 };
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
-use protocol::{Offset, TopicId, Uuid};
+use protocol::{Offset, Uuid};
 use tiering::{
-    DeletionMarker, Heartbeat, Kind, Manifest, Page, SchemasUpload, SegmentIndex, StoreError,
-    StoreErrorKind, UploadKind,
+    DeletionMarker, Heartbeat, Kind, Manifest, Page, SegmentIndex, StoreError, StoreErrorKind,
+    UploadKind,
     restore::{Audit, Inventory, Survey},
 };
 use tokio::time::sleep;
@@ -94,7 +95,7 @@ impl Restore {
 
         let (inventory, unread_uploads) =
             Box::pin(read(&bucket, &old_id, &old, &self.flags, target)).await?;
-        let schemas = Box::pin(read_schemas(&bucket, &old, target)).await?;
+        let schemas = Box::pin(schemas::read(&bucket, &old, target)).await?;
         let check_is_gone = async || match &before {
             Some(before) => Box::pin(source.check_unchanged(before)).await,
             None => Ok(()),
@@ -172,7 +173,9 @@ async fn read(
         None => TargetLogs::default(),
     };
     let is_audited = |it: &Manifest| {
-        flags.is_wanted(&it.topic.name) && !logs.writes(&it.prefix) && !logs.owns(&it.prefix)
+        let is_wanted =
+            flags.is_wanted(&it.topic.name) || flags.named_logs().any(|log| log == it.prefix);
+        is_wanted && !logs.writes(&it.prefix) && !logs.owns(&it.prefix)
     };
     read_manifests(bucket, old, is_audited, |prefix, read| match read {
         _ if logs.writes(prefix) => {}
@@ -194,6 +197,7 @@ async fn read(
         }
     }
     flags.deleted_topics().for_each(|name| inventory.revive(name));
+    flags.named_logs().for_each(|prefix| inventory.choose(prefix));
 
     logs.sources().for_each(|(source, ranges)| inventory.set_restored(source, ranges));
     for key in old.uploads() {
@@ -220,28 +224,6 @@ async fn read(
         .await?;
     }
     Ok((inventory, unread_uploads))
-}
-
-/// The old cluster's latest snapshot of its schemas, or the error of a damaged one.
-async fn read_schemas(
-    bucket: &Bucket,
-    old: &Survey,
-    target: Option<&RestoreTarget>,
-) -> Result<Option<Result<SchemasUpload, String>>, Error> {
-    let mut uploads = Vec::new();
-    for (_, key) in
-        old.uploads_of(UploadKind::Schemas).filter(|(id, _)| !is_own_registry(target, *id))
-    {
-        uploads.push(unless_store_fails(
-            bucket.get(&key, None, |bytes| tiering::unseal::<SchemasUpload>(&bytes)).await,
-        )?);
-    }
-    Ok(uploads.into_iter().max_by_key(|it| it.as_ref().map_or(i64::MAX, |it| it.uploaded_at.0)))
-}
-
-/// The new cluster may have the old one's id.
-fn is_own_registry(target: Option<&RestoreTarget>, topic_id: TopicId) -> bool {
-    target.is_some_and(|it| it.has_topic(&metadata::SCHEMAS_TOPIC.into(), topic_id))
 }
 
 async fn survey(bucket: &Bucket, survey: Survey) -> Result<Survey, Error> {

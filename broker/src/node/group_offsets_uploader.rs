@@ -20,11 +20,16 @@ use protocol::{
     group_record::{OffsetCommitKey, OffsetCommitValue},
     sometimes,
 };
-use tiering::{CommittedOffset, LostOffsets, OffsetsUpload, UploadDirectory, UploadKind, seal};
+use tiering::{
+    Ancestry, CommittedOffset, LostOffsets, OffsetsUpload, UploadDirectory, UploadKind, seal,
+};
 use tokio::{task::JoinHandle, time::sleep};
 use tracing::warn;
 
-use super::uploads::{Destination, Failure, Uploaded};
+use super::{
+    lost_uploads,
+    uploads::{Destination, Failure, Uploaded},
+};
 use crate::{api::Broker, coordinators::group::ShardTerm};
 
 /// The largest upload of one shard. It holds about a million offsets.
@@ -48,6 +53,8 @@ pub(super) fn start(broker: &Arc<Broker>, supervisor: &Supervisor) -> Option<Joi
 struct ShardState {
     uploaded: Uploaded,
     lost: LostOffsets,
+    /// Whether `lost` covers each earlier `__consumer_offsets` that the metadata has lost.
+    covers_lost_topics: bool,
 }
 
 async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
@@ -102,11 +109,24 @@ impl ShardState {
         (last_epoch, end_offset): (LeaderEpoch, Offset),
     ) -> Result<(), Failure> {
         let predecessors = self.uploaded.review::<OffsetsUpload>(to).await?;
-        let has_read = !predecessors.is_empty();
+        let mut has_read = !predecessors.is_empty();
         for predecessor in predecessors {
             self.lost.add(predecessor.upload, predecessor.ancestry);
             self.uploaded.release(predecessor.id);
         }
+
+        // A predecessor already carries them.
+        if !self.covers_lost_topics && !has_read {
+            let (kind, shard) = (UploadKind::Offsets, to.directory.shard);
+            let search = lost_uploads::find::<OffsetsUpload>(to.broker, to.remote, kind, shard);
+            let mut found = Box::pin(search).await?;
+            found.sort_by_key(|lost| lost.upload.uploaded_at);
+            has_read = !found.is_empty();
+            for lost in found {
+                self.lost.add(lost.upload, Ancestry::Lost);
+            }
+        }
+        self.covers_lost_topics = true;
 
         if self.lost.groups().len() > 0 {
             let image = to.broker.cluster.metadata.owned_image();
@@ -129,7 +149,7 @@ impl ShardState {
         }
 
         upload.uploaded_at = to.broker.env.clock.now();
-        let descent = self.uploaded.descent();
+        let descent = self.uploaded.descent(to.metadata_position());
         let object = async move {
             // A shard without offsets has no object, so a deleted topic leaves none behind.
             if upload.groups.is_empty() {

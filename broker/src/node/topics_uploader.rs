@@ -13,9 +13,7 @@ use base::{
     runtime::blocking,
 };
 use client::warnings::Warnings;
-use metadata::{
-    ClusterImage, ConfigResource, HistoryPosition, SCHEMAS_TOPIC, Topic, config::TopicConfig,
-};
+use metadata::{ClusterImage, ConfigResource, SCHEMAS_TOPIC, Topic, config::TopicConfig};
 use protocol::{LeaderEpoch, PartitionIndex, Stored as _, Uuid};
 use tiering::{
     ConfigEntry, ListedTopic, TopicDescription, TopicsUpload, UploadDirectory, UploadKind, seal,
@@ -23,7 +21,10 @@ use tiering::{
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::uploads::{Destination, Failure, Predecessor, Uploaded};
+use super::{
+    lost_uploads::position_of,
+    uploads::{Destination, Failure, Predecessor, Uploaded},
+};
 use crate::api::{Broker, is_internal};
 
 /// The longest pause between checks for changes. It is below the default interval of the group offsets, so that a new
@@ -107,7 +108,11 @@ impl Uploader {
         for Predecessor { id, upload, .. } in predecessors {
             if names_lost_topic(&upload, &image, index) {
                 let key = to.directory.key(id);
-                warn!(key, "keeping a list of topics that the metadata has lost in a rollback");
+                warn!(
+                    key,
+                    "keeping a list of topics that the metadata has lost in a rollback; `ottla restore --dry-run` \
+                     shows which of their records the object store has"
+                );
                 self.uploaded.keep(id);
             } else {
                 self.uploaded.release(id);
@@ -126,13 +131,9 @@ impl Uploader {
             self.digested_at = Some(index);
         }
 
-        let position = image.position(index);
         let header = TopicsUpload {
             uploaded_at: broker.env.clock.now(),
-            descent: self.uploaded.descent(),
-            metadata_index: position.index,
-            history_epoch: position.epoch,
-            history_length: position.length,
+            descent: self.uploaded.descent(image.position(index)),
             topics: Vec::new(),
         };
         let config = Arc::clone(&broker.config);
@@ -146,11 +147,7 @@ impl Uploader {
 /// Whether a list comes from metadata that `image`, which is at `index`, does not descend from, and has a topic that
 /// `image` lacks. The bucket may still have the offsets of a group that needs that topic.
 fn names_lost_topic(upload: &TopicsUpload, image: &ClusterImage, index: i64) -> bool {
-    let position = HistoryPosition {
-        index: upload.metadata_index,
-        epoch: upload.history_epoch,
-        length: upload.history_length,
-    };
+    let position = position_of(&upload.descent);
     let is_lost = |listed: &ListedTopic| image.topics().by_id(listed.description.id).is_none();
     !image.includes(index, &position) && upload.topics.iter().any(is_lost)
 }
@@ -197,6 +194,8 @@ fn digest(topics: Vec<ListedTopic>) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use tiering::Descent;
+
     use super::*;
 
     #[test]
@@ -204,7 +203,8 @@ mod tests {
         let image = ClusterImage::default();
         let is_kept = |metadata_index, topic_count| {
             let topics = vec![ListedTopic::default(); topic_count];
-            let upload = TopicsUpload { metadata_index, topics, ..TopicsUpload::default() };
+            let descent = Descent { metadata_index, ..Descent::default() };
+            let upload = TopicsUpload { descent, topics, ..TopicsUpload::default() };
             names_lost_topic(&upload, &image, 10)
         };
 

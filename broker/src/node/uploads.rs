@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use base::remote_storage::RemoteStorage;
 use bytes::Bytes;
+use metadata::HistoryPosition;
 use protocol::{LeaderEpoch, Offset, Uuid, bug, records::BatchHeader};
 use replica_manager::partition::FetchIsolation;
 use tiering::{
@@ -128,10 +129,17 @@ impl Uploaded {
         self.kept.len()
     }
 
-    /// The descent of the next upload, without its position in the log.
-    pub(super) fn descent(&self) -> Descent {
+    /// The descent of the next upload, without its position in its topic's log.
+    pub(super) fn descent(&self, metadata: HistoryPosition) -> Descent {
         let life = self.owner.map_or(Uuid::ZERO, |(_, life)| life);
-        Descent { life, kept: self.kept.iter().copied().collect(), ..Descent::default() }
+        Descent {
+            life,
+            kept: self.kept.iter().copied().collect(),
+            metadata_index: metadata.index,
+            history_epoch: metadata.epoch,
+            history_length: metadata.length,
+            ..Descent::default()
+        }
     }
 
     /// Writes the object if its digest has changed, and deletes the uploads that it replaces.
@@ -240,6 +248,11 @@ impl Uploaded {
 }
 
 impl Destination<'_> {
+    pub(super) fn metadata_position(&self) -> HistoryPosition {
+        let index = self.broker.cluster.metadata.index();
+        self.broker.image().position(index)
+    }
+
     /// The ids of the directory's uploads, ascending.
     async fn list(&self) -> Result<Vec<ObjectId>, StoreError> {
         let (prefix, mut ids) = (self.directory.prefix(), Vec::new());

@@ -1,6 +1,6 @@
 //! Several lives of one cluster id, and lost logs, on single nodes with a directory as their object store.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, process::Command};
 
 use client::{Connection, ConnectionOptions, Endpoint, net::Tcp};
 use controller::disaster_recovery::generation::ManageRecoveryRequest;
@@ -198,6 +198,41 @@ fn lost_logs_erase_no_upload() {
                 .json(&site.dry_run())
                 .is_ok_and(|plan| column(&plan["groups"], "/group") == expected)
     });
+}
+
+#[test]
+fn rollback_to_before_a_topic_hides_none_of_its_objects() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    site.fill(&cli, "orders", 2);
+    drop(node);
+    let (disk, snapshot) = (site.path("node"), site.path("snapshot"));
+    assert!(Command::new("cp").args(["-a", &disk, &snapshot]).status().unwrap().success());
+
+    let (node, cli) = site.start("node");
+    site.fill(&cli, "refunds", 3);
+    register(&cli, "Order");
+    commit(&cli, "billing");
+    wait_until("the uploads", || site.has("schemas", "Order") && site.has("groups", "billing"));
+    drop(node);
+    fs::remove_dir_all(&disk).unwrap();
+    fs::rename(&snapshot, &disk).unwrap();
+
+    // The schemas return without a request.
+    let (node, cli) = site.start("node");
+    node.wait_for_log(&["loaded schemas from the object store"]);
+    register(&cli, "Click");
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
+    assert!(ids[0].as_i64() > Some(100_000) && ids[1] == 1, "{ids}");
+
+    commit(&cli, "dashboard");
+    node.wait_for_log(&["offsets that the cluster has lost", "billing"]);
+
+    site.fill(&cli, "refunds", 1);
+    let plan_of = |topic: &str| cli.json(&format!("{} --topic={topic}", site.dry_run())).unwrap();
+    let latest = plan_of("refunds");
+    let older = latest["topics"][0]["superseded"][0].as_str().unwrap();
+    assert_eq!(end_offset(&plan_of(older)), 3);
 }
 
 #[test]

@@ -210,7 +210,9 @@ fn schema_ids_stay_unique_through_failovers_and_ways_back() {
         assert_says(target, "mirror replace-schemas m", "", false, "leaves out _schemas");
 
         target.run("mirror alter m --delete-config mirror.topics.exclude").unwrap();
-        target.run("mirror replace-schemas m").unwrap();
+        // From the second round on, the target has been a source.
+        let outcome = if round == 0 { "now copies _schemas" } else { "own _schemas until 2" };
+        assert_says(target, "mirror replace-schemas m", "", true, outcome);
         for (id, name) in copied.iter().rev() {
             let schema = target.retry(&format!("schema show --id {id}"), WAIT_MAX).unwrap();
             assert!(schema.contains(name), "the id {id} was {name}, and is {schema}");

@@ -23,6 +23,10 @@ protocol::wire_struct! {
         last_crc: i64 { 0.., default -1 },
         /// The uploads of the same directory that stay, because this one contradicts them.
         kept: Vec<ObjectId> { 0.. },
+        /// With the next two fields, the writer's position in the metadata log.
+        metadata_index: i64 { 0.. },
+        history_epoch: Uuid { 0.. },
+        history_length: i64 { 0.. },
     }
 }
 

@@ -5,6 +5,7 @@
 mod absent;
 mod audit;
 mod lives;
+mod schemas;
 mod survey;
 
 use std::{
@@ -21,6 +22,7 @@ use protocol::{
 pub use self::{
     audit::Audit,
     lives::{Life, Lives},
+    schemas::SchemasSnapshot,
     survey::Survey,
 };
 use crate::{
@@ -210,6 +212,8 @@ struct Log {
     writers: BTreeMap<PartitionIndex, LeaderEpoch>,
     /// Whether the topic was in the trash.
     is_deleted: bool,
+    /// Whether the operator has named its prefix.
+    is_chosen: bool,
 }
 
 /// The cluster id in the output of [`log_prefix`](crate::log_prefix).
@@ -283,6 +287,13 @@ impl Inventory {
         self.revived.insert(name);
     }
 
+    /// Has the plan restore the log under `prefix`, in place of any other of its name. Call it after the manifests.
+    pub fn choose(&mut self, prefix: &str) {
+        if let Some(log) = self.logs.get_mut(prefix) {
+            log.is_chosen = true;
+        }
+    }
+
     /// Records that a partition has segments, but no manifest.
     pub fn add_without_manifest(&mut self, Directory { prefix, partition }: Directory<'_>) {
         self.logs.entry(prefix.to_owned()).or_default().without_manifest.push(partition);
@@ -333,7 +344,8 @@ impl Inventory {
         log.is_restored = true;
     }
 
-    /// Plans the topics that `is_wanted` accepts. Only with `owns_objects` may they delete the old cluster's objects.
+    /// Plans the topics that `is_wanted` accepts, and the chosen logs. Only with `owns_objects` may they delete the old
+    /// cluster's objects.
     #[must_use]
     pub fn plan(&self, owns_objects: bool, is_wanted: impl Fn(&TopicName) -> bool) -> Plan {
         let mut plan = Plan::default();
@@ -350,13 +362,17 @@ impl Inventory {
         }
         let next_producer_id =
             ProducerId(self.producer_id_max.0.max(0).saturating_add(PRODUCER_ID_MARGIN));
-        for (name, mut logs) in by_name.into_iter().filter(|(name, _)| is_wanted(name)) {
+        for (name, mut logs) in by_name {
+            if !is_wanted(name) && !logs.iter().any(|(_, log, _)| log.is_chosen) {
+                continue;
+            }
+
             let is_revived = self.revived.contains(name);
             logs.sort_by_key(|(_, log, _)| {
-                (log.is_restored, log.is_deleted == is_revived, log.written_at)
+                (log.is_chosen, log.is_restored, log.is_deleted == is_revived, log.written_at)
             });
             let Some((source, log, topic)) = logs.pop() else { continue };
-            if log.is_deleted && !is_revived && !log.is_restored {
+            if log.is_deleted && !is_revived && !log.is_restored && !log.is_chosen {
                 plan.deleted.push(name.clone());
                 continue;
             }

@@ -1,7 +1,7 @@
 //! The list of a cluster's topics, from which a restore learns what the bucket lacks. It holds no records, and no
 //! topic is created from it.
 
-use protocol::{Timestamp, Uuid};
+use protocol::Timestamp;
 
 use crate::{Descent, TopicDescription, Upload};
 
@@ -10,11 +10,8 @@ protocol::stored! {
     type 9, versions 0..=0;
     TopicsUpload {
         uploaded_at: Timestamp { 0.. },
-        /// It has no position in a topic's log. The next three fields are the position in the metadata log.
+        /// It has no position in a topic's log.
         descent: Descent { 0.. },
-        metadata_index: i64 { 0.. },
-        history_epoch: Uuid { 0.. },
-        history_length: i64 { 0.. },
         /// Ascending by name.
         topics: Vec<ListedTopic> { 0.. },
     }

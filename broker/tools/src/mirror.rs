@@ -20,6 +20,7 @@ use protocol::{
     api::{
         describe_mirrors::DescribedMirror,
         manage_mirror::{self as action, ManageMirrorRequest, ManageMirrorResponse},
+        manage_trash::{DESCRIBE, ManageTrashRequest},
     },
 };
 use tokio::time::timeout;
@@ -31,6 +32,8 @@ use crate::{
     outcomes::Outcomes,
     output::{Output, ignore_broken_pipe},
     printable,
+    time::rfc3339,
+    trash,
 };
 
 pub use comparison::ComparisonView;
@@ -145,6 +148,15 @@ impl Mirror {
             context.warn(printable(warning));
         }
 
+        if action == action::REPLACE_SCHEMAS && !response.topics.is_empty() {
+            // The replacement is done, even if this user may not describe the trash.
+            let expiry = target.connect.within(Box::pin(target.expiry_of_replaced_schemas())).await;
+            let until = expiry.ok().flatten().map_or_else(|| "it expires".to_owned(), rfc3339);
+            context.note(format_args!(
+                "the trash keeps this cluster's own _schemas until {until}, unless the disks fill up"
+            ));
+        }
+
         let topics = counted(response.topics.len(), "read-only topic");
         let name = printable(&target.name);
         let (outcome, line) = match action {
@@ -161,12 +173,7 @@ impl Mirror {
             action::CANCEL_PROMOTION => {
                 ("cancelled", format!("Cancelled the promotion of mirror {name}."))
             }
-            action::REPLACE_SCHEMAS => (
-                "replaced",
-                format!(
-                    "Mirror {name} now copies _schemas. If this cluster had its own, `ottla trash list` shows it."
-                ),
-            ),
+            action::REPLACE_SCHEMAS => ("replaced", format!("Mirror {name} now copies _schemas.")),
             action::DELETE => ("deleted", format!("Deleted mirror {name}.")),
             _ => ("deleted", format!("Deleted mirror {name}. It had {topics}.")),
         };
@@ -198,6 +205,15 @@ impl Target {
         request: &ManageMirrorRequest,
     ) -> Result<ManageMirrorResponse, Error> {
         admin.manage_mirror(request).await.map_err(|error| explain(error, &self.name, "Alter"))
+    }
+
+    /// The time at which the last deleted `_schemas` leaves the trash.
+    async fn expiry_of_replaced_schemas(&self) -> Result<Option<i64>, Error> {
+        let name = Some(metadata::SCHEMAS_TOPIC.into());
+        let request = ManageTrashRequest { action: DESCRIBE, name, ..Default::default() };
+        let cluster = self.connect.cluster(false).await?;
+        let response = trash::manage(&cluster, &request).await?;
+        Ok(response.topics.iter().map(|topic| topic.expires_at.0).max())
     }
 
     async fn describe(&self, admin: &Admin) -> Result<DescribedMirror, Error> {

@@ -44,7 +44,8 @@ pub struct RestoreFlags {
     /// The id of the old cluster [default: the only other cluster in the bucket].
     #[arg(long, value_name = "CLUSTER_ID", allow_hyphen_values = true)]
     from: Option<String>,
-    /// Restore only these topics, separated by commas. May be repeated.
+    /// Restore only these topics, separated by commas. A log's prefix in the bucket selects one of several
+    /// topics of the same name. May be repeated.
     #[arg(long = "topic", short = 't', value_name = "TOPIC", value_delimiter = ',')]
     topics: Vec<String>,
     /// Also restore these topics, which were deleted but still in the trash, in place of any later topic of
@@ -107,6 +108,11 @@ impl RestoreFlags {
     #[must_use]
     pub fn is_wanted(&self, name: &TopicName) -> bool {
         self.topics.is_empty() || self.named_topics().any(|wanted| wanted == name.as_str())
+    }
+
+    /// The values of `--topic` and `--deleted` that are the prefixes of logs. No topic's name has a slash.
+    pub fn named_logs(&self) -> impl Iterator<Item = &str> {
+        self.named_topics().map(String::as_str).filter(|value| value.contains('/'))
     }
 
     fn named_topics(&self) -> impl Iterator<Item = &String> {
@@ -368,7 +374,18 @@ impl RestoreFlags {
         if self.topics.is_empty() && names.is_empty() && plan.damaged.is_empty() {
             return vec![Error::NotFound(format!("cluster {cluster_id} has no tiered topics"))];
         }
+
+        let damaged_sources = plan.damaged.iter().map(|topic| &topic.source);
+        let sources: BTreeSet<_> =
+            plan.topics.iter().map(|topic| &topic.source).chain(damaged_sources).collect();
         let missing = |name: &String| {
+            if let Some(topic) = plan.topics.iter().find(|topic| topic.superseded.contains(name)) {
+                let (topic, source) = (&topic.name, &topic.source);
+                return Error::Usage(format!("{name} and {source} are both logs of topic {topic}"))
+                    .with_tip(
+                        "a cluster takes one of them; restore the other into another cluster",
+                    );
+            }
             if plan.deleted.iter().any(|deleted| deleted.as_str() == name) {
                 return Error::NotFound(format!(
                     "topic {name} was deleted in cluster {cluster_id}"
@@ -378,7 +395,10 @@ impl RestoreFlags {
             Error::NotFound(format!("cluster {cluster_id} has no tiered topic {name}"))
                 .with_tip("--dry-run without --topic lists its topics")
         };
-        self.named_topics().filter(|name| !names.contains(name.as_str())).map(missing).collect()
+        self.named_topics()
+            .filter(|name| !names.contains(name.as_str()) && !sources.contains(name))
+            .map(missing)
+            .collect()
     }
 }
 

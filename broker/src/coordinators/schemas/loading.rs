@@ -5,7 +5,7 @@ use std::{pin::pin, time::Duration};
 
 use base::runtime::blocking;
 use metadata::SCHEMAS_TOPIC;
-use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid, sync::Mutex};
+use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sync::Mutex};
 use registry::Registry;
 use tokio::{
     sync::Notify,
@@ -75,7 +75,7 @@ impl SchemaRegistry {
     pub(crate) async fn load(
         &self,
         snapshot: Registry,
-        takeover: Uuid,
+        takeover: String,
     ) -> Result<Loading, ErrorCode> {
         let _changing = self.changing.lock().await;
         let shard = self.runtime.shard(PartitionIndex(0)).ok_or(ErrorCode::NotCoordinator)?;
@@ -87,7 +87,7 @@ impl SchemaRegistry {
             Some(taken) => Err(format!("{taken} now names another schema")),
             None => {
                 let missing = snapshot.records_missing_from(&current);
-                Ok((missing.is_empty(), current.with_margin(missing, &takeover.to_string())))
+                Ok((missing.is_empty(), current.with_margin(missing, &takeover)))
             }
         });
         let (has_snapshot, records) =

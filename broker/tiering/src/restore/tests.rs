@@ -137,6 +137,20 @@ fn most_recently_written_log_of_a_name_wins() {
 }
 
 #[test]
+fn chosen_log_is_restored_in_place_of_a_later_one() {
+    let older = orders(1, 0, 4, 5);
+    let mut inventory = inventory(&[older.clone(), orders(2, 0, 1, 9)]);
+    inventory.add_deletion(&prefix(1), Some(&deletion_after(&older)));
+    inventory.choose(&prefix(1));
+    inventory.choose(&prefix(7));
+
+    let plan = inventory.plan(false, |_| false);
+    let [topic] = &plan.topics[..] else { panic!("{plan:?}") };
+    assert_eq!(topic.source, prefix(1));
+    assert_eq!(topic.superseded, [prefix(2)]);
+}
+
+#[test]
 fn origins_are_owned_only_if_the_source_owned_them() {
     let owned = ["old/t".to_owned()];
     let Manifest { origins, .. } = manifest(1).inherited_by("b/t", &[]).inherited_by("c/t", &owned);

@@ -231,10 +231,11 @@ impl TopicView {
         let warnings = [
             self.is_expired.then(|| EXPIRED.to_owned()),
             self.replication_warning(),
-            (!self.superseded.is_empty()).then(|| {
+            self.superseded.last().map(|other| {
                 let others = self.superseded.join(", ");
                 format!(
-                    "{source} is the most recently written log of this name; not restored: {others}"
+                    "several logs have this name, and it continues {source}; not restored: {others}; \
+                     --topic={other} restores that log instead"
                 )
             }),
             partitions(|it| !it.has_manifest).map(|listed| {

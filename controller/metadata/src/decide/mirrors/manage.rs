@@ -19,7 +19,8 @@ use crate::{
     ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, SCHEMAS_TOPIC,
     Settings, Topic,
     config::{
-        Layers, MirrorConfig, check_mirror_entries, is_mirror_connection_key, validate_topic,
+        DELETED_TOPIC_RETENTION_MS, Layers, MirrorConfig, check_mirror_entries,
+        is_mirror_connection_key, validate_topic,
     },
     record::{MirrorRecord, RemoveMirrorRecord},
     validate_topic_name,
@@ -211,6 +212,12 @@ impl ClusterImage {
         // A retry finds the topic deleted, or already copied.
         let Some(topic) = self.topics().get(SCHEMAS_TOPIC) else { return Ok(Default::default()) };
         match self.mirrors().copier_of(topic.id) {
+            None if self.deleted_topic_retention_ms(&context.settings.static_config) == 0 => {
+                Err(invalid(format!(
+                    "The replaced schemas would be erased at once, because {DELETED_TOPIC_RETENTION_MS} is 0. \
+                     First run `ottla config set cluster {DELETED_TOPIC_RETENTION_MS}=86400000`."
+                )))
+            }
             None => Ok((self.removals(&[topic], context)?, vec![topic])),
             Some(copier) if copier.id == mirror.id => Ok(Default::default()),
             Some(copier) => Err(invalid(format!(

@@ -8,7 +8,8 @@ use protocol::ErrorCode::{
 use super::*;
 use crate::{
     FeatureUpdate, MetadataRecord, MetadataVersion, SCHEMAS_TOPIC, UpgradeType,
-    generation::NewGeneration, record::QuorumGeneration, test_cluster::CLUSTER_ID,
+    config::DELETED_TOPIC_RETENTION_MS, generation::NewGeneration, record::QuorumGeneration,
+    test_cluster::CLUSTER_ID,
 };
 
 #[test]
@@ -268,6 +269,10 @@ fn own_schemas_topic_is_replaced_only_for_a_mirror_that_will_copy_it() {
     cluster.succeed(&exclude(SCHEMAS_TOPIC));
     cluster.refuse(&replace, InvalidRequest, "leaves out _schemas");
     cluster.succeed(&exclude("null"));
+
+    cluster.settings.static_config.insert(DELETED_TOPIC_RETENTION_MS.into(), "0".into());
+    cluster.refuse(&replace, InvalidRequest, "would be erased at once");
+    cluster.settings.static_config.remove(DELETED_TOPIC_RETENTION_MS);
 
     assert_eq!(cluster.manage(&replace).0.topics, [SCHEMAS_TOPIC.into()]);
     assert!(cluster.image.deleted_topics().is_restorable(own));
