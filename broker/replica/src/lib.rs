@@ -25,7 +25,7 @@ pub use marker::TransactionMarker;
 pub use mirror::Mirror;
 pub use producer_state::{
     ActiveProducer, BatchSequence, CompletedTransaction, NUM_BATCHES_TO_RETAIN, ProducerStates,
-    SequenceCheck,
+    SequenceCheck, forget_transactional,
 };
 pub use read_bounds::{FetchIsolation, ReadBounds, ServedBy};
 pub use replica::{

@@ -21,7 +21,7 @@ use protocol::{
 };
 
 use entry::Producer;
-pub use entry::{ActiveProducer, BatchSequence, NUM_BATCHES_TO_RETAIN};
+pub use entry::{ActiveProducer, BatchSequence, NUM_BATCHES_TO_RETAIN, forget_transactional};
 use table::ProducerTable;
 pub use transactions::CompletedTransaction;
 pub(crate) use transactions::TransactionStatus;
@@ -225,11 +225,12 @@ impl ProducerStates {
         marker: EndTransactionMarker,
     ) -> Option<CompletedTransaction> {
         let producer = self.producers.get_or_insert(header.producer_id);
-        let is_mirrored = producer.is_mirrored();
+        let ends_with_marker = producer.ends_with_marker();
         let first_offset = producer.replay_marker(header, marker);
 
-        // A copied producer must leave no state, because a local producer may have the same id.
-        if is_mirrored {
+        // A producer of another history must leave no state, because one of this history may have
+        // the same id.
+        if ends_with_marker {
             self.producers.remove(header.producer_id);
         }
 

@@ -60,7 +60,7 @@ pub(crate) use status::log_extent;
 pub use status::{ReplicaStatus, ReplicaUsage};
 use storage::{EpochEnd, NoWaitScope};
 pub use tier::PendingRead;
-pub(crate) use tier::{LocalState, RemoteRead, TierSignals, copy_lag};
+pub(crate) use tier::{LocalState, RemoteRead, TierSignals, copy_lag, retention};
 
 use crate::{
     log_dirs::{CurrentLogDir, DiskSpaceState, LogDirHandle},

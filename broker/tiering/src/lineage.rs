@@ -28,6 +28,9 @@ protocol::wire_struct! {
         /// Whether another cluster wrote it. This one may have given its producer ids to others, so only
         /// the open transactions count.
         is_inherited: bool { 0.. },
+        /// Whether a leader has restarted its log at this snapshot. The transaction coordinator may have lost records
+        /// too, and then gives the epochs of the snapshot's transactional producers out again.
+        forgets_transactional: bool { 0.., tag 0 },
     }
 }
 
@@ -95,6 +98,7 @@ impl Manifest {
                 position: last.index_size,
                 size: last.snapshot_size,
                 is_inherited: directory != self.directory(),
+                forgets_transactional: last.end_offset == self.restarted_at,
             }
         });
         let last_epoch = self.epoch_for_offset(self.end_offset.plus(-1)).unwrap_or(LeaderEpoch(-1));
@@ -159,6 +163,15 @@ mod tests {
             offsets: Offset(offsets.start)..Offset(offsets.end),
             last_epoch: epoch,
         }
+    }
+
+    #[test]
+    fn only_the_snapshot_at_a_leaders_restart_forgets_transactional_producers() {
+        let forgets = [0, 20, 30].map(|offset| {
+            let manifest = Manifest { restarted_at: Offset(offset), ..manifest(3) };
+            manifest.tiered_start().snapshot.unwrap().forgets_transactional
+        });
+        assert_eq!(forgets, [false, false, true]);
     }
 
     #[test]

@@ -48,6 +48,8 @@ protocol::stored! {
         last_batch: Option<BatchDigest> { 0.., tag 2 },
         /// The histories that rollbacks have left in the bucket, oldest first.
         other_histories: Vec<OtherHistory> { 0.., tag 3 },
+        /// The tiered offset at which a leader last restarted its log; 0 if none has, or below `metadata.version` 7.
+        restarted_at: Offset { 0.., tag 4 },
     }
 
     /// Segments that have left the manifest. The first ones may have expired since.

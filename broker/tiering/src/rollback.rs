@@ -11,7 +11,7 @@ use protocol::{
     records::{BatchHeader, Batches},
 };
 
-use crate::{Kind, Lineage, LocalLog, Manifest, ObjectId, ObjectKey, Page, TieredStart};
+use crate::{Kind, Lineage, LocalLog, Manifest, ObjectId, ObjectKey, Page};
 
 protocol::wire_struct! {
     /// Identifies one batch of one history.
@@ -58,15 +58,17 @@ pub enum Standing {
     },
 }
 
-/// The way to compare a log's content with the remote log.
+/// The batches by which a log's content is compared with the remote log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// No batch can or needs to be read.
-    Known(Overlap),
-    /// Compare the local batch at this one's offset with it.
+    Nothing,
+    /// The local batch at this one's offset, and this one.
     Local(BatchDigest),
-    /// Compare the local and the remote batch at this offset.
+    /// The local and the remote batch at this offset.
     Both(Offset),
+    /// Only the local batch at this offset, since the remote one has expired.
+    Expired(Offset),
 }
 
 /// The records that a log and the remote log have at the same offsets.
@@ -76,17 +78,17 @@ pub enum Overlap {
     Same,
     /// A batch differs.
     Differs,
-    /// One of the batches has expired or is unreadable.
+    /// One of the batches has expired, is unreadable, or may have been compacted.
     Unknown,
 }
 
 /// The step after which a log continues the remote log.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reconciliation {
     /// The log needs none.
     Continue,
-    /// The log is discarded, and starts here.
-    Restart(TieredStart),
+    /// The log is discarded, and starts at [`Manifest::tiered_start`].
+    Restart,
     /// The leader is behind. It stops its writes by a new leader epoch, and compares its log again.
     StepDown,
     /// The log stays: see [`Manifest::fork`].
@@ -117,37 +119,61 @@ impl BatchDigest {
     }
 }
 
-impl Overlap {
-    /// Compares two batches at one offset. `None` is an unreadable one.
-    #[must_use]
-    pub fn of(local: Option<BatchDigest>, remote: Option<BatchDigest>) -> Self {
-        match local.zip(remote) {
-            Some((local, remote)) if local == remote => Self::Same,
-            Some(_) => Self::Differs,
-            None => Self::Unknown,
-        }
-    }
-}
-
 impl Manifest {
     /// Chooses the last batch that both logs have. Only a log that is behind needs a download.
     #[must_use]
     pub fn probe(&self, log: &LocalLog, standing: Standing) -> Probe {
-        // Replicas may have compacted the records from before tiering differently.
-        let comparable = log.offsets.start.max(self.untiered_end)..log.offsets.end;
         if log.offsets.end >= self.end_offset {
-            let last = self.last_batch.filter(|batch| comparable.contains(&batch.last_offset));
-            return last.map_or(Probe::Known(Overlap::Same), Probe::Local);
+            let last = self.last_batch.filter(|batch| log.offsets.contains(&batch.last_offset));
+            return last.map_or(Probe::Nothing, Probe::Local);
         }
 
         let last_offset = log.offsets.end.plus(-1);
-        if comparable.is_empty() || !self.may_be_older_than(log, standing) {
-            Probe::Known(Overlap::Same)
+        if log.offsets.is_empty() || !self.may_be_older_than(log, standing) {
+            Probe::Nothing
         } else if last_offset < self.start_offset {
-            Probe::Known(Overlap::Unknown)
+            Probe::Expired(last_offset)
         } else {
             Probe::Both(last_offset)
         }
+    }
+
+    /// Compares the batches of a [`Probe`]. `None` is one that is unreadable or has expired.
+    #[must_use]
+    pub fn overlap(
+        &self,
+        log: &LocalLog,
+        standing: Standing,
+        local: Option<&BatchHeader>,
+        remote: Option<BatchDigest>,
+    ) -> Overlap {
+        let Some(local) = local else { return Overlap::Unknown };
+        if remote == Some(BatchDigest::of(local)) {
+            return Overlap::Same;
+        }
+
+        // Replicas may have compacted the records from before tiering differently.
+        let is_comparable = remote.is_some_and(|batch| batch.last_offset >= self.untiered_end);
+        if is_comparable || self.predates(local, log, standing) {
+            Overlap::Differs
+        } else {
+            Overlap::Unknown
+        }
+    }
+
+    /// Whether a local batch at a tiered offset is too recent to be one of this history.
+    fn predates(&self, batch: &BatchHeader, log: &LocalLog, standing: Standing) -> bool {
+        let latest = self.live_entries(None).map(|entry| entry.max_timestamp).max();
+
+        // Producers choose their timestamps, so the broker's clock must agree, or a crash could fork the log. Only a
+        // rollback leaves a cleanly elected replica behind, and its producers may be replaying old records.
+        let is_rolled_back = standing == Standing::Unvouched && log.offsets.end < self.end_offset;
+        let limit = match latest {
+            Some(latest) if is_rolled_back => latest,
+            Some(latest) => latest.max(self.written_at),
+            None => self.written_at,
+        };
+        batch.base_offset < self.end_offset && batch.max_timestamp > limit
     }
 
     /// Decides between a log and the remote log. Acknowledged records never yield to older ones.
@@ -164,7 +190,7 @@ impl Manifest {
             return if self.may_be_older_than(log, standing) {
                 Reconciliation::Fork
             } else {
-                Reconciliation::Restart(self.tiered_start())
+                Reconciliation::Restart
             };
         }
 
@@ -173,9 +199,9 @@ impl Manifest {
             Standing::Leading if overlap == Overlap::Same => Reconciliation::StepDown,
             // It may have acknowledged records since the rollback.
             Standing::Leading => Reconciliation::Fork,
-            Standing::Unvouched | Standing::Unclean { .. } => {
-                self.start_for_leader(log).map_or(Reconciliation::Continue, Reconciliation::Restart)
-            }
+            Standing::Unvouched | Standing::Unclean { .. } => self
+                .start_for_leader(log)
+                .map_or(Reconciliation::Continue, |_| Reconciliation::Restart),
         }
     }
 
@@ -269,6 +295,8 @@ impl Manifest {
 
 #[cfg(test)]
 mod tests {
+    use protocol::Timestamp;
+
     use super::{Reconciliation::*, Standing::*, *};
     use crate::{
         Verdict,
@@ -293,38 +321,76 @@ mod tests {
         BatchDigest::of_each(&batch(29, &[timestamp])).next()
     }
 
+    /// Compares the last batch below offset 30 of a log that ends at `end`, which has this timestamp.
+    fn compare(
+        manifest: &Manifest,
+        (end, standing): (i64, Standing),
+        timestamp: i64,
+        remote: Option<BatchDigest>,
+    ) -> Overlap {
+        let bytes = batch(end.min(30) - 1, &[timestamp]);
+        let (local, _) = Batches::new(&bytes).next().unwrap().unwrap();
+        manifest.overlap(&log(10, end), standing, Some(&local), remote)
+    }
+
     #[test]
     fn batches_with_one_offset_and_epoch_differ_by_their_content() {
         assert_eq!(digest(1).unwrap().last_offset, Offset(29));
-        let overlaps = [digest(1), digest(2), None].map(|local| Overlap::of(local, digest(1)));
+        let manifest = manifest(3);
+        let overlaps =
+            [digest(1), digest(2), None].map(|remote| compare(&manifest, (50, Leading), 1, remote));
         assert_eq!(overlaps, [Overlap::Same, Overlap::Differs, Overlap::Unknown]);
+        assert_eq!(manifest.overlap(&log(10, 50), Leading, None, digest(1)), Overlap::Unknown);
     }
 
     #[test]
     fn only_a_log_that_is_behind_needs_a_download() {
-        let mut manifest = Manifest { last_batch: digest(1), ..manifest(3) };
-        manifest.advance_start(Offset(12), None);
-        let same = Probe::Known(Overlap::Same);
+        for untiered_end in [Offset(0), Offset(30)] {
+            let mut manifest = Manifest { last_batch: digest(1), untiered_end, ..manifest(3) };
+            manifest.advance_start(Offset(12), None);
 
-        assert_eq!(manifest.probe(&log(10, 50), Leading), Probe::Local(digest(1).unwrap()));
-        assert_eq!(manifest.probe(&log(30, 50), Leading), same);
-        assert_eq!(manifest.probe(&log(10, 15), Unvouched), Probe::Both(Offset(14)));
-        assert_eq!(manifest.probe(&log(10, 15), WITH_PEERS), same);
-        assert_eq!(manifest.probe(&log(10, 10), Unvouched), same);
-        assert_eq!(manifest.probe(&log(0, 12), Unvouched), Probe::Known(Overlap::Unknown));
+            assert_eq!(manifest.probe(&log(10, 50), Leading), Probe::Local(digest(1).unwrap()));
+            assert_eq!(manifest.probe(&log(30, 50), Leading), Probe::Nothing);
+            assert_eq!(manifest.probe(&log(10, 15), Unvouched), Probe::Both(Offset(14)));
+            assert_eq!(manifest.probe(&log(10, 15), WITH_PEERS), Probe::Nothing);
+            assert_eq!(manifest.probe(&log(10, 10), Unvouched), Probe::Nothing);
+            assert_eq!(manifest.probe(&log(0, 12), Unvouched), Probe::Expired(Offset(11)));
+        }
+    }
 
-        manifest.untiered_end = Offset(30);
-        assert_eq!(manifest.probe(&log(10, 50), Leading), same, "it may have been compacted");
+    #[test]
+    fn batch_from_before_tiering_differs_only_if_it_is_later_than_the_manifest() {
+        let manifest =
+            Manifest { untiered_end: Offset(35), written_at: Timestamp(5000), ..manifest(3) };
+        for end in [15, 50] {
+            let overlaps =
+                [4000, 6000].map(|time| compare(&manifest, (end, Leading), time, digest(1)));
+            assert_eq!(overlaps, [Overlap::Unknown, Overlap::Differs]);
+        }
+        assert_eq!(compare(&manifest, (50, Leading), 1, digest(1)), Overlap::Same);
+    }
+
+    #[test]
+    fn batch_at_an_expired_offset_differs_if_it_is_later_than_the_buckets() {
+        // The last tiered record has the timestamp 3000.
+        let mut manifest = Manifest { written_at: Timestamp(5000), ..manifest(3) };
+        manifest.advance_start(Offset(20), None);
+        let differs = |standing| {
+            [2000, 4000, 6000]
+                .map(|time| compare(&manifest, (15, standing), time, None) == Overlap::Differs)
+        };
+
+        assert_eq!(differs(Unvouched), [false, true, true]);
+        assert_eq!(differs(ALONE), [false, false, true]);
     }
 
     #[test]
     fn log_that_is_only_behind_continues_after_the_bucket() {
         let manifest = manifest(3);
         let decide = |standing, overlap| manifest.reconcile(&log(10, 15), standing, overlap);
-        let restart = Restart(manifest.tiered_start());
 
-        assert_eq!(decide(Unvouched, Overlap::Same), restart);
-        assert_eq!(decide(Unvouched, Overlap::Unknown), restart);
+        assert_eq!(decide(Unvouched, Overlap::Same), Restart);
+        assert_eq!(decide(Unvouched, Overlap::Unknown), Restart);
         assert_eq!(decide(Leading, Overlap::Same), StepDown);
         assert_eq!(decide(Leading, Overlap::Unknown), Fork);
         assert_eq!(manifest.reconcile(&log(10, 30), Unvouched, Overlap::Same), Continue);
@@ -338,8 +404,7 @@ mod tests {
                 assert_eq!(manifest.reconcile(&log, standing, Overlap::Differs), Fork);
             }
 
-            let restart = Restart(manifest.tiered_start());
-            assert_eq!(manifest.reconcile(&log, WITH_PEERS, Overlap::Differs), restart);
+            assert_eq!(manifest.reconcile(&log, WITH_PEERS, Overlap::Differs), Restart);
             let later = LocalLog { last_epoch: Some(manifest.id.leader_epoch), ..log };
             assert_eq!(manifest.reconcile(&later, WITH_PEERS, Overlap::Differs), Fork);
         }

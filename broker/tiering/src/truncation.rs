@@ -32,6 +32,9 @@ impl Manifest {
         self.end_offset = end;
         self.last_batch.take_if(|batch| batch.last_offset >= end);
         self.batches_end = self.batches_end.min(end);
+        if self.restarted_at > end {
+            self.restarted_at = Offset(0);
+        }
         self.epochs.retain(|epoch| epoch.start_offset < end);
         self.cut_transactions.retain(|transaction| transaction.last_offset <= end);
     }

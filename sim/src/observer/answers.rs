@@ -168,8 +168,19 @@ impl Model {
         });
         let last: BTreeMap<ProducerId, &BatchInfo> =
             own.map(|batch| (batch.producer, batch)).collect();
+
+        // A leader that restarts at the tiered offset forgets the transactional producers. After an unclean election,
+        // it may have been deposed before a manifest said so.
+        let manifest = self.remote_log(before.id).and_then(|(_, log)| Some(&log?.manifest));
+        let partition = self.quorum.image.topics().partition(before.id.topic, before.id.partition);
+        let may_have_restarted = manifest.is_some_and(|manifest| manifest.restarted_at > Offset(0))
+            || partition.is_some_and(|partition| partition.lossy_epoch.0 >= 0);
+
         let check = |batch: &BatchInfo| {
             let state = found.iter().find(|state| state.producer_id == batch.producer);
+            if state.is_none() && batch.is_transactional() && may_have_restarted {
+                return Ok(());
+            }
             demand!(
                 state.is_some_and(|state| {
                     state.producer_epoch == i32::from(batch.producer_epoch.0)

@@ -5,6 +5,7 @@ use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use protocol::{Offset, api::fetch::AbortedTransaction, bug, limit, variation::Limit};
+use replica::forget_transactional;
 use storage::{EncodedSnapshot, FirstBatch, ProducerState};
 use tiering::{
     BatchLimits, CHUNKS_PER_PART, Damaged, Entry, Location, Manifest, Page, SegmentIndex,
@@ -287,7 +288,7 @@ impl RemoteStorage {
     /// The producer state for a log that starts after a remote segment.
     pub async fn producer_snapshot(
         self: &Arc<Self>,
-        SnapshotLocation { key, position, size, is_inherited }: SnapshotLocation,
+        SnapshotLocation { key, position, size, is_inherited, forgets_transactional }: SnapshotLocation,
     ) -> Result<Box<dyn ProducerState>, StoreError> {
         let decode = |bytes: Bytes| {
             EncodedSnapshot::verify(bytes)
@@ -295,7 +296,15 @@ impl RemoteStorage {
         };
         let range = position..position.saturating_add(size);
         let producers = Arc::clone(self).read(key, Some(range), decode).await?;
-        Ok(if is_inherited { Box::new(producers.open_entries()) } else { Box::new(producers) })
+
+        if is_inherited {
+            return Ok(Box::new(producers.open_entries()));
+        }
+        if forgets_transactional {
+            let entries: Vec<_> = producers.entries().filter_map(forget_transactional).collect();
+            return Ok(Box::new(entries));
+        }
+        Ok(Box::new(producers))
     }
 
     /// Reads a page, an index or a snapshot. They are small, and do not queue behind the downloads of batches.

@@ -72,6 +72,23 @@ const NO_OFFSET: Offset = Offset(-1);
 /// The coordinator epoch that marks a transaction of another cluster, also in a snapshot.
 const MIRRORED: i32 = -2;
 
+/// The coordinator epoch that marks a producer which is kept only until its next marker.
+const UNTIL_MARKER: i32 = -3;
+
+/// What remains of a snapshot entry if the coordinator may give its epoch out again. A new producer
+/// with that epoch would be fenced, or have its batches taken for duplicates. An open transaction
+/// stays until its marker. An idempotent producer stays, since its id is never given out twice.
+#[must_use]
+pub fn forget_transactional(entry: ProducerStateEntry) -> Option<ProducerStateEntry> {
+    let is_open = entry.current_txn_first_offset.is_some();
+    if is_open && entry.coordinator_epoch != MIRRORED {
+        return Some(ProducerStateEntry { coordinator_epoch: UNTIL_MARKER, ..entry });
+    }
+
+    let has_had_marker = entry.coordinator_epoch >= 0;
+    (!has_had_marker).then_some(entry)
+}
+
 /// One producer's epoch, recent batches and open transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Producer {
@@ -109,6 +126,10 @@ impl Producer {
 
     pub(super) fn is_mirrored(&self) -> bool {
         self.coordinator_epoch == MIRRORED
+    }
+
+    pub(super) fn ends_with_marker(&self) -> bool {
+        [MIRRORED, UNTIL_MARKER].contains(&self.coordinator_epoch)
     }
 
     /// Applies a snapshot entry: the next batch of the same epoch, or the first of a new epoch.

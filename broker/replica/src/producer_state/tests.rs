@@ -455,3 +455,26 @@ proptest! {
         prop_assert!(restored.entries().eq(entries));
     }
 }
+
+#[test]
+fn forgotten_transactional_producers_may_use_their_epochs_again() {
+    let commit = Some(EndTransactionMarker { committed: true, coordinator_epoch: 4 });
+    let (idempotent, complete, open) = (1, 2, 3);
+    let mut lost = ProducerStates::new();
+    lost.replay(&batch(0, idempotent, 0, 0, 1), None);
+    lost.replay(&in_transaction(batch(1, complete, 9, 0, 1)), None);
+    lost.replay(&control(2, complete, 9), commit);
+    lost.replay(&in_transaction(batch(3, open, 9, 0, 1)), None);
+
+    let mut states = ProducerStates::from_snapshot(lost.entries().filter_map(forget_transactional));
+    assert_eq!(states.first_unstable_offset(), Some(Offset(3)));
+    let completed = states.replay(&control(4, open, 9), commit);
+    assert_eq!(completed.map(|transaction| transaction.first_offset), Some(Offset(3)));
+
+    for (id, epoch) in [(complete, 8), (complete, 9), (open, 8), (open, 9)] {
+        let first = in_transaction(batch(5, id, epoch, 0, 1));
+        assert_eq!(states.check(&first), Ok(SequenceCheck::Next));
+    }
+    let retry = states.check(&batch(5, idempotent, 0, 0, 1));
+    assert!(matches!(retry, Ok(SequenceCheck::Duplicate(_))), "{retry:?}");
+}

@@ -11,7 +11,7 @@ use base::remote_storage::RemoteStorage;
 use metadata::config::TopicConfig;
 use protocol::{LeaderEpoch, Offset};
 use replica::{Term, Tier, TierStatus, TierUpdate};
-use tiering::{CopyLag, copy_backlog};
+use tiering::{CopyLag, Retention, copy_backlog};
 use tokio::sync::Notify;
 
 use crate::partition::{Partition, PartitionState};
@@ -127,6 +127,14 @@ impl Partition {
             status.lag_segments += 1;
         }
         Some(status)
+    }
+}
+
+/// The retention over both tiers.
+pub(crate) fn retention(config: &TopicConfig) -> Retention {
+    match config.cleanup_policy.delete {
+        true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
+        false => Retention::default(),
     }
 }
 

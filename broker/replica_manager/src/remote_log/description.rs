@@ -5,9 +5,9 @@ use metadata::{
     ClusterImage,
     config::{Layers, Overrides, TimestampType, TopicConfig},
 };
-use tiering::{ConfigEntry, TopicDescription};
+use tiering::{ConfigEntry, Retention, TopicDescription};
 
-use crate::Key;
+use crate::{Key, partition::retention};
 
 /// `None` if the topic is deleted.
 pub(super) fn describe(
@@ -27,6 +27,13 @@ pub(super) fn describe(
         replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
         configs: configs.into_iter().map(|(name, value)| ConfigEntry { name, value }).collect(),
     })
+}
+
+/// The retention that the topic had when it was described.
+pub(super) fn described_retention(topic: &TopicDescription) -> Retention {
+    let overrides: Overrides =
+        topic.configs.iter().map(|entry| (entry.name.clone(), entry.value.clone())).collect();
+    retention(&TopicConfig::resolve(&Layers { topic: &overrides, ..Layers::default() }))
 }
 
 /// The topic's overrides, and those of [`protective_configs`] that it inherits from this cluster. A built-in default

@@ -26,7 +26,7 @@ use super::{
     Context, Failure, MANIFEST_REQUESTS_MAX, description::describe, loading::Loaded,
     sweeper::Sweeper, upload::Upload,
 };
-use crate::partition::{LocalState, copy_lag};
+use crate::partition::{LocalState, copy_lag, retention};
 
 /// How long copied segments wait for further ones, so that a backlog of small segments shares manifests.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -328,8 +328,8 @@ impl Leader {
         let LocalState { segments, last_stable_offset, requested_start, config } =
             partition.local_state(term).await?;
 
-        let retention = match config.cleanup_policy.delete && self.expiry_at <= Instant::now() {
-            true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
+        let retention = match self.expiry_at <= Instant::now() {
+            true => retention(&config),
             false => Retention::default(),
         };
         let first_page = self.first_page.as_deref();

@@ -116,7 +116,7 @@ impl Context {
         } else {
             manifest.reconcile(&log, standing, self.overlap(manifest, &log, standing).await?)
         };
-        if matches!(step, Reconciliation::Restart(_)) {
+        if step == Reconciliation::Restart {
             self.is_behind_bucket.store(true, Ordering::Relaxed);
         }
 
@@ -133,14 +133,25 @@ impl Context {
 
         // With its own id, the manifest is from before a rollback, or from an earlier task of this term.
         let (last_writer, writer) = (manifest.id.writer(), self.writer()?);
+        if step != Reconciliation::Continue || last_writer >= writer {
+            self.keep_retention_of(manifest).await?;
+        }
         let needs_own_epoch = self.handles_rollbacks() || step != Reconciliation::Continue;
         if last_writer > writer || (last_writer == writer && needs_own_epoch) {
             return self.pass_epoch_of(manifest).await;
         }
 
+        // An earlier attempt of this term may have restarted the log already.
+        let restarts =
+            step != Reconciliation::Fork && self.is_behind_bucket.load(Ordering::Relaxed);
+        if restarts && self.handles_rollbacks() {
+            manifest.restarted_at = manifest.end_offset;
+        }
+
         match step {
             Reconciliation::Continue | Reconciliation::StepDown => {}
-            Reconciliation::Restart(start) => {
+            Reconciliation::Restart => {
+                let start = manifest.tiered_start();
                 if standing == Standing::Unvouched {
                     warn!(
                         partition = %partition.name(), log_end_offset = %log.offsets.end, tiered_offset = %start.offset,

@@ -68,6 +68,14 @@ impl Context {
         self.manager.catch_up_with_controller().await
     }
 
+    /// Has the controller raise the topic's retention. See [`ManifestReport::retention_ms_min`].
+    pub(super) async fn raise_retention(&self, ms: i64, bytes: i64) -> Result<(), Failure> {
+        let report =
+            ManifestReport { retention_ms_min: ms, retention_bytes_min: bytes, ..self.report() };
+        self.send(report).await?;
+        self.manager.catch_up_with_controller().await
+    }
+
     fn report(&self) -> ManifestReport {
         let (topic_id, partition_index) = self.partition.key();
         ManifestReport {

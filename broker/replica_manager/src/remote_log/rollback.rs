@@ -3,7 +3,10 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use base::{remote_storage::RemoteLogReader, runtime::log::error};
+use base::{
+    remote_storage::RemoteLogReader,
+    runtime::log::{error, warn},
+};
 use protocol::{Offset, bug, sometimes};
 use storage::FirstBatch;
 use tiering::{
@@ -11,7 +14,7 @@ use tiering::{
     StoreErrorKind, seal,
 };
 
-use super::{Context, Failure, loading::not_continued};
+use super::{Context, Failure, description::described_retention, loading::not_continued};
 
 impl Context {
     /// Whether `metadata.version` has the records and the fields of manifests that settle a rollback.
@@ -34,12 +37,41 @@ impl Context {
         }
 
         let (offset, remote) = match manifest.probe(log, standing) {
-            Probe::Known(overlap) => return Ok(overlap),
+            Probe::Nothing => return Ok(Overlap::Same),
             Probe::Local(remote) => (remote.last_offset, Some(remote)),
             Probe::Both(offset) => (offset, self.remote_digest(manifest, offset).await?),
+            Probe::Expired(offset) => (offset, None),
         };
-        let local = self.partition.batch_digest(&self.term, offset).await?;
-        Ok(Overlap::of(local, remote))
+        let local = self.partition.batch_header(&self.term, offset).await?;
+        Ok(manifest.overlap(log, standing, local.as_ref(), remote))
+    }
+
+    /// Fails until the topic's retention is at least the manifest's. Rolled-back metadata may have a shorter one,
+    /// which would delete the bucket's records at once.
+    pub(super) async fn keep_retention_of(&self, manifest: &Manifest) -> Result<(), Failure> {
+        // After a restore or a disaster recovery, the operator chooses the retention.
+        let is_own = self.handles_rollbacks()
+            && manifest.life == self.manager.cluster.metadata.image().life_id()
+            && manifest.stored_in() == Some(manifest.directory());
+        if !is_own {
+            return Ok(());
+        }
+
+        let (stored, current) = (described_retention(&manifest.topic), self.partition.retention());
+        let ms = raised_limit(stored.ms, current.ms);
+        let bytes = raised_limit(stored.bytes, current.bytes);
+        if ms == 0 && bytes == 0 {
+            return Ok(());
+        }
+
+        self.raise_retention(ms, bytes).await?;
+        warn!(
+            partition = %self.partition.name(), ?stored, ?current,
+            "the bucket has a longer retention than the topic, as after a rollback of the disks; raising the topic's"
+        );
+
+        // The partition may not have its new config yet.
+        Err(Failure::TRANSIENT)
     }
 
     /// `None` if the batch's object is missing or damaged.
@@ -103,5 +135,14 @@ impl Context {
             storage: Arc::clone(self.storage()),
             manifest: Arc::new(manifest.clone()),
         }
+    }
+}
+
+/// The config value of the `stored` limit if that retains more than the `current` one, or else 0. `None` is unlimited.
+fn raised_limit<T: Copy + Ord + TryInto<i64>>(stored: Option<T>, current: Option<T>) -> i64 {
+    match (stored, current) {
+        (None, Some(_)) => -1,
+        (Some(stored), Some(current)) if stored > current => stored.try_into().unwrap_or(-1),
+        _ => 0,
     }
 }

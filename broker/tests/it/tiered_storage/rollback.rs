@@ -25,16 +25,19 @@ fn snapshot(host: &Host) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
 }
 
 /// A stopped node with the offsets up to 15, whose bucket has those up to 40. The restart between
-/// the two states has taken the leader epoch that the next start takes again.
+/// the two states has taken the leader epoch that the next start takes again. Its retention
+/// would delete the first records, had it not been raised since.
 async fn rolled_back() -> (Host, Topic, Arc<MemoryStore>) {
     let (node, mut client, store) = start().await;
     let topic = create_offloaded(&mut client, "t", 15).await;
+    set(&mut client, &topic, "retention.bytes", "2000").await;
     let host = node.stop().await;
     let earlier = snapshot(&host);
 
     let node = host.start().await;
     let mut client = node.connect().await;
     wait_for_offset(&mut client, &topic, LATEST, 15).await;
+    set(&mut client, &topic, "retention.bytes", "-1").await;
     fill_at(&mut client, &topic, 15..45, Timestamp(now().0 - 1000)).await;
     wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 40).await;
     let host = node.stop().await;

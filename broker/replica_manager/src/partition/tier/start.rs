@@ -10,6 +10,7 @@ use base::{
 use bytes::Bytes;
 use protocol::{
     ErrorCode, Offset, ProducerStateEntry, Stored as _, Timestamp, TransactionProtocol, bug,
+    records::{BatchHeader, Batches},
     sometimes,
 };
 use replica::{
@@ -17,9 +18,9 @@ use replica::{
     TransactionMarker,
 };
 use storage::{EpochEnd, FirstBatch, ProducerState as _};
-use tiering::{BatchDigest, FollowerLog, FollowerStart, LocalLog, Standing, TieredStart};
+use tiering::{FollowerLog, FollowerStart, LocalLog, Retention, Standing, TieredStart};
 
-use crate::partition::{FetchOutcome, Partition, PartitionState};
+use crate::partition::{FetchOutcome, Partition, PartitionState, retention};
 
 impl Partition {
     /// As the leader: the start to send to a follower with OFFSET_MOVED_TO_TIERED_STORAGE.
@@ -119,6 +120,11 @@ impl Partition {
         state.replica.tier_in(term).is_ok() && state.replica.standing() == Standing::Unvouched
     }
 
+    /// The retention that the leader's task would apply now.
+    pub(crate) fn retention(&self) -> Retention {
+        retention(&self.state().config)
+    }
+
     /// See [`Replica::doubt_log`].
     pub(crate) fn doubt_log(&self, term: &Term) {
         let mut state = self.state();
@@ -128,12 +134,12 @@ impl Partition {
         }
     }
 
-    /// The digest of the local batch at `offset`; `None` if it is damaged.
-    pub(crate) async fn batch_digest(
+    /// The header of the local batch at `offset`; `None` if it is damaged.
+    pub(crate) async fn batch_header(
         &self,
         term: &Term,
         offset: Offset,
-    ) -> Result<Option<BatchDigest>, ErrorCode> {
+    ) -> Result<Option<BatchHeader>, ErrorCode> {
         let located = {
             let state = self.state();
             state.replica.tier_in(term)?;
@@ -145,8 +151,9 @@ impl Partition {
         match self.on_pool(read).await? {
             Ok((_, true)) => Err(ErrorCode::ReplicaNotAvailable),
             Ok((batch, false)) => {
-                let mut digests = BatchDigest::of_each(&batch);
-                Ok(digests.next())
+                let mut headers =
+                    Batches::new(&batch).map_while(Result::ok).map(|(header, _)| header);
+                Ok(headers.next())
             }
             Err(error) => {
                 // The manifest must load all the same, since consumers and the repair need it.

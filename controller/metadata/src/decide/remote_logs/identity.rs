@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 
 use protocol::{
     Offset, PartitionIndex, TopicId, Uuid,
-    api::report_manifests::{ReportManifestsRequest, ReportManifestsResponse},
+    api::report_manifests::{ManifestReport, ReportManifestsRequest, ReportManifestsResponse},
 };
 
 use super::deleted;
 use crate::{
-    ClusterImage, Decision, MetadataRecord, MetadataVersion,
+    ClusterImage, ConfigResource, Decision, MetadataRecord, MetadataVersion,
+    config::Overrides,
     generation::advance::advanced_epoch,
     record::{PartitionChangeRecord, RecordedManifest, RemoteLogRecord},
 };
@@ -46,6 +47,7 @@ impl ClusterImage {
             return decision;
         }
         let mut identified = BTreeMap::new();
+        let mut retentions = BTreeMap::new();
         for report in &request.partitions {
             let (topic_id, partition) = (report.topic_id, report.partition_index);
             let leads = self.topics().partition(topic_id, partition).is_some_and(|it| {
@@ -82,6 +84,10 @@ impl ClusterImage {
                 };
                 decision.records.push(change.into());
             }
+            self.raise_retention(report, &mut retentions);
+        }
+        for (topic, raised) in &retentions {
+            decision.records.extend(topic.records(raised).map(MetadataRecord::from));
         }
         for log in identified.into_values() {
             decision
@@ -89,6 +95,31 @@ impl ClusterImage {
                 .push(RemoteLogRecord { store_id, ..RemoteLogRecord::clone(log) }.into());
         }
         decision
+    }
+
+    /// Adds the overrides that a report asks for to `raised`. The manifests of a topic may differ, and the longest
+    /// retention stays.
+    fn raise_retention(
+        &self,
+        report: &ManifestReport,
+        raised: &mut BTreeMap<ConfigResource, Overrides>,
+    ) {
+        let limits = [
+            ("retention.ms", report.retention_ms_min),
+            ("retention.bytes", report.retention_bytes_min),
+        ];
+        for (name, limit) in limits.into_iter().filter(|(_, limit)| *limit > 0 || *limit == -1) {
+            let Some(topic) = self.topics().by_id(report.topic_id) else { return };
+            let resource = ConfigResource::topic(topic.name.as_str());
+            let stored = self.configs().get(&resource, name);
+            let overrides = raised.entry(resource.clone()).or_default();
+
+            let current = overrides.get(name).map(String::as_str).or(stored);
+            let current = current.and_then(|value| value.trim().parse::<i64>().ok());
+            if current.is_none_or(|current| current >= 0 && (limit == -1 || limit > current)) {
+                overrides.insert(name.to_owned(), limit.to_string());
+            }
+        }
     }
 
     /// Ends all remote logs without a purge, and gives each tiered topic a new one.

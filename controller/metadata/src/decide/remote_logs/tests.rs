@@ -488,6 +488,35 @@ fn only_the_current_leader_gets_an_epoch_above_the_buckets() {
 }
 
 #[test]
+fn only_the_leader_raises_the_retention_and_never_lowers_it() {
+    let mut cluster = cluster();
+    create(&mut cluster, "t", "remote.storage.enable=true retention.bytes=50");
+    let topic_id = cluster.image.topics().get("t").unwrap().id;
+
+    let requests = [(2, 70), (1, 0), (1, -2), (1, 40), (1, 60), (1, -1), (1, 90)];
+    let limits = requests.map(|(broker, retention_bytes_min)| {
+        let report = ManifestReport {
+            topic_id,
+            partition_index: protocol::PartitionIndex(0),
+            leader_epoch: LeaderEpoch(0),
+            retention_bytes_min,
+            ..ManifestReport::default()
+        };
+        let request = ReportManifestsRequest {
+            broker_id: BrokerId(broker),
+            broker_epoch: cluster.epoch(broker),
+            store_id: Uuid([1; 16]),
+            partitions: vec![report],
+        };
+        cluster.decide(|image, _| image.report_manifests(&request));
+        let topic = crate::ConfigResource::topic("t");
+        cluster.image.configs().get(&topic, "retention.bytes").unwrap().to_owned()
+    });
+
+    assert_eq!(limits, ["50", "50", "50", "50", "60", "-1", "-1"]);
+}
+
+#[test]
 fn only_the_leader_records_a_manifest_and_only_in_the_first_store() {
     let mut cluster = cluster();
     create(&mut cluster, "t", "remote.storage.enable=true");
