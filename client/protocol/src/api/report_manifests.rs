@@ -33,8 +33,8 @@ crate::api! {
         leader_epoch_min: LeaderEpoch { 0.., tag 0 },
         /// Raises the topic's `retention.ms` to this, because the disks were rolled back and the bucket has a longer
         /// one; -1 = unlimited, 0 = no change. From `metadata.version` 7.
-        retention_ms_min: i64 { 0.., tag 1 },
+        retention_ms_min: i64 { 0.., tag 2 },
         /// The same for `retention.bytes`.
-        retention_bytes_min: i64 { 0.., tag 2 },
+        retention_bytes_min: i64 { 0.., tag 3 },
     }
 }
