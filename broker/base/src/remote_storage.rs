@@ -25,6 +25,7 @@ pub use reader::RemoteLogReader;
 #[cfg(feature = "cli")]
 pub use stores::failure;
 pub use stores::open;
+pub use takeover::FormerLives;
 use tiering::{ObjectStore, Page, SegmentIndex};
 use tokio::time::sleep;
 
@@ -63,7 +64,7 @@ pub struct RemoteStorage {
     cursors: cursors::Cursors,
     /// The checks of the store's identity so far.
     checks: Mutex<identity::Checks>,
-    seen_heartbeat: Mutex<Option<takeover::SeenHeartbeat>>,
+    seen_heartbeats: Mutex<takeover::SeenHeartbeats>,
     readers: Slots,
     metadata_readers: Slots,
     fetch_pace: Pace,
@@ -86,7 +87,7 @@ impl RemoteStorage {
             pages: Cache::new(metadata_bytes, loads_max, &metrics),
             cursors: cursors::Cursors::new(),
             checks: Mutex::default(),
-            seen_heartbeat: Mutex::default(),
+            seen_heartbeats: Mutex::default(),
             readers: Slots::default(),
             metadata_readers: Slots::default(),
             fetch_pace: Pace::default(),

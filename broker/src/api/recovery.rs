@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use base::{
     network::ListenerKind,
+    remote_storage::FormerLives,
     runtime::blocking,
     security::{Operation, Resource},
 };
@@ -18,7 +19,7 @@ use controller::{
         },
     },
 };
-use protocol::ErrorCode;
+use protocol::{ErrorCode, Uuid};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::shared::active_controller::{controller_for_cluster_action, decide_or_forward};
@@ -126,17 +127,21 @@ pub(super) async fn report_logs(
 pub(super) async fn manage(
     broker: Arc<Broker>,
     context: RequestContext,
-    request: ManageRecoveryRequest,
+    mut request: ManageRecoveryRequest,
 ) -> ManageRecoveryResponse {
     if (request.take_over || request.finish)
         && context.allows(&broker, Operation::Alter, Resource::Cluster)
-        && let Some(message) = Box::pin(takeover_refusal(&broker, &context)).await
     {
-        return ManageRecoveryResponse {
-            error_code: ErrorCode::InvalidRequest,
-            error_message: Some(message),
-            ..Default::default()
-        };
+        match Box::pin(check_takeover(&broker, &context, &request)).await {
+            Ok(former_lives) => request.former_lives = former_lives,
+            Err(message) => {
+                return ManageRecoveryResponse {
+                    error_code: ErrorCode::InvalidRequest,
+                    error_message: Some(message),
+                    ..Default::default()
+                };
+            }
+        }
     }
 
     let decide = async |controller: &Controller, request: ManageRecoveryRequest| {
@@ -156,53 +161,70 @@ pub(super) async fn manage(
     result.unwrap_or_else(|error_code| ManageRecoveryResponse { error_code, ..Default::default() })
 }
 
-/// A controller may have no access to the store, so it leaves the check to the broker that forwards the request.
-async fn takeover_refusal(broker: &Broker, context: &RequestContext) -> Option<String> {
+/// Returns the lives whose objects the takeover covers, or why it is refused. A controller may have no access to the
+/// store, so it leaves the check to the broker that forwards the request.
+async fn check_takeover(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &ManageRecoveryRequest,
+) -> Result<Vec<Uuid>, String> {
     let is_forwarded = context.misdirected.is_some();
     match context.connection.kind {
-        ListenerKind::Broker => doubt_that_former_life_is_gone(broker).await,
-        ListenerKind::Controller if is_forwarded => None,
+        ListenerKind::Broker => stopped_former_lives(broker).await,
+        ListenerKind::Controller if is_forwarded => Ok(request.former_lives.clone()),
         ListenerKind::Controller => {
-            let image = broker.controller().ok()?.image();
-            let needs_check = !image.may_write_store() && image.remote_logs().store_id().is_some();
-            needs_check.then(|| {
-                "Only a broker can tell whether the original cluster still uses the object store. Send the request \
-                 to a broker."
-                    .to_owned()
-            })
+            let needs_check = broker.controller().is_ok_and(|controller| {
+                let image = controller.image();
+                !image.may_write_store() && image.remote_logs().store_id().is_some()
+            });
+            if needs_check {
+                return Err(
+                    "Only a broker can tell whether the original cluster still uses the object store. Send the \
+                     request to a broker."
+                        .to_owned(),
+                );
+            }
+            Ok(Vec::new())
         }
     }
 }
 
-/// This life writes no heartbeat before its takeover, so any recent one is from the cluster that it was copied from.
-async fn doubt_that_former_life_is_gone(broker: &Broker) -> Option<String> {
-    let remote = broker.replicas.remote.as_ref().filter(|_| !broker.image().may_write_store())?;
-    let store = broker.cluster.store_identity()?;
+/// This life writes no heartbeat before its takeover, so any recent one is from the cluster that it was copied from, or
+/// from another copy.
+async fn stopped_former_lives(broker: &Broker) -> Result<Vec<Uuid>, String> {
+    let remote = broker.replicas.remote.as_ref().filter(|_| !broker.image().may_write_store());
+    let Some(remote) = remote else { return Ok(Vec::new()) };
+    let ancestors = broker.image().life().map(|life| life.ancestors.clone()).unwrap_or_default();
+    let (cluster_id, store) = (&broker.cluster.cluster_id, broker.cluster.store_identity());
+
     let check = async {
-        let wait = remote.time_until_silent(store).await?;
+        let former = remote.former_lives(cluster_id, store, &ancestors).await?;
+        let wait = former.time_until_silent;
         if wait.is_zero() || wait > SILENCE_WAIT_MAX {
-            return Ok(wait);
+            return Ok(former);
         }
         sleep(wait).await;
-        remote.time_until_silent(store).await
+        remote.former_lives(cluster_id, store, &ancestors).await
     };
 
     let error = match timeout(TAKEOVER_CHECK_TIME_MAX, check).await {
-        Ok(Ok(wait)) if wait.is_zero() => return None,
-        Ok(Ok(wait)) => {
-            return Some(format!(
+        Ok(Ok(FormerLives { ids, time_until_silent })) if time_until_silent.is_zero() => {
+            return Ok(ids);
+        }
+        Ok(Ok(FormerLives { time_until_silent, .. })) => {
+            return Err(format!(
                 "The original cluster may still run: the object store has a recent heartbeat of it. If all its \
                  brokers are stopped or have joined this quorum, try again in {} s. A rehearsal needs \
                  `ottla recover --drill`.",
-                wait.as_secs() + 1
+                time_until_silent.as_secs() + 1
             ));
         }
         Ok(Err(error)) => error.message,
         Err(elapsed) => elapsed.to_string(),
     };
-    Some(format!(
+    Err(format!(
         "Broker {} cannot tell whether the original cluster still uses the object store: {error}. Try again when the \
-         store responds. If it is lost, start the brokers with the URL of a new one.",
+         cluster's store responds. If it is lost, start the brokers with the URL of a new one.",
         broker.id()
     ))
 }

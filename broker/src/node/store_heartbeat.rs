@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base::remote_storage::RemoteStorage;
 use tiering::{Heartbeat, seal};
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tracing::debug;
 
 use crate::api::Broker;
@@ -37,6 +37,7 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
             .filter(|it| it.is_active() && it.id < broker.id())
             .count();
 
+        let may_write = broker.image().may_write_store();
         let mut result = remote.check_store(Some(identity)).await;
         if result.is_ok() && preceding < WRITERS_MAX && broker.image().may_write_store() {
             result = remote.bucket.put(&identity.heartbeat_key(), vec![seal(&heartbeat())]).await;
@@ -45,6 +46,10 @@ pub(super) async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
         if let Err(error) = result {
             debug!(%error, "heartbeat in the object store failed");
         }
-        sleep(heartbeat().interval()).await;
+
+        // The next takeover learns of this life only from its heartbeat, so the first one is due at once.
+        let taken_over =
+            broker.cluster.metadata.watch_until(|image| !may_write && image.may_write_store());
+        let _taken_over = timeout(heartbeat().interval(), taken_over).await;
     }
 }

@@ -67,6 +67,26 @@ impl Site {
         (node, cli)
     }
 
+    /// Replaces the node's metadata with a backup, and starts it.
+    fn recover(&self, node: &str, backup: &str) -> (Node, Cli) {
+        let port = Port::reserve().unwrap();
+        let listeners =
+            format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
+        self.on_disks(node, &format!("recover --set {listeners} --backup {backup} --execute"));
+        self.start(node)
+    }
+
+    /// Runs `step` with an empty directory in place of the bucket.
+    fn without_bucket<T>(&self, step: impl FnOnce() -> T) -> T {
+        fs::rename(self.path("bucket"), self.path("away")).unwrap();
+        fs::create_dir_all(self.path("bucket")).unwrap();
+        let result = step();
+
+        fs::remove_dir_all(self.path("bucket")).unwrap();
+        fs::rename(self.path("away"), self.path("bucket")).unwrap();
+        result
+    }
+
     fn dry_run(&self) -> String {
         format!(
             "restore --set remote.log.storage.system.enable=true --set {} --dry-run",
@@ -226,10 +246,7 @@ fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
     let (original_life, backup) = (life_of(&cli), site.path("backup"));
     cli.run(&format!("cluster backup {backup}")).unwrap();
 
-    let port = Port::reserve().unwrap();
-    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
-    site.on_disks("spare", &format!("recover --set {listeners} --backup {backup} --execute"));
-    let (spare, cli) = site.start("spare");
+    let (spare, cli) = site.recover("spare", &backup);
     assert_eq!(cli.json("cluster metadata /life").unwrap()["ancestors"], json!([original_life]));
 
     // Only the recovered life has leader epochs of a million.
@@ -239,7 +256,35 @@ fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
     assert!(!is_written(), "{:?}", site.keys("/manifest/"));
 
     drop(original);
+    site.without_bucket(|| assert_fails(&cli, "cluster recovery finish", 1, &["forget-store"]));
     wait_until("the takeover", || cli.run("cluster recovery take-over").is_ok());
     assert_eq!(cli.json("cluster recovery").unwrap()["awaits_takeover"], false);
     wait_until("a manifest of the recovered life", is_written);
+
+    let spare_life = life_of(&cli);
+    drop(spare);
+    let (_second, cli) = site.recover("second", &backup);
+    wait_until("the second takeover", || cli.run("cluster recovery take-over").is_ok());
+    let ancestors = &cli.json("cluster metadata /life").unwrap()["ancestors"];
+    assert_eq!(*ancestors, json!([original_life, spare_life]));
+}
+
+#[test]
+fn remote_logs_are_found_after_a_recovery_that_was_finished_in_another_store() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    let backup = site.path("backup");
+    cli.run(&format!("cluster backup {backup}")).unwrap();
+    site.fill(&cli, "orders", 2);
+    drop(node);
+
+    fs::remove_dir_all(site.path("node/metadata")).unwrap();
+    site.without_bucket(|| {
+        let (_node, cli) = site.recover("node", &backup);
+        wait_until("the adoption", || cli.run("cluster recovery adopt orders").is_ok());
+        cli.run("cluster recovery finish").unwrap();
+    });
+
+    let _node = site.start("node");
+    wait_until("a manifest of the recovered life", || !site.keys("/manifest/0001").is_empty());
 }

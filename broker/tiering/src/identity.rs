@@ -23,6 +23,12 @@ pub struct StoreIdentity<'a> {
 }
 
 impl<'a> StoreIdentity<'a> {
+    /// The prefix that lists the identities and heartbeats under a cluster id.
+    #[must_use]
+    pub fn prefix(cluster_id: &str) -> String {
+        format!("{cluster_id}{DIRECTORY}")
+    }
+
     /// The key of the object whose existence identifies the store, and any copy of it.
     #[must_use]
     pub fn key(self) -> String {

@@ -45,15 +45,21 @@ impl ClusterImage {
 
     /// The life that a disaster recovery from this image starts, if `metadata.version` has lives.
     pub(crate) fn recovered_life(&self, id: Uuid, now: Timestamp) -> Option<LifeRecord> {
-        let mut ancestors = self.life().map(|life| life.ancestors.clone()).unwrap_or_default();
-        ancestors.push(self.life_id());
-        if ancestors.len() > ANCESTORS_MAX {
-            // The first one says whether the cluster began below `metadata.version` 7.
-            ancestors.remove(1);
-        }
+        let known = self.life().map(|life| life.ancestors.clone()).unwrap_or_default();
+        let ancestors = with_ancestors(known, [self.life_id()]);
 
         let life = LifeRecord { id, origin: LifeOrigin::Recovered, began_at: now, ancestors };
         (self.metadata_version() >= MetadataVersion::LIVES).then_some(life)
+    }
+
+    /// The record by which a takeover of the store makes its former users ancestors, if any is new.
+    /// An earlier recovery from the same backup is one that the backup cannot know.
+    #[must_use]
+    pub fn life_succeeding(&self, former_lives: &[Uuid]) -> Option<LifeRecord> {
+        let life = self.life()?;
+        let others = former_lives.iter().copied().filter(|id| *id != life.id);
+        let ancestors = with_ancestors(life.ancestors.clone(), others);
+        (ancestors != life.ancestors).then(|| LifeRecord { ancestors, ..LifeRecord::clone(life) })
     }
 
     /// Whether this cluster may write and delete objects in its store. A recovered one only reads
@@ -66,13 +72,32 @@ impl ClusterImage {
 
     /// Whether this life is `writer`, or descends from it. Use it only for objects under the id of
     /// one of this cluster's topics: a cluster that was once below `metadata.version` 7 does not know
-    /// the lives that it had before a downgrade, so it accepts every writer.
+    /// the lives that it had before a downgrade, so it accepts every writer. So does a recovered
+    /// one, which only reads, until its takeover has recorded the store's former users.
     #[must_use]
     pub fn descends_from(&self, writer: Uuid) -> bool {
-        self.life().is_none_or(|life| {
+        let is_known = |life: &LifeRecord| {
             life.id == writer || life.ancestors.iter().any(|id| [writer, Uuid::ZERO].contains(id))
-        })
+        };
+        !self.may_write_store() || self.life().is_none_or(is_known)
     }
+}
+
+/// Appends the new ones of `later`, and drops the oldest beyond [`ANCESTORS_MAX`].
+fn with_ancestors(mut ancestors: Vec<Uuid>, later: impl IntoIterator<Item = Uuid>) -> Vec<Uuid> {
+    for id in later {
+        if ancestors.contains(&id) {
+            continue;
+        }
+
+        // The first one says whether the cluster was once below `metadata.version` 7.
+        let position = if id == Uuid::ZERO { 0 } else { ancestors.len() };
+        ancestors.insert(position, id);
+        if ancestors.len() > ANCESTORS_MAX {
+            ancestors.remove(1);
+        }
+    }
+    ancestors
 }
 
 #[cfg(test)]
@@ -134,6 +159,21 @@ mod tests {
         assert_eq!(image.life(), None);
         assert_eq!(image.start_life(false, Timestamp(6), || id(2)), None);
         assert_eq!(recover(&image, 2).life(), None);
+    }
+
+    #[test]
+    fn takeover_covers_an_earlier_recovery_from_the_same_backup() {
+        let mut image = recover(&with_life(true), 3);
+        assert!(image.descends_from(id(2)), "it reads the objects of any life");
+        assert_eq!(image.life_succeeding(&[id(1), id(3)]), None);
+
+        let life = image.life_succeeding(&[id(1), id(2)]).unwrap();
+        assert_eq!((life.id, &life.ancestors[..]), (id(3), &[id(1), id(2)][..]));
+        image.replay(&life.into());
+        image.replay(&RecoveryRecord { has_store: true, ..image.recovery().clone() }.into());
+
+        assert!(image.descends_from(id(2)));
+        assert!(!image.descends_from(id(4)), "a later recovery takes the store from this life");
     }
 
     #[test]

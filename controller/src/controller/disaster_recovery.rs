@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use metadata::{Refusal, record::QuorumGeneration};
+use metadata::{MetadataRecord, Refusal, generation::RecoveryAction, record::QuorumGeneration};
 use protocol::{ErrorCode, Timestamp};
 
 use super::Controller;
@@ -75,9 +75,18 @@ impl Controller {
         let result = match actions.pop() {
             Some(_) if !actions.is_empty() => return Err(ErrorCode::InvalidRequest),
             Some(action) => {
-                let reports = reports.clone();
-                self.decide(move |image, context| image.act_on_recovery(&action, &reports, context))
-                    .await?
+                let (reports, former_lives) = (reports.clone(), request.former_lives.clone());
+                self.decide(move |image, context| {
+                    let mut decision = image.act_on_recovery(&action, &reports, context);
+                    let takes_over =
+                        matches!(action, RecoveryAction::TakeOver | RecoveryAction::Finish);
+                    if takes_over && decision.response.is_ok() {
+                        let life = image.life_succeeding(&former_lives);
+                        decision.records.splice(0..0, life.map(MetadataRecord::from));
+                    }
+                    decision
+                })
+                .await?
             }
             None => {
                 self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;

@@ -87,7 +87,7 @@ mod manage {
         generation::{KeptTopic, RecoveryAction, WaitingPartition},
         record::RecoveryRecord,
     };
-    use protocol::{BrokerId, ErrorCode};
+    use protocol::{BrokerId, ErrorCode, Uuid};
 
     /// The most waiting partitions that a response names.
     pub const WAITING_PARTITIONS_MAX: usize = 100;
@@ -107,6 +107,9 @@ mod manage {
             finish: bool { 0.. },
             /// Whether to take the object store over without finishing.
             take_over: bool { 0.., tag 0 },
+            /// For `take_over` and `finish`: the lives that have used the store. The forwarding
+            /// broker sets them.
+            former_lives: Vec<Uuid> { 0.., tag 1 },
         }
 
         /// The state after the action.

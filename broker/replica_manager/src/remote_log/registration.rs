@@ -129,7 +129,8 @@ impl RemoteLogManager {
             cluster_id: &cluster.cluster_id,
             store_id: *proposed_id.get_or_insert_with(|| registrar.entropy.uuid()),
         });
-        let mut identity = Some(identity);
+        let may_write = cluster.metadata.image().may_write_store();
+        let mut identity = (recorded.is_some() || may_write).then_some(identity);
         if let (None, Some(proposed)) = (recorded, identity) {
             self.check_has_all_manifests().await?;
             let content =

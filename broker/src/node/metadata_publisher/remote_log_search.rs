@@ -1,5 +1,8 @@
 //! Searches the bucket for the cluster's remote logs after a disaster recovery. The log reports take the
 //! result to the controller, whose metadata may lack some of them.
+//!
+//! The search does not end with the recovery. Metadata that names no store cannot tell a wrong one from its own, so the
+//! right one may appear at any later time.
 
 use std::{pin::pin, time::Duration};
 
@@ -27,7 +30,7 @@ struct Findings {
 }
 
 impl RemoteLogSearch {
-    /// Searches once for each open recovery. Returns only if the broker has no object store.
+    /// Searches once after each start and each recovery of a recovered cluster. Returns only if the broker has no object store.
     pub(super) async fn run(&self, broker: &Broker) {
         let Some(remote) = &broker.replicas.remote else { return };
         let metadata = &broker.cluster.metadata;
@@ -37,7 +40,7 @@ impl RemoteLogSearch {
             let (index, image) = (metadata.index(), metadata.owned_image());
             let (generation, is_open) = (image.generation(), image.recovery().is_open);
             drop(image);
-            if !is_open || searched == Some(generation) {
+            if !generation.is_recovered() || searched == Some(generation) {
                 metadata.wait_beyond(index).await;
                 continue;
             }
@@ -46,15 +49,24 @@ impl RemoteLogSearch {
             let logs = if let Ok(logs) = timeout(WAIT_MAX, &mut search).await {
                 logs
             } else {
-                warn!(
-                    "the object store is not searched yet; until it is, a topic that was tiered \
-                     after the recovered metadata serves only its local records"
-                );
+                if is_open {
+                    warn!(
+                        "the object store is not searched yet; until it is, a topic that was \
+                         tiered after the recovered metadata serves only its local records"
+                    );
+                }
                 *self.0.lock() = Findings { generation, logs: Vec::new() };
                 search.await
             };
+            let is_own_store = !logs.is_empty() || broker.cluster.store_identity().is_some();
             *self.0.lock() = Findings { generation, logs };
-            searched = Some(generation);
+
+            if is_own_store {
+                searched = Some(generation);
+            } else {
+                let recovered = metadata.watch_until(|image| image.generation() != generation);
+                let _recovered = timeout(remote.config.task_interval, recovered).await;
+            }
         }
     }
 
