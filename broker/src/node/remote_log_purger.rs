@@ -11,9 +11,9 @@ use std::sync::Arc;
 use base::remote_storage::RemoteStorage;
 use client::{backoff::Backoff, warnings::Warnings};
 use metadata::{Purge, RemoteLogs};
-use tiering::StoreError;
+use tiering::{ObjectKey, StoreError};
 use tokio::time::{Instant, timeout};
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use self::{pass::Pass, schedule::Schedule};
 use crate::api::Broker;
@@ -27,6 +27,8 @@ enum Interruption {
     StaleMetadata,
     #[error("the metadata no longer calls for this purge")]
     Cancelled,
+    #[error("{key} was written after the topic's deletion")]
+    Undeleted { key: String },
 }
 
 struct Purger {
@@ -91,6 +93,15 @@ impl Purger {
                 }
             }
             Err(Interruption::Cancelled) => {}
+            Err(Interruption::Undeleted { key }) => {
+                error!(
+                    prefixes = ?purge.prefixes, key,
+                    "keeping the objects of a deleted topic, because it was undeleted in a history that the metadata \
+                     has lost; restore it to another cluster with `ottla restore`, or delete these prefixes"
+                );
+                self.schedule.abandon(purge);
+                self.report();
+            }
             Err(error) => {
                 if self.warnings.are_due() {
                     warn!(prefixes = ?purge.prefixes, %error, "purge of a remote log failed; retrying");
@@ -105,8 +116,27 @@ impl Purger {
         }
     }
 
+    /// Fails if the bucket shows that the topic has outlived its deletion.
+    async fn check_was_not_undeleted(&mut self, purge: &Purge) -> Result<(), Interruption> {
+        let own = purge.prefixes.first().filter(|_| !purge.trashed_in.is_empty());
+        let Some(prefix) = own.map(|prefix| format!("{prefix}/")) else { return Ok(()) };
+
+        let mut later = None;
+        let visit = |key: &str| {
+            if let Some(object) = ObjectKey::parse(key)
+                && purge.is_after_deletion(object.directory.partition, object.id.leader_epoch)
+            {
+                later = Some(key.to_owned());
+            }
+        };
+        self.remote.bucket.visit_keys(&prefix, visit).await?;
+        later.map_or(Ok(()), |key| Err(Interruption::Undeleted { key }))
+    }
+
     /// Deletes all objects of a purge. Returns whether there were any.
     async fn pass(&mut self, purge: &Purge) -> Result<bool, Interruption> {
+        self.check_was_not_undeleted(purge).await?;
+
         let mut pass = Pass::new(&purge.prefixes);
         while let Some((prefix, after)) = pass.next_listing() {
             let listing = self.remote.bucket.list(prefix, after).await?;

@@ -310,7 +310,7 @@ impl ClusterImage {
         }
 
         self.restorations = Restorations::default();
-        if self.remote_logs.all_trashed().next().is_some() {
+        if self.remote_logs.has_trash_state() {
             Arc::make_mut(&mut self.remote_logs).purge_trashed();
         }
     }

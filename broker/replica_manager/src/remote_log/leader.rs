@@ -41,6 +41,7 @@ enum Step {
     Copy,
     Expire,
     FollowOtherHistories,
+    RegisterOtherHistory,
     Sweep,
 }
 
@@ -186,6 +187,9 @@ impl Leader {
         if self.is_confirmed && !self.manifest.other_histories.is_empty() {
             self.attempt(Step::FollowOtherHistories, Self::follow_other_histories).await;
         }
+        if self.is_confirmed {
+            self.attempt(Step::RegisterOtherHistory, Self::register_other_history).await;
+        }
         if self.context.has_failed_write.swap(false, Ordering::Relaxed) {
             self.sweeper.expect_orphans();
         }
@@ -317,6 +321,12 @@ impl Leader {
             self.commit_at = Some(Instant::now());
             self.sweeper.expect_orphans();
         }
+        Ok(false)
+    }
+
+    async fn register_other_history(&mut self) -> Result<bool, Failure> {
+        let has_other_history = self.published.reported_history().is_some();
+        self.context.register_other_history(has_other_history).await?;
         Ok(false)
     }
 

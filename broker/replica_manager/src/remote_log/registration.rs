@@ -61,6 +61,23 @@ impl Context {
         (!self.needs_registration(log_start_offset)).then_some(()).ok_or(Failure::TRANSIENT)
     }
 
+    /// Has the metadata show whether the bucket keeps an unsettled other history, which refuses a safe downgrade.
+    pub(super) async fn register_other_history(
+        &self,
+        has_other_history: bool,
+    ) -> Result<(), Failure> {
+        let is_recorded =
+            || self.recorded_other_history() == has_other_history || !self.handles_rollbacks();
+        if !is_recorded() {
+            self.send(ManifestReport { has_other_history, ..self.report() }).await?;
+        }
+        is_recorded().then_some(()).ok_or(Failure::TRANSIENT)
+    }
+
+    fn recorded_other_history(&self) -> bool {
+        self.manager.cluster.metadata.image().has_other_history(self.partition.key())
+    }
+
     /// Requests a new leader epoch, above `epoch`. Returns once the metadata shows the result.
     pub(super) async fn raise_leader_epoch(&self, epoch: LeaderEpoch) -> Result<(), Failure> {
         let leader_epoch_min = LeaderEpoch(epoch.max(self.term.leader_epoch).0.saturating_add(1));
@@ -76,6 +93,7 @@ impl Context {
             partition_index,
             leader_epoch: self.term.leader_epoch,
             log_start_offset: Offset(0),
+            has_other_history: self.recorded_other_history(),
             ..ManifestReport::default()
         }
     }

@@ -66,6 +66,13 @@ impl Schedule {
         is_complete
     }
 
+    /// Ends a purge whose objects must stay.
+    pub(super) fn abandon(&mut self, purge: &Purge) {
+        if let Some(progress) = self.progress(purge) {
+            progress.due = None;
+        }
+    }
+
     /// Records a failed pass. It may have deleted a late write, so the grace period starts again.
     pub(super) fn failed(&mut self, purge: &Purge, retry_at: impl FnOnce(u32) -> Instant) {
         if let Some(progress) = self.progress(purge) {
@@ -74,7 +81,7 @@ impl Schedule {
         }
     }
 
-    /// The remote logs that have no objects left.
+    /// The remote logs that have no objects left to delete.
     pub(super) fn purged(&self) -> Vec<PurgedRemoteLog> {
         let complete = self.purges.iter().filter(|(_, it)| it.due.is_none() && it.purge.is_whole);
         let keys = complete.map(|(key, _)| *key).take(REPORTED_MAX);
@@ -100,7 +107,13 @@ mod tests {
     const GRACE: Duration = Duration::from_secs(600);
 
     fn purge(generation: i32, is_whole: bool) -> Purge {
-        Purge { topic_id: Uuid([1; 16]), generation, prefixes: vec!["c/t".to_owned()], is_whole }
+        Purge {
+            topic_id: Uuid([1; 16]),
+            generation,
+            prefixes: vec!["c/t".to_owned()],
+            is_whole,
+            trashed_in: Vec::new(),
+        }
     }
 
     fn schedule(purges: &[Purge], now: Instant) -> Schedule {

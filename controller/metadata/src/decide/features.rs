@@ -184,6 +184,7 @@ impl ClusterImage {
                 .validation_downgrade_risk(*level)
                 .or_else(|| self.restore_downgrade_risk(*level))
                 .or_else(|| self.trash_downgrade_risk(*level))
+                .or_else(|| self.other_history_downgrade_risk(*level))
         {
             return invalid(&format!("The downgrade is unsafe. {reason}"));
         }

@@ -214,6 +214,23 @@ impl ClusterImage {
         ))
     }
 
+    /// Why a rollback makes a downgrade of `metadata.version` to `level` unsafe: an older broker takes the segments of
+    /// another history for orphans.
+    pub(super) fn other_history_downgrade_risk(&self, level: i16) -> Option<String> {
+        if level >= MetadataVersion::LIVES.level() {
+            return None;
+        }
+        self.topics().iter().find_map(|topic| {
+            let (index, _) =
+                topic.partitions().find(|(index, _)| self.has_other_history((topic.id, *index)))?;
+            Some(format!(
+                "The bucket keeps another history of partition {}-{index}, which an older broker would delete. \
+                 Settle it first: `ottla topic explain {}` names it.",
+                topic.name, topic.name
+            ))
+        })
+    }
+
     /// Why remote logs prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
     pub(super) fn remote_log_downgrade_blocker(&self, level: i16) -> Option<String> {
         if level >= MetadataVersion::TIERED_STORAGE.level() {

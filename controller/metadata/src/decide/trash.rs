@@ -28,7 +28,10 @@ use super::{DecideContext, Decision, Refusal};
 use crate::{
     ClusterImage, DeletedTopic, MetadataRecord, MetadataVersion, Topic,
     generation::reports::INTERNAL_TOPICS,
-    record::{PurgeReason, PurgedTopicRecord, RemoteLogState, RemoveTopicRecord, TrashTopicRecord},
+    record::{
+        PurgeReason, PurgedTopicRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord,
+        TrashTopicRecord,
+    },
 };
 
 type TrashDecision = Result<Decision<ManageTrashResponse>, Refusal>;
@@ -53,7 +56,10 @@ impl ClusterImage {
             } else {
                 RemoteLogState::Trashed
             };
-            records.extend(remote_log.map(|log| log.in_state(state).into()));
+            records.extend(remote_log.map(|log| {
+                let epochs = topic.partitions().map(|(_, partition)| partition.leader_epoch);
+                RemoteLogRecord { trashed_in: epochs.collect(), ..log.in_state(state) }.into()
+            }));
             records.push(RemoveTopicRecord { topic_id }.into());
             return records;
         }

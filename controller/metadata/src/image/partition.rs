@@ -279,6 +279,9 @@ impl Partition {
             partition.protected_from = self.leader_epoch;
         }
         partition.manifest.take_if(|_| level < MetadataVersion::STORE_IDENTITY);
+        if let Some(manifest) = &mut partition.manifest {
+            manifest.has_other_history &= level >= MetadataVersion::LIVES;
+        }
         if level < MetadataVersion::REPLICA_REPAIR {
             partition.former_elr.clear();
             partition.damage.clear();

@@ -76,9 +76,17 @@ impl RemoteLogs {
 
     /// Starts the purge of the trashed remote logs, for a level that has no deleted topics.
     pub(super) fn purge_trashed(&mut self) {
-        for log in self.logs.values_mut().filter(|log| log.state == RemoteLogState::Trashed) {
-            Arc::make_mut(log).state = RemoteLogState::Deleting;
+        for log in self.logs.values_mut().filter(|log| has_trash_state(log)).map(Arc::make_mut) {
+            log.trashed_in.clear();
+            if log.state == RemoteLogState::Trashed {
+                log.state = RemoteLogState::Deleting;
+            }
         }
+    }
+
+    /// Whether [`Self::purge_trashed`] changes anything.
+    pub(super) fn has_trash_state(&self) -> bool {
+        self.iter().any(|log| has_trash_state(log))
     }
 
     /// The topic's remote log with the highest generation.
@@ -109,4 +117,8 @@ impl RemoteLogs {
             self.logs.remove(&(topic_id, generation));
         }
     }
+}
+
+fn has_trash_state(log: &RemoteLogRecord) -> bool {
+    log.state == RemoteLogState::Trashed || !log.trashed_in.is_empty()
 }

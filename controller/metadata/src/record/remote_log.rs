@@ -1,7 +1,7 @@
 //! The record of a topic's objects in the bucket of tiered storage.
 
 use protocol::{
-    Context, DecodeError, Offset, Reader, Sink, TopicId, Uuid, Wire,
+    Context, DecodeError, LeaderEpoch, Offset, Reader, Sink, TopicId, Uuid, Wire,
     api::create_topics::SourcePartition,
 };
 
@@ -29,6 +29,9 @@ protocol::stored! {
         has_recorded_manifests: bool { 0.., tag 1 },
         /// The partitions that continue `source`, ascending; null if the restore did not record them.
         source_partitions: Option<Vec<SourcePartition>> { 0.., tag 2 },
+        /// Each partition's leader epoch when the topic went to the trash; empty if it did not, or was undeleted. From
+        /// `metadata.version` 7.
+        trashed_in: Vec<LeaderEpoch> { 0.., tag 3 },
     }
 }
 
@@ -40,6 +43,8 @@ protocol::wire_struct! {
         generation: i32 { 0.. },
         /// It overrides a lower one in the manifest, which cannot be replaced while the store is full.
         log_start_offset: Offset { 0.. },
+        /// Whether the bucket keeps another history that the operator has not settled. From `metadata.version` 7.
+        has_other_history: bool { 0.., tag 0 },
     }
 }
 

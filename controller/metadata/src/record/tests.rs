@@ -113,6 +113,7 @@ fn samples() -> Vec<MetadataRecord> {
             store_id: Default::default(),
             has_recorded_manifests: false,
             source_partitions: None,
+            trashed_in: Vec::new(),
             topic_id: ID,
             generation: 2,
             state: RemoteLogState::Deleting,

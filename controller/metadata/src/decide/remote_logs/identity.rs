@@ -24,13 +24,23 @@ impl ClusterImage {
 
     /// `None` unless a manifest of the partition's active remote log is recorded. Otherwise the lowest log start offset.
     #[must_use]
-    pub fn recorded_log_start(
+    pub fn recorded_log_start(&self, key: (TopicId, PartitionIndex)) -> Option<Offset> {
+        self.recorded_manifest(key).map(|recorded| recorded.log_start_offset)
+    }
+
+    /// Whether the partition's leader has reported another history in the bucket, which is not settled.
+    #[must_use]
+    pub fn has_other_history(&self, key: (TopicId, PartitionIndex)) -> bool {
+        self.recorded_manifest(key).is_some_and(|recorded| recorded.has_other_history)
+    }
+
+    fn recorded_manifest(
         &self,
         (topic_id, index): (TopicId, PartitionIndex),
-    ) -> Option<Offset> {
-        let recorded = self.topics().partition(topic_id, index)?.manifest.as_ref()?;
+    ) -> Option<RecordedManifest> {
+        let recorded = self.topics().partition(topic_id, index)?.manifest.as_deref()?;
         (self.remote_logs().active(topic_id)?.generation == recorded.generation)
-            .then_some(recorded.log_start_offset)
+            .then_some(*recorded)
     }
 
     /// Decides a ReportManifests request. The first one determines the store.
@@ -59,11 +69,16 @@ impl ClusterImage {
             if log.store_id != store_id {
                 identified.insert(topic_id, log);
             }
-            if self.recorded_log_start((topic_id, partition)) < Some(report.log_start_offset) {
-                let manifest = Some(RecordedManifest {
-                    generation: log.generation,
-                    log_start_offset: report.log_start_offset,
-                });
+
+            let recorded = self.recorded_manifest((topic_id, partition));
+            let start = report.log_start_offset;
+            let manifest = Some(RecordedManifest {
+                generation: log.generation,
+                log_start_offset: recorded.map_or(start, |known| known.log_start_offset.max(start)),
+                has_other_history: report.has_other_history
+                    && self.metadata_version() >= MetadataVersion::LIVES,
+            });
+            if manifest != recorded {
                 decision.records.push(
                     PartitionChangeRecord { topic_id, partition, manifest, ..Default::default() }
                         .into(),
@@ -107,6 +122,7 @@ impl ClusterImage {
             state: log.state,
             generation: log.generation + 1,
             has_recorded_manifests: true,
+            trashed_in: log.trashed_in.clone(),
             ..RemoteLogRecord::default()
         });
         Ok(logs

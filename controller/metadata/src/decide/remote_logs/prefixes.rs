@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::TopicId;
+use protocol::{LeaderEpoch, PartitionIndex, TopicId};
 
 use crate::{
     ClusterImage,
@@ -20,10 +20,22 @@ pub struct Purge {
     pub topic_id: TopicId,
     /// The remote log's generation.
     pub generation: i32,
-    /// The prefixes, without a final `/`.
+    /// The prefixes, without a final `/`. The first is the log's own.
     pub prefixes: Vec<String>,
     /// Whether these are all of the log's prefixes, so that their purge ends it.
     pub is_whole: bool,
+    /// See [`RemoteLogRecord::trashed_in`].
+    pub trashed_in: Vec<LeaderEpoch>,
+}
+
+impl Purge {
+    /// Whether a leader of this epoch came after the topic's deletion. Then the topic was undeleted in a history that a
+    /// rollback or a recovery has lost, and its objects must stay.
+    #[must_use]
+    pub fn is_after_deletion(&self, partition: PartitionIndex, epoch: LeaderEpoch) -> bool {
+        let last = usize::try_from(partition.0).ok().and_then(|index| self.trashed_in.get(index));
+        !self.trashed_in.is_empty() && last.is_none_or(|last| epoch > *last)
+    }
 }
 
 /// The remote logs that name a prefix.
@@ -78,7 +90,13 @@ impl ClusterImage {
             if is_whole {
                 prefixes.extend_from_slice(&log.owned);
             }
-            Some(Purge { topic_id: log.topic_id, generation: log.generation, prefixes, is_whole })
+            Some(Purge {
+                topic_id: log.topic_id,
+                generation: log.generation,
+                prefixes,
+                is_whole,
+                trashed_in: log.trashed_in.clone(),
+            })
         };
         self.remote_logs().deleting().filter_map(|log| purge(log)).collect()
     }

@@ -9,6 +9,7 @@ use protocol::{
         incremental_alter_configs::{
             AlterConfigsResource, AlterableConfig, DELETE, IncrementalAlterConfigsRequest, SET,
         },
+        manage_trash::{ManageTrashRequest, PURGE, UNDELETE},
         report_manifests::{ManifestReport, ReportManifestsRequest},
     },
 };
@@ -530,4 +531,74 @@ fn downgrade_after_a_restore_is_unsafe() {
     };
     assert!(lower(UpgradeType::SafeDowngrade).unwrap_err().contains("'t' was restored"));
     assert_eq!(lower(UpgradeType::UnsafeDowngrade), Ok(()));
+}
+
+#[test]
+fn purge_from_the_trash_knows_the_epochs_that_only_an_undelete_can_have_used() {
+    let mut cluster = cluster();
+    cluster.settings.static_config.remove(DELETED_TOPIC_RETENTION_MS);
+    let id = create(&mut cluster, "t", ENABLE);
+    let manage = |cluster: &mut TestCluster, action| {
+        let request = ManageTrashRequest { action, topic_ids: vec![id], ..Default::default() };
+        let response = cluster.decide(|image, context| image.manage_trash(&request, context));
+        assert_eq!(response.error_message, None);
+    };
+
+    delete(&mut cluster, "t");
+    manage(&mut cluster, UNDELETE);
+    assert!(cluster.image.remote_logs().active(id).unwrap().trashed_in.is_empty());
+    let last = cluster.partition("t", 0).leader_epoch.0;
+    delete(&mut cluster, "t");
+    manage(&mut cluster, PURGE);
+
+    let is_later = |cluster: &TestCluster, (partition, epoch)| {
+        let purges = cluster.image.remote_log_purges(CLUSTER_ID);
+        purges[0].is_after_deletion(protocol::PartitionIndex(partition), LeaderEpoch(epoch))
+    };
+    let writers = [(0, last), (0, last + 1), (1, 0)];
+    assert_eq!(writers.map(|writer| is_later(&cluster, writer)), [false, true, true]);
+
+    cluster.set_level(MetadataVersion::STORE_IDENTITY);
+    assert_eq!(writers.map(|writer| is_later(&cluster, writer)), [false; 3]);
+}
+
+#[test]
+fn downgrade_is_unsafe_until_another_history_is_settled() {
+    let mut cluster = cluster();
+    let key = (create(&mut cluster, "t", ENABLE), protocol::PartitionIndex(0));
+    let report_history = |cluster: &mut TestCluster, has_other_history| {
+        let report = ManifestReport {
+            topic_id: key.0,
+            partition_index: key.1,
+            leader_epoch: LeaderEpoch(0),
+            log_start_offset: protocol::Offset(0),
+            has_other_history,
+            ..ManifestReport::default()
+        };
+        let request = ReportManifestsRequest {
+            broker_id: BrokerId(1),
+            broker_epoch: cluster.epoch(1),
+            store_id: Uuid([1; 16]),
+            partitions: vec![report],
+        };
+        cluster.decide(|image, _| image.report_manifests(&request));
+    };
+    let lower = |cluster: &TestCluster, upgrade_type| {
+        let update =
+            FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
+        cluster.image.finalise_features(&[update], true).response.map_err(|it| it.message)
+    };
+
+    report_history(&mut cluster, true);
+    let refusal = lower(&cluster, UpgradeType::SafeDowngrade).unwrap_err();
+    assert!(refusal.contains("another history of partition t-0"), "{refusal}");
+    assert_eq!(lower(&cluster, UpgradeType::UnsafeDowngrade), Ok(()));
+    report_history(&mut cluster, false);
+    assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()));
+
+    report_history(&mut cluster, true);
+    cluster.set_level(MetadataVersion::STORE_IDENTITY);
+    assert!(!cluster.image.has_other_history(key));
+    report_history(&mut cluster, true);
+    assert!(!cluster.image.has_other_history(key), "level 6 does not record it");
 }

@@ -20,8 +20,8 @@ use crate::{
     config::Overrides,
     generation::EPOCH_MARGIN,
     record::{
-        MirrorTopicRecord, PartitionRecord, RemoteLogState, RestoredPartition, RestoredTopicRecord,
-        TopicRecord,
+        MirrorTopicRecord, PartitionRecord, RemoteLogRecord, RemoteLogState, RestoredPartition,
+        RestoredTopicRecord, TopicRecord,
     },
 };
 
@@ -179,7 +179,10 @@ impl ClusterImage {
 
         let mut records = vec![TopicRecord { name: name.clone(), topic_id }.into()];
         records.extend(resource.records(&state.configs).map(MetadataRecord::from));
-        records.extend(remote_log.map(|log| log.in_state(RemoteLogState::Active).into()));
+        records.extend(remote_log.map(|log| {
+            RemoteLogRecord { trashed_in: Vec::new(), ..log.in_state(RemoteLogState::Active) }
+                .into()
+        }));
 
         // The mirror may have ended, or created the topic again. The record still tells the mirrored
         // batches from the local ones.

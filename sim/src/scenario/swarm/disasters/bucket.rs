@@ -174,6 +174,12 @@ async fn expect_other_history(world: &World, tiered_end: Offset) -> Result<()> {
     let is_kept = async || -> Result<()> {
         let is_named = world.bucket()?.objects().iter().any(names_them);
         ensure!(is_named, "no manifest keeps the other history, which reaches offset {tiered_end}");
+
+        let image = world.cast.image();
+        let is_recorded = image.topics().iter().any(|topic| {
+            topic.partitions().any(|(index, _)| image.has_other_history((topic.id, index)))
+        });
+        ensure!(is_recorded, "the metadata lacks the other history, so a downgrade would be safe");
         Ok(())
     };
     eventually(RESTORE_MATCHES, STEP_TIME_MAX, is_kept).await
