@@ -61,10 +61,35 @@ impl Context {
         (!self.needs_registration(log_start_offset)).then_some(()).ok_or(Failure::TRANSIENT)
     }
 
+    /// Has the metadata show whether the bucket keeps an unsettled other history, which refuses a safe downgrade.
+    pub(super) async fn register_other_history(
+        &self,
+        has_other_history: bool,
+    ) -> Result<(), Failure> {
+        let is_recorded =
+            || self.recorded_other_history() == has_other_history || !self.handles_rollbacks();
+        if !is_recorded() {
+            self.send(ManifestReport { has_other_history, ..self.report() }).await?;
+        }
+        is_recorded().then_some(()).ok_or(Failure::TRANSIENT)
+    }
+
+    fn recorded_other_history(&self) -> bool {
+        self.manager.cluster.metadata.image().has_other_history(self.partition.key())
+    }
+
     /// Requests a new leader epoch, above `epoch`. Returns once the metadata shows the result.
     pub(super) async fn raise_leader_epoch(&self, epoch: LeaderEpoch) -> Result<(), Failure> {
         let leader_epoch_min = LeaderEpoch(epoch.max(self.term.leader_epoch).0.saturating_add(1));
         self.send(ManifestReport { leader_epoch_min, ..self.report() }).await?;
+        self.manager.catch_up_with_controller().await
+    }
+
+    /// Has the controller raise the topic's retention. See [`ManifestReport::retention_ms_min`].
+    pub(super) async fn raise_retention(&self, ms: i64, bytes: i64) -> Result<(), Failure> {
+        let report =
+            ManifestReport { retention_ms_min: ms, retention_bytes_min: bytes, ..self.report() };
+        self.send(report).await?;
         self.manager.catch_up_with_controller().await
     }
 
@@ -76,6 +101,7 @@ impl Context {
             partition_index,
             leader_epoch: self.term.leader_epoch,
             log_start_offset: Offset(0),
+            has_other_history: self.recorded_other_history(),
             ..ManifestReport::default()
         }
     }
@@ -129,7 +155,8 @@ impl RemoteLogManager {
             cluster_id: &cluster.cluster_id,
             store_id: *proposed_id.get_or_insert_with(|| registrar.entropy.uuid()),
         });
-        let mut identity = Some(identity);
+        let may_write = cluster.metadata.image().may_write_store();
+        let mut identity = (recorded.is_some() || may_write).then_some(identity);
         if let (None, Some(proposed)) = (recorded, identity) {
             self.check_has_all_manifests().await?;
             let content =

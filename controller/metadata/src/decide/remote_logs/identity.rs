@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 
 use protocol::{
     Offset, PartitionIndex, TopicId, Uuid,
-    api::report_manifests::{ReportManifestsRequest, ReportManifestsResponse},
+    api::report_manifests::{ManifestReport, ReportManifestsRequest, ReportManifestsResponse},
 };
 
 use super::deleted;
 use crate::{
-    ClusterImage, Decision, MetadataRecord, MetadataVersion,
+    ClusterImage, ConfigResource, Decision, MetadataRecord, MetadataVersion,
+    config::Overrides,
     generation::advance::advanced_epoch,
     record::{PartitionChangeRecord, RecordedManifest, RemoteLogRecord},
 };
@@ -24,13 +25,23 @@ impl ClusterImage {
 
     /// `None` unless a manifest of the partition's active remote log is recorded. Otherwise the lowest log start offset.
     #[must_use]
-    pub fn recorded_log_start(
+    pub fn recorded_log_start(&self, key: (TopicId, PartitionIndex)) -> Option<Offset> {
+        self.recorded_manifest(key).map(|recorded| recorded.log_start_offset)
+    }
+
+    /// Whether the partition's leader has reported another history in the bucket, which is not settled.
+    #[must_use]
+    pub fn has_other_history(&self, key: (TopicId, PartitionIndex)) -> bool {
+        self.recorded_manifest(key).is_some_and(|recorded| recorded.has_other_history)
+    }
+
+    fn recorded_manifest(
         &self,
         (topic_id, index): (TopicId, PartitionIndex),
-    ) -> Option<Offset> {
-        let recorded = self.topics().partition(topic_id, index)?.manifest.as_ref()?;
+    ) -> Option<RecordedManifest> {
+        let recorded = self.topics().partition(topic_id, index)?.manifest.as_deref()?;
         (self.remote_logs().active(topic_id)?.generation == recorded.generation)
-            .then_some(recorded.log_start_offset)
+            .then_some(*recorded)
     }
 
     /// Decides a ReportManifests request. The first one determines the store.
@@ -46,6 +57,7 @@ impl ClusterImage {
             return decision;
         }
         let mut identified = BTreeMap::new();
+        let mut retentions = BTreeMap::new();
         for report in &request.partitions {
             let (topic_id, partition) = (report.topic_id, report.partition_index);
             let leads = self.topics().partition(topic_id, partition).is_some_and(|it| {
@@ -59,11 +71,16 @@ impl ClusterImage {
             if log.store_id != store_id {
                 identified.insert(topic_id, log);
             }
-            if self.recorded_log_start((topic_id, partition)) < Some(report.log_start_offset) {
-                let manifest = Some(RecordedManifest {
-                    generation: log.generation,
-                    log_start_offset: report.log_start_offset,
-                });
+
+            let recorded = self.recorded_manifest((topic_id, partition));
+            let start = report.log_start_offset;
+            let manifest = Some(RecordedManifest {
+                generation: log.generation,
+                log_start_offset: recorded.map_or(start, |known| known.log_start_offset.max(start)),
+                has_other_history: report.has_other_history
+                    && self.metadata_version() >= MetadataVersion::LIVES,
+            });
+            if manifest != recorded {
                 decision.records.push(
                     PartitionChangeRecord { topic_id, partition, manifest, ..Default::default() }
                         .into(),
@@ -82,6 +99,10 @@ impl ClusterImage {
                 };
                 decision.records.push(change.into());
             }
+            self.raise_retention(report, &mut retentions);
+        }
+        for (topic, raised) in &retentions {
+            decision.records.extend(topic.records(raised).map(MetadataRecord::from));
         }
         for log in identified.into_values() {
             decision
@@ -89,6 +110,31 @@ impl ClusterImage {
                 .push(RemoteLogRecord { store_id, ..RemoteLogRecord::clone(log) }.into());
         }
         decision
+    }
+
+    /// Adds the overrides that a report asks for to `raised`. The manifests of a topic may differ, and the longest
+    /// retention stays.
+    fn raise_retention(
+        &self,
+        report: &ManifestReport,
+        raised: &mut BTreeMap<ConfigResource, Overrides>,
+    ) {
+        let limits = [
+            ("retention.ms", report.retention_ms_min),
+            ("retention.bytes", report.retention_bytes_min),
+        ];
+        for (name, limit) in limits.into_iter().filter(|(_, limit)| *limit > 0 || *limit == -1) {
+            let Some(topic) = self.topics().by_id(report.topic_id) else { return };
+            let resource = ConfigResource::topic(topic.name.as_str());
+            let stored = self.configs().get(&resource, name);
+            let overrides = raised.entry(resource.clone()).or_default();
+
+            let current = overrides.get(name).map(String::as_str).or(stored);
+            let current = current.and_then(|value| value.trim().parse::<i64>().ok());
+            if current.is_none_or(|current| current >= 0 && (limit == -1 || limit > current)) {
+                overrides.insert(name.to_owned(), limit.to_string());
+            }
+        }
     }
 
     /// Ends all remote logs without a purge, and gives each tiered topic a new one.
@@ -107,6 +153,7 @@ impl ClusterImage {
             state: log.state,
             generation: log.generation + 1,
             has_recorded_manifests: true,
+            trashed_in: log.trashed_in.clone(),
             ..RemoteLogRecord::default()
         });
         Ok(logs
