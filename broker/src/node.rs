@@ -13,6 +13,7 @@ pub(crate) mod identity;
 mod initial_controllers;
 mod lifecycle;
 mod listeners;
+mod lost_uploads;
 mod metadata_publisher;
 mod name_refresh;
 pub mod recover;

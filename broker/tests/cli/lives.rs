@@ -1,6 +1,6 @@
 //! Several lives of one cluster id, and lost logs, on single nodes with a directory as their object store.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, process::Command};
 
 use client::{Connection, ConnectionOptions, Endpoint, net::Tcp};
 use controller::disaster_recovery::generation::ManageRecoveryRequest;
@@ -65,6 +65,26 @@ impl Site {
         let node = Node::start_with(&[&SETTINGS[..], &own[..]].concat());
         let cli = Cli::new(binary(), node.address());
         (node, cli)
+    }
+
+    /// Replaces the node's metadata with a backup, and starts it.
+    fn recover(&self, node: &str, backup: &str) -> (Node, Cli) {
+        let port = Port::reserve().unwrap();
+        let listeners =
+            format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
+        self.on_disks(node, &format!("recover --set {listeners} --backup {backup} --execute"));
+        self.start(node)
+    }
+
+    /// Runs `step` with an empty directory in place of the bucket.
+    fn without_bucket<T>(&self, step: impl FnOnce() -> T) -> T {
+        fs::rename(self.path("bucket"), self.path("away")).unwrap();
+        fs::create_dir_all(self.path("bucket")).unwrap();
+        let result = step();
+
+        fs::remove_dir_all(self.path("bucket")).unwrap();
+        fs::rename(self.path("away"), self.path("bucket")).unwrap();
+        result
     }
 
     fn dry_run(&self) -> String {
@@ -201,6 +221,41 @@ fn lost_logs_erase_no_upload() {
 }
 
 #[test]
+fn rollback_to_before_a_topic_hides_none_of_its_objects() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    site.fill(&cli, "orders", 2);
+    drop(node);
+    let (disk, snapshot) = (site.path("node"), site.path("snapshot"));
+    assert!(Command::new("cp").args(["-a", &disk, &snapshot]).status().unwrap().success());
+
+    let (node, cli) = site.start("node");
+    site.fill(&cli, "refunds", 3);
+    register(&cli, "Order");
+    commit(&cli, "billing");
+    wait_until("the uploads", || site.has("schemas", "Order") && site.has("groups", "billing"));
+    drop(node);
+    fs::remove_dir_all(&disk).unwrap();
+    fs::rename(&snapshot, &disk).unwrap();
+
+    // The schemas return without a request.
+    let (node, cli) = site.start("node");
+    node.wait_for_log(&["loaded schemas from the object store"]);
+    register(&cli, "Click");
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
+    assert!(ids[0].as_i64() > Some(100_000) && ids[1] == 1, "{ids}");
+
+    commit(&cli, "dashboard");
+    node.wait_for_log(&["offsets that the cluster has lost", "billing"]);
+
+    site.fill(&cli, "refunds", 1);
+    let plan_of = |topic: &str| cli.json(&format!("{} --topic={topic}", site.dry_run())).unwrap();
+    let latest = plan_of("refunds");
+    let older = latest["topics"][0]["superseded"][0].as_str().unwrap();
+    assert_eq!(end_offset(&plan_of(older)), 3);
+}
+
+#[test]
 fn new_store_gets_every_upload() {
     let site = Site::new();
     let (_node, cli) = site.start("node");
@@ -226,10 +281,7 @@ fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
     let (original_life, backup) = (life_of(&cli), site.path("backup"));
     cli.run(&format!("cluster backup {backup}")).unwrap();
 
-    let port = Port::reserve().unwrap();
-    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", port.address());
-    site.on_disks("spare", &format!("recover --set {listeners} --backup {backup} --execute"));
-    let (spare, cli) = site.start("spare");
+    let (spare, cli) = site.recover("spare", &backup);
     assert_eq!(cli.json("cluster metadata /life").unwrap()["ancestors"], json!([original_life]));
 
     // Only the recovered life has leader epochs of a million.
@@ -239,7 +291,35 @@ fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
     assert!(!is_written(), "{:?}", site.keys("/manifest/"));
 
     drop(original);
+    site.without_bucket(|| assert_fails(&cli, "cluster recovery finish", 1, &["forget-store"]));
     wait_until("the takeover", || cli.run("cluster recovery take-over").is_ok());
     assert_eq!(cli.json("cluster recovery").unwrap()["awaits_takeover"], false);
     wait_until("a manifest of the recovered life", is_written);
+
+    let spare_life = life_of(&cli);
+    drop(spare);
+    let (_second, cli) = site.recover("second", &backup);
+    wait_until("the second takeover", || cli.run("cluster recovery take-over").is_ok());
+    let ancestors = &cli.json("cluster metadata /life").unwrap()["ancestors"];
+    assert_eq!(*ancestors, json!([original_life, spare_life]));
+}
+
+#[test]
+fn remote_logs_are_found_after_a_recovery_that_was_finished_in_another_store() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    let backup = site.path("backup");
+    cli.run(&format!("cluster backup {backup}")).unwrap();
+    site.fill(&cli, "orders", 2);
+    drop(node);
+
+    fs::remove_dir_all(site.path("node/metadata")).unwrap();
+    site.without_bucket(|| {
+        let (_node, cli) = site.recover("node", &backup);
+        wait_until("the adoption", || cli.run("cluster recovery adopt orders").is_ok());
+        cli.run("cluster recovery finish").unwrap();
+    });
+
+    let _node = site.start("node");
+    wait_until("a manifest of the recovered life", || !site.keys("/manifest/0001").is_empty());
 }

@@ -26,7 +26,7 @@ use super::{
     Context, Failure, MANIFEST_REQUESTS_MAX, description::describe, loading::Loaded,
     sweeper::Sweeper, upload::Upload,
 };
-use crate::partition::{LocalState, copy_lag};
+use crate::partition::{LocalState, copy_lag, retention};
 
 /// How long copied segments wait for further ones, so that a backlog of small segments shares manifests.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -41,6 +41,7 @@ enum Step {
     Copy,
     Expire,
     FollowOtherHistories,
+    RegisterOtherHistory,
     Sweep,
 }
 
@@ -186,6 +187,9 @@ impl Leader {
         if self.is_confirmed && !self.manifest.other_histories.is_empty() {
             self.attempt(Step::FollowOtherHistories, Self::follow_other_histories).await;
         }
+        if self.is_confirmed {
+            self.attempt(Step::RegisterOtherHistory, Self::register_other_history).await;
+        }
         if self.context.has_failed_write.swap(false, Ordering::Relaxed) {
             self.sweeper.expect_orphans();
         }
@@ -320,6 +324,12 @@ impl Leader {
         Ok(false)
     }
 
+    async fn register_other_history(&mut self) -> Result<bool, Failure> {
+        let has_other_history = self.published.reported_history().is_some();
+        self.context.register_other_history(has_other_history).await?;
+        Ok(false)
+    }
+
     /// Moves the local start offset by the confirmed manifest, and the log start offset in the next one.
     async fn retain(&mut self) -> Result<bool, Failure> {
         let Context { partition, term, .. } = &*self.context;
@@ -328,8 +338,8 @@ impl Leader {
         let LocalState { segments, last_stable_offset, requested_start, config } =
             partition.local_state(term).await?;
 
-        let retention = match config.cleanup_policy.delete && self.expiry_at <= Instant::now() {
-            true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
+        let retention = match self.expiry_at <= Instant::now() {
+            true => retention(&config),
             false => Retention::default(),
         };
         let first_page = self.first_page.as_deref();

@@ -11,6 +11,7 @@ use base::{
 use bytes::Bytes;
 use protocol::{
     ErrorCode, Offset, ProducerStateEntry, Stored as _, Timestamp, TransactionProtocol, bug,
+    records::{BatchHeader, Batches},
     sometimes,
 };
 use replica::{
@@ -18,9 +19,9 @@ use replica::{
     TransactionMarker,
 };
 use storage::{EpochEnd, Fetched, FirstBatch, ProducerState as _};
-use tiering::{BatchDigest, FollowerLog, FollowerStart, LocalLog, Standing, TieredStart};
+use tiering::{FollowerLog, FollowerStart, LocalLog, Retention, Standing, TieredStart};
 
-use crate::partition::{FetchOutcome, Partition, PartitionState};
+use crate::partition::{FetchOutcome, Partition, PartitionState, retention};
 
 impl Partition {
     /// As the leader: the start to send to a follower with OFFSET_MOVED_TO_TIERED_STORAGE.
@@ -120,6 +121,11 @@ impl Partition {
         state.replica.tier_in(term).is_ok() && state.replica.standing() == Standing::Unvouched
     }
 
+    /// The retention that the leader's task would apply now.
+    pub(crate) fn retention(&self) -> Retention {
+        retention(&self.state().config)
+    }
+
     /// See [`Replica::doubt_log`].
     pub(crate) fn doubt_log(&self, term: &Term) {
         let mut state = self.state();
@@ -129,12 +135,12 @@ impl Partition {
         }
     }
 
-    /// The digest of the local batch at `offset`; `None` if it is damaged.
-    pub(crate) async fn batch_digest(
+    /// The header of the local batch at `offset`; `None` if it is damaged.
+    pub(crate) async fn batch_header(
         &self,
         term: &Term,
         offset: Offset,
-    ) -> Result<Option<BatchDigest>, ErrorCode> {
+    ) -> Result<Option<BatchHeader>, ErrorCode> {
         let mut turn = BatchTurn::default();
         loop {
             let located = {
@@ -149,8 +155,8 @@ impl Partition {
             match self.on_pool(read).await? {
                 Ok((_, true)) => return Err(ErrorCode::ReplicaNotAvailable),
                 Ok((Fetched::Bytes(batch), false)) => {
-                    let mut digests = BatchDigest::of_each(&batch);
-                    return Ok(digests.next());
+                    let mut batches = Batches::new(&batch).map_while(Result::ok);
+                    return Ok(batches.next().map(|(header, _)| header));
                 }
                 Ok((Fetched::TooLarge(batch_bytes), false)) => {
                     self.log_dir.large_batches.replication.take_turn(&mut turn, batch_bytes).await;
