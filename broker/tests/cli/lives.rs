@@ -245,7 +245,9 @@ fn rollback_to_before_a_topic_hides_none_of_its_objects() {
     let ids = column(&cli.json("schema list").unwrap(), "/id");
     assert!(ids[0].as_i64() > Some(100_000) && ids[1] == 1, "{ids}");
 
-    commit(&cli, "dashboard");
+    // The two groups cover both partitions of the offsets topic.
+    commit(&cli, "dashboard-1");
+    commit(&cli, "dashboard-2");
     node.wait_for_log(&["offsets that the cluster has lost", "billing"]);
 
     site.fill(&cli, "refunds", 1);

@@ -510,7 +510,7 @@ fn only_the_leader_raises_the_retention_and_never_lowers_it() {
             partitions: vec![report],
         };
         cluster.decide(|image, _| image.report_manifests(&request));
-        let topic = crate::ConfigResource::topic("t");
+        let topic = ConfigResource::topic("t");
         cluster.image.configs().get(&topic, "retention.bytes").unwrap().to_owned()
     });
 
