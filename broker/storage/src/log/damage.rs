@@ -29,8 +29,8 @@ pub(super) struct Damage {
     pub(super) recorded: Vec<SegmentChecksums>,
     /// The segments to check, each with the position of the damage; `None` to check all of it.
     pub(super) suspects: BTreeMap<Offset, Option<u64>>,
-    /// See [`Log::lost_tail`].
-    pub(super) lost_tail: Option<Range<Offset>>,
+    /// See [`Log::lost_tail`]. The ranges are boxed, because few logs have one.
+    pub(super) lost_tail: Option<Box<Range<Offset>>>,
     /// Whether the replay of the producer state has crossed a hole, or lacked the tiered producers.
     pub(super) has_incomplete_producer_state: bool,
     /// See [`Log::is_end_unconfirmed`].
@@ -41,7 +41,7 @@ pub(super) struct Damage {
     /// See [`Log::undecided_from`].
     pub(super) undecided_from: Option<Offset>,
     /// The batch that was the last when the log was opened, if its leader epoch may be damaged.
-    pub(super) unconfirmed_batch: Option<Range<Offset>>,
+    pub(super) unconfirmed_batch: Option<Box<Range<Offset>>>,
     /// Allocated on first use, because few logs ever need it.
     transactions: Option<Box<AroundHoles>>,
 }
@@ -91,7 +91,7 @@ impl Log {
     /// The synced records that were missing at the end of the log when it was opened.
     #[must_use]
     pub fn lost_tail(&self) -> Option<Range<Offset>> {
-        self.damage.lost_tail.clone()
+        self.damage.lost_tail.as_deref().cloned()
     }
 
     /// Whether the checkpoints of a clean shutdown did not confirm the log's end when it was
@@ -128,7 +128,7 @@ impl Log {
     /// epoch.
     #[must_use]
     pub fn unconfirmed_from(&self) -> Option<Offset> {
-        let batch = self.damage.unconfirmed_batch.as_ref()?;
+        let batch = self.damage.unconfirmed_batch.as_deref()?;
         (batch.end == self.log_end_offset).then_some(batch.start)
     }
 

@@ -239,7 +239,7 @@ impl Log {
 
         // A doubt about the last batch's leader epoch is a doubt about the log's end. That matters
         // only after a clean shutdown: after a crash, the replicas' logs are compared anyway.
-        log.damage.unconfirmed_batch = log.unconfirmed_last_batch(checksums)?;
+        log.damage.unconfirmed_batch = log.unconfirmed_last_batch(checksums)?.map(Box::new);
         log.damage.is_end_unconfirmed |= log.damage.unconfirmed_batch.is_some()
             && was_closed
             && log.config.recovery.is_protected;
@@ -317,7 +317,7 @@ impl Log {
             return Ok(true);
         }
 
-        self.damage.lost_tail = Some(end..durable_end);
+        self.damage.lost_tail = Some(Box::new(end..durable_end));
         dir.before_write()?;
         // The whole directory may be an older copy, which is less compacted.
         dir.lower_cleaner_offset(partition, end.min(self.tombstones_removed_before))?;

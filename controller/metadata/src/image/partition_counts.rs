@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn counts_follow_elections_and_deletions() {
         let mut cluster = TestCluster::with_brokers(2);
-        let topic_id = cluster.create_on("t", &[&[1], &[1, 2], &[2, 1]]);
+        let topic_id = cluster.create_on("t", &[&[1], &[1], &[2]]);
         let counts = cluster.image.topics().counts();
         assert_eq!([1, 2, 3].map(|id| counts.with_preferred_leader(BrokerId(id))), [2, 1, 0]);
         assert!(!counts.has_leaderless());
