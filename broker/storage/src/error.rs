@@ -69,6 +69,11 @@ impl Error {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
+    /// Whether a file of a log is missing or corrupt.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(self, Self::Corrupt { .. }) || self.is_not_found()
+    }
+
     /// Whether a read has met a gap after a segment, which may turn out to be no damage.
     #[must_use]
     pub fn is_gap(&self) -> bool {

@@ -457,7 +457,7 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the files of a segment that has left `segments`. The `.log` file goes first: after a
+    /// Removes the files of a segment that leaves `segments`. The `.log` file goes first: after a
     /// crash, opening the log removes indexes that have no `.log` file.
     fn remove_segment_files(&mut self, segment: &Segment) -> Result<(), Error> {
         for path in segment.paths() {

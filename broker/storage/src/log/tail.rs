@@ -122,12 +122,14 @@ impl Log {
         if self.segments.last_key_value().is_none_or(|(last, _)| *last < last_before) {
             // As after a roll. The segment gets its files with the first append.
             let active = Segment::new(&self.dir, &self.path, moved.end, now);
-            if self.segments.is_empty() {
-                // Only a file's name can record the offset of a log without records.
-                active.log.truncate(0)?;
+            let is_only_segment = self.segments.is_empty();
+            self.segments.insert(moved.end, Box::new(active));
+
+            // Only a file's name can record the offset of a log without records.
+            if is_only_segment {
+                self.active().log.truncate(0)?;
                 self.dir_changes.changed += 1;
             }
-            self.segments.insert(moved.end, Box::new(active));
         }
 
         self.end_truncation(moved.end)?;

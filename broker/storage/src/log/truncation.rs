@@ -189,9 +189,10 @@ impl Log {
             self.remove_segment_files(&segment)?;
         }
         self.sync_dir_entries()?;
-        if let Some((_, first)) = self.segments.pop_last() {
-            self.remove_segment_files(&first)?;
-        }
+
+        // It stays in `segments` until its successor exists, so that no failure leaves the log without one.
+        let first = Segment::clone(self.active());
+        self.remove_segment_files(&first)?;
         self.remove_snapshots(|_, _| true)?;
         self.sync_dir_entries()?;
 
@@ -208,6 +209,7 @@ impl Log {
         let segment = Segment::new(&self.dir, &self.path, offset, now);
         segment.log.truncate(0)?;
         self.dir_changes.changed += 1;
+        self.segments.clear();
         self.segments.insert(offset, Box::new(segment));
 
         self.dir.set_log_start_offset(&self.topic_partition, offset);
@@ -294,8 +296,7 @@ impl Log {
     /// descriptors, before it removed anything. The log is then intact.
     #[must_use]
     pub fn can_retry_truncation(&self, error: &Error) -> bool {
-        let is_damage = matches!(error, Error::Corrupt { .. }) || error.is_not_found();
-        (error.is_resource_exhausted() || is_damage) && !self.is_partially_truncated
+        (error.is_resource_exhausted() || error.is_damage()) && !self.is_partially_truncated
     }
 
     /// Leaves the journal, and lowers the checkpoints. These writes need disk space, so they precede

@@ -180,6 +180,28 @@ fn failed_full_truncation_keeps_the_log_start_offset() {
     assert!(rejected > 0, "the disk was never full");
 }
 
+/// The broker takes the replica offline, but keeps its log and still inspects it.
+#[test]
+fn failed_full_truncation_leaves_a_segment() {
+    for call in [Call::Name, Call::Write, Call::Sync] {
+        for calls in 0.. {
+            let disk = SimDisk::new(1);
+            let (mut log, ..) = populated_log(&disk);
+            disk.lack_space_after(call, calls);
+
+            let result = log.truncate_fully_and_start_at(Offset(1000), Timestamp(1));
+            let base_offsets: Vec<_> = log.segment_base_offsets().collect();
+            assert!(!base_offsets.is_empty(), "after {calls} calls of {call:?}");
+
+            if !disk.has_failed() {
+                result.unwrap();
+                assert_eq!(base_offsets, [Offset(1000)]);
+                break;
+            }
+        }
+    }
+}
+
 #[test]
 fn interrupted_restart_at_a_lower_offset_is_no_damage() {
     let mut config = config();
