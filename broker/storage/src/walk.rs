@@ -155,7 +155,11 @@ impl Walk {
 
     /// Starts at the last index entry that satisfies `before`, if the batch there is good.
     pub(crate) fn seek(&mut self, before: impl Fn(&OffsetEntry) -> bool) -> Result<(), Error> {
-        let entry = self.index.floor(before)?;
+        // The index only saves time. Without it the walk still finds what is left of the segment.
+        let entry = match self.index.floor(before) {
+            Err(error) if error.is_damage() => None,
+            entry => entry?,
+        };
         let found = entry.map(|entry| self.batch_of(entry)).transpose()?.flatten();
         self.scan.seek(found.map_or(0, |(position, _)| position));
         self.next_offset = found.map_or(self.base_offset, |(_, header)| header.base_offset);

@@ -360,14 +360,17 @@ impl StateGuard<'_> {
         result: Result<ProducerStates, TruncationFailure>,
     ) -> Result<(), Refusal> {
         let (end, high_watermark) = (self.log.log_end_offset(), self.replica.high_watermark());
-        let had_holes = self.log.needs_repair();
+        let (had_holes, known_holes) = (self.log.needs_repair(), self.holes());
         drop_on_pool(self.log.finish_truncation(log));
         if had_holes || self.log.needs_repair() {
+            self.report_holes(&known_holes);
             self.holes_changed();
             self.partition.request_work();
         }
-        if result.as_ref().is_err_and(|failure| !failure.is_retriable) {
+        if let Err(TruncationFailure { error, is_retriable: false }) = &result {
             // Only recovery can determine how much of the log is left.
+            let cause = format!("a truncation failed halfway: {error}");
+            error!(partition = %self.partition.name, cause, "replica is offline until the broker restarts");
             self.take_offline_until_recovery();
         }
         let producers = self.check(result.map_err(|failure| failure.error))?;

@@ -16,7 +16,7 @@ use crate::{
     checksums::{self, Checksums},
     producer_snapshot::SnapshotFile,
     replay::{is_marker, replay_batch},
-    scan::Step,
+    scan::{Scan, Step},
     walk::{Found, Walk},
 };
 
@@ -298,7 +298,7 @@ impl Log {
         Ok(None)
     }
 
-    /// The offset of the first transaction marker in `offsets`.
+    /// The offset of the first transaction marker in `offsets`, as far as their batches can be read.
     fn first_marker_in(&self, offsets: Range<Offset>) -> Result<Option<Offset>, Error> {
         if offsets.is_empty() {
             return Ok(None);
@@ -306,8 +306,16 @@ impl Log {
 
         let segments = self.segments.range(self.floor_base_offset(offsets.start)..);
         for (_, segment) in segments.take_while(|(base_offset, _)| **base_offset < offsets.end) {
-            let mut scan = segment.scan_from(offsets.start)?;
-            while let Step::Batch(_, header) = scan.next()?
+            let mut scan = match segment.scan_from(offsets.start) {
+                Err(error) if error.is_damage() => Scan::new(&segment.log, 0, segment.size),
+                scan => scan?,
+            };
+            let mut next = || match scan.next() {
+                Err(error) if error.is_not_found() => Ok(Step::End),
+                step => step,
+            };
+
+            while let Step::Batch(_, header) = next()?
                 && header.base_offset < offsets.end
             {
                 if header.base_offset >= offsets.start && is_marker(&header) {

@@ -609,3 +609,34 @@ fn tiered_log_lacks_producers_until_its_start_snapshot_is_restored() {
     assert_eq!(fixture.log.missing_start_snapshot(), None);
     assert!(!fixture.log.has_incomplete_producer_state());
 }
+
+/// A failed replay after a truncation would take the replica offline, where nothing repairs it.
+#[test]
+fn replay_treats_a_deleted_segment_as_a_hole() {
+    use crate::disk::Disk as _;
+
+    // With only its index deleted, the segment is still whole.
+    for (extensions, hole) in [(&["index"][..], None), (&["index", "log"][..], Some(0..6))] {
+        let mut fixture = Fixture::new(small(600));
+        (0..6).for_each(|_| fixture.append(1, 100).unwrap());
+        assert_eq!(fixture.segments(), [0, 6]);
+
+        let job = fixture.log.begin_sync().unwrap();
+        job.run().unwrap();
+        fixture.log.finish_sync(job);
+        fixture.log.segments.get_mut_keeping_size(Offset(0)).unwrap().close_files();
+
+        let is_deleted = |name: &String| {
+            name.contains(".snapshot")
+                || extensions.iter().any(|extension| *name == format!("{:020}.{extension}", 0))
+        };
+        for name in fixture.file_names().into_iter().filter(is_deleted) {
+            OsDisk.remove_file(&fixture.path(&name)).unwrap();
+        }
+
+        fixture.log.replay_producers(&mut ()).unwrap();
+        let found = fixture.log.holes().next().map(|hole| hole.offsets.start.0..hole.offsets.end.0);
+        assert_eq!(found, hole);
+        assert_eq!(fixture.log.has_incomplete_producer_state(), hole.is_some());
+    }
+}
