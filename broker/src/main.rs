@@ -129,6 +129,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
         .thread_keep_alive(IDLE_THREAD_TIMEOUT)
         .build()
         .map_err(Error::Process)?;
+
     // The handlers come first: PID 1 loses a signal that it has no handler for.
     let (stop, stop_at_once) = stop_signals(&runtime).map_err(Error::Process)?;
     let hangup = handle_node_signals(&runtime, &cli).map_err(Error::Process)?;
@@ -142,6 +143,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
     if cli.runs_node() {
         base::runtime::watchdog::start().map_err(Error::Process)?;
     }
+
     let log = logging.clone();
     let process = Process {
         quorum_runtime: quorum.handle().clone(),
@@ -158,6 +160,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
         warnings: Box::new(anstream::stderr()),
     };
     runtime.spawn(logging.clone().run());
+
     let result = runtime.block_on(cli.run_to_exit_code(process));
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     quorum.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);

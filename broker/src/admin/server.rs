@@ -148,6 +148,7 @@ pub(super) async fn accept<S: Service>(
                 continue;
             }
         };
+
         let (routes, permits, closing) =
             (Arc::clone(&routes), Arc::clone(&permits), closing.clone());
         let tls = tls.clone();

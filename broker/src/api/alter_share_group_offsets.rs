@@ -133,6 +133,7 @@ async fn try_delete(
     let known =
         coordinator.serve(Work::Long, |shard, _| shard.groups().share_partitions(&group_id)).await;
     let known = known.and_then(|result| result).map_err(failure)?;
+
     let response = |topic_name: TopicName| {
         let topic = find_topic(broker, context, &topic_name).map(|topic| topic.id);
         let (error_code, error_message) = match topic {
@@ -149,6 +150,7 @@ async fn try_delete(
         DeleteShareGroupOffsetsResponseTopic { topic_name, topic_id, error_code, error_message }
     };
     let responses: Vec<_> = topics.into_iter().map(|topic| response(topic.topic_name)).collect();
+
     let deleted = responses.iter().filter(|it| it.error_code.is_none()).map(|it| it.topic_id);
     let step = ShareStateStep::DeleteOffsets(deleted.collect());
     broker.groups.share_state.apply(&coordinator, &group_id, step).await.map_err(failure)?;

@@ -61,6 +61,7 @@ async fn describe(
     let known =
         coordinator.serve(Work::Long, |shard, _| shard.groups().share_partitions(&group_id)).await;
     let known: BTreeSet<PartitionKey> = known.map_err(failure)?.into_iter().flatten().collect();
+
     let mut wanted = BTreeMap::<TopicName, BTreeSet<PartitionIndex>>::new();
     match topics {
         Some(topics) => topics
@@ -76,6 +77,7 @@ async fn describe(
             }
         }
     }
+
     let mut topics = Vec::new();
     for (topic_name, indexes) in wanted {
         let error_code =
@@ -94,6 +96,7 @@ async fn describe(
             partitions: indexes.into_iter().map(partition).collect(),
         });
     }
+
     let all = topics.iter_mut().flat_map(|topic| {
         let topic_id = topic.topic_id;
         topic.partitions.iter_mut().map(move |it| ((topic_id, it.partition_index), it))
@@ -106,6 +109,7 @@ async fn describe(
     };
     let keys: Vec<_> = keys.into_iter().map(key).collect();
     let progress = broker.shares.progress(&keys, broker.config.share.write_timeout).await;
+
     for (partition, progress) in partitions.into_iter().zip(progress) {
         match progress {
             Ok(Some(progress)) => {

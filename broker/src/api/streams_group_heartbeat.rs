@@ -122,6 +122,7 @@ async fn start_creation(
     if is_begun != Ok(true) {
         return;
     }
+
     tokio::spawn(async move {
         let creation = timeout(TOPIC_CREATION_TIME_MAX, create(&broker, &context, &topics));
         let result = tokio::select! {

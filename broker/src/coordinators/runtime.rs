@@ -103,6 +103,7 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
         let hosted = hosted.iter().filter(|partition| partition.topic().as_str() == M::TOPIC);
         let hosted: BTreeMap<_, _> =
             hosted.map(|partition| (partition.name().partition, partition)).collect();
+
         let mut tasks = self.tasks.lock();
         if tasks.is_stopped {
             return;
@@ -110,6 +111,7 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
         self.stores
             .set_hosted(hosted.values().map(|partition| Arc::downgrade(partition)).collect());
         tasks.running.retain(|(_, task)| !task.is_finished());
+
         let mut shards = BTreeMap::new();
         for (index, shard) in self.shards.load().iter() {
             let is_hosted = hosted
@@ -122,6 +124,7 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
                 shard.stop();
             }
         }
+
         for (index, partition) in hosted {
             shards.entry(index).or_insert_with(|| {
                 let shard =

@@ -331,6 +331,7 @@ impl Lifecycle {
             .cluster
             .reachability
             .unconfirmed(&self.cluster.metadata.image(), self.cluster.node_id);
+
         let request = BrokerHeartbeatRequest {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),
@@ -345,6 +346,7 @@ impl Lifecycle {
             purged_remote_logs,
             unconfirmed_peers,
         };
+
         let result = self.channel.call(&request, |response| response.error_code).await;
         let response = match result {
             Ok(response) => {
@@ -384,6 +386,7 @@ impl Lifecycle {
             }
             error => debug!(%error, "heartbeat refused"),
         }
+
         if self.state == State::Starting && response.error_code.is_none() && !response.is_fenced {
             self.state = State::Running;
             self.was_unfenced = true;

@@ -236,6 +236,7 @@ impl Fetch<'_> {
         if !bug!(DeposedLeaderDelivers) && !handle.may_deliver(self.limits.received_at).await {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+
         let mut record_bytes = handle.reading.lock().await;
         let Readiness::Ready(wanted, end) = self.readiness(attachment, waiter)? else {
             return Ok(None);
@@ -247,6 +248,7 @@ impl Fetch<'_> {
             return Ok(None);
         };
         let permit = reservation.keep(read.bytes.len());
+
         let acquire = |it: &mut SharePartition, now| match self.session.has_ended() {
             true => Vec::new(),
             false => {
@@ -263,10 +265,12 @@ impl Fetch<'_> {
             }
             return Ok(None);
         };
+
         let records = read.slice(first.first_offset, last.last_offset);
         if !self.limits.acquire.has_other_records {
             *self.session.cursor.lock() = Some(handle.partition.key());
         }
+
         let offsets = self.limits.acquire.deduct(&acquired, config);
         self.manager.counters.acquired.add(offsets.unsigned_abs());
         handle.partition.count_sent(records.len(), false);

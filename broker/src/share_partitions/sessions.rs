@@ -83,6 +83,7 @@ impl ShareSessions {
         if request.epoch == SESSION_EPOCH_FINAL {
             return self.remove(&key).ok_or_else(|| ErrorCode::ShareSessionNotFound.into());
         }
+
         let is_initial = request.epoch == SESSION_EPOCH_INITIAL;
         let is_new = is_initial && !self.entries.contains_key(&key);
         let limit_reached =
@@ -99,6 +100,7 @@ impl ShareSessions {
         if self.partition_count + growth > PARTITIONS_MAX {
             return limit_reached("The broker's share sessions would exceed 500,000 partitions.");
         }
+
         let stale = self.entries.get(&key).filter(|_| bug!(OldConnectionEndsShareSession));
         let connection = stale.map_or(request.connection, |entry| entry.connection);
         if is_initial {
@@ -114,12 +116,14 @@ impl ShareSessions {
                 Entry { session, next_epoch: request.epoch, connection: 0, partition_count: 0 };
             self.entries.insert(key.clone(), entry);
         }
+
         let entry = self.entries.get_mut(&key).ok_or(ErrorCode::ShareSessionNotFound)?;
         if request.epoch != entry.next_epoch {
             return Err(ErrorCode::InvalidShareSessionEpoch.into());
         }
         entry.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
         entry.connection = connection;
+
         let mut partitions = entry.session.partitions.lock();
         request.added.iter().for_each(|key| _ = partitions.entry(*key).or_default());
         request.forgotten.iter().for_each(|key| drop(partitions.remove(key)));

@@ -158,6 +158,7 @@ impl Acls {
                 && [Operation::All, operation].contains(&acl.operation)
                 && acl.covers_host(client.host)
         });
+
         let (mut allowed, mut denied) = (Vec::new(), BTreeSet::new());
         for acl in applying {
             let pattern = (acl.pattern_type, acl.resource_name.as_bytes());
@@ -166,6 +167,7 @@ impl Acls {
                 _ => _ = denied.insert(pattern),
             }
         }
+
         let wildcard = (PatternType::Literal, WILDCARD.as_bytes());
         let is_denied = |pattern: (PatternType, &[u8])| {
             let name = pattern.1;

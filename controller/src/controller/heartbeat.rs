@@ -36,6 +36,7 @@ impl Controller {
             sessions.set_full_log_dirs(id, &request.full_log_dirs);
             sessions.set_unconfirmed_peers(id, &peers);
         }
+
         self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;
         let image = self.image();
         let is_full = !request.full_log_dirs.is_empty();
@@ -51,6 +52,7 @@ impl Controller {
                     .await?
             }
         };
+
         if is_full {
             self.move_leaders_off_full_dirs(id).await?;
         }

@@ -178,6 +178,7 @@ impl Bench {
     fn run_cell(&self, cell: &Cell, targets: &mut Targets) -> CellReport {
         let (mut results, started_at) = (CellResults::default(), Instant::now());
         let control = results.check(Control::measure(&self.directory));
+
         match &cell.method {
             Method::Turns(comparison) => comparison.run(self, targets, &mut results),
             Method::Shared(run) => {
@@ -208,6 +209,7 @@ impl Bench {
                 eprintln!("{}:\n    {}", log.display(), last_lines(&log).join("\n    "));
             }
         }
+
         let (name, seconds) = (cell.name.to_owned(), started_at.elapsed().as_secs_f64());
         let report = CellReport { table: cell.table.to_owned(), name, seconds, control, results };
         eprintln!("{}{}({seconds:.0} s)\n", table([&report], Rank::Detail), report.remarks());

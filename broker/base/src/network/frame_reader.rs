@@ -262,6 +262,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.large_frames_paused && length > small && granted == 0 {
             return std::future::pending().await;
         }
+
         if pending_permit.is_none()
             && body.permit.is_empty()
             && length > small
@@ -274,6 +275,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             }
             body.uses_reserve = granted > 0 && !buffer.starts_with(&PRODUCE_KEY);
         }
+
         let budget = reserve.as_ref().filter(|_| body.uses_reserve).unwrap_or(budget);
         if pending_permit.is_none() {
             // Small steps would spread a scarce budget over many frames, of which none could complete.
@@ -282,6 +284,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let is_enlarged = step < missing.min(STEP_BYTES_MAX) && budget.is_low();
             body.step = missing.min(if is_enlarged { STEP_BYTES_MAX } else { step });
         }
+
         let (step, class) = (body.step, SizeClass::of(length));
         let immediate = match pending_permit {
             // Small requests such as heartbeats never wait behind large, slow ones.
@@ -299,6 +302,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             Some(more) => more,
             None => pending_permit.get_or_insert_with(queue).await,
         };
+
         *pending_permit = None;
         body.permit.merge(more);
         body.granted += step;

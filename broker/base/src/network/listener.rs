@@ -63,6 +63,7 @@ impl Acceptor {
         let mut warned_at: Option<Instant> = None;
         let mut connections = Connections::default();
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
+
         loop {
             let values = server.dynamic.values();
             let limits = self.limits(server, &values.connections);
@@ -78,6 +79,7 @@ impl Acceptor {
                     "connection limit reached: new connections wait until one closes"
                 );
             }
+
             let now = Instant::now();
             let delay = own_rate.delay(limits.own_rate_max, now);
             let delay = delay.max(server.creation_rate.delay(limits.broker_rate_max, now));
@@ -97,6 +99,7 @@ impl Acceptor {
                     continue;
                 }
             };
+
             // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
             let admitted = match limits.is_for_nodes {
@@ -117,6 +120,7 @@ impl Acceptor {
             if limits.broker_rate_max.is_some() {
                 server.creation_rate.record(limits.broker_rate_max, Instant::now());
             }
+
             // No client can shrink the buffers of the quorum's few connections.
             if let Some(buffers) = buffers.filter(|_| self.kind == ListenerKind::Broker) {
                 server.socket_memory.admit(buffers);
@@ -130,6 +134,7 @@ impl Acceptor {
                 principal: Principal::anonymous(),
                 sends_files: file_sender.is_some(),
             };
+
             let (shutdown, open) = (shutdown.clone(), metrics.accept());
             let Some(tls) = self.tls.clone() else {
                 let connection = Connection::new(server, context, new_handler, stream, file_sender);
@@ -156,6 +161,7 @@ impl Acceptor {
                 drop(permit);
             }));
         }
+
         drop(self.listener);
         connections.join_or_abort(Instant::now() + SHUTDOWN_GRACE).await;
     }

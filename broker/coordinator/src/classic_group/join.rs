@@ -113,6 +113,7 @@ impl ClassicGroup {
         let instance = request.group_instance_id.as_ref();
         let name = instance.map_or(context.client_id.as_str(), |instance| instance.as_str());
         let member_id = MemberId::from(format!("{name}-{}", context.random));
+
         if let Some(old_member_id) =
             instance.and_then(|instance| self.members.static_member(instance)).cloned()
         {
@@ -156,6 +157,7 @@ impl ClassicGroup {
             self.protocol_type = Some(request.protocol_type);
             self.leader = Some(member_id.clone());
         }
+
         let member = Member {
             group_instance_id: request.group_instance_id,
             client_id: context.client_id.clone(),
@@ -169,6 +171,7 @@ impl ClassicGroup {
             has_synced: false,
             pending_request: Some(PendingRequest::Join(request_id)),
         };
+
         self.pending_members.remove(&member_id);
         self.insert_member(member_id, member);
         self.rebalance(cause, effects);

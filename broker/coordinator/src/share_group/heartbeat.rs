@@ -71,6 +71,7 @@ impl ShareGroup {
             self.remove(&[member_id.clone()].into(), Cause::LEFT, effects);
             return Ok(response);
         }
+
         // A retry gets the lost response again. A further step would drop the epoch that it has.
         let is_retry = ![JOIN, member.epoch].contains(&request.member_epoch);
         let metadata = metadata(&member.metadata, context, request);
@@ -80,6 +81,7 @@ impl ShareGroup {
             effects.append(self.metadata_record(member_id, Some(metadata.clone())));
             member.metadata = metadata;
         }
+
         let (epoch, is_initializing) =
             self.update_epoch((member_id, &member), is_resubscribed, topics, sequence, effects);
         // KIP-1263. A member must not keep partitions of a topic that it has just unsubscribed from.
@@ -93,6 +95,7 @@ impl ShareGroup {
             assignment_epoch = epoch;
             effects.append(self.assignment_epoch_record(epoch));
         }
+
         let mut sends_assignment = is_retry || request.subscribed_topic_names.is_some();
         if !is_retry && member.epoch.0 != assignment_epoch.0 {
             sends_assignment |= member.assigned != member.target;
@@ -102,6 +105,7 @@ impl ShareGroup {
         }
         self.members
             .update(member_id, |member| member.session_deadline = now + config.session_timeout);
+
         let interval = match is_initializing || member.epoch.0 < epoch.0 {
             true => config.heartbeat_interval.min(PENDING_ASSIGNMENT_INTERVAL),
             false => config.heartbeat_interval,

@@ -103,6 +103,7 @@ impl<'a> Update<'a> {
             let message = format!("A member's ids and tags can't exceed {MEMBER_BYTES_MAX} bytes.");
             return Err(Rejection::invalid(message));
         }
+
         self.records.push(self.group.member_record(&self.member_id, Some(metadata.clone())));
         let before = std::mem::replace(&mut self.member.metadata, metadata);
         let after = &self.member.metadata;
@@ -116,6 +117,7 @@ impl<'a> Update<'a> {
             let changed = || Cause::of(&self.member_id, "a member changed its metadata");
             self.cause.get_or_insert_with(changed);
         }
+
         if has_moved {
             // The member is joining and runs no task. Its new process may already hold some of them.
             let assigned = self.member.current.assigned.iter();

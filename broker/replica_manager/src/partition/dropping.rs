@@ -367,6 +367,7 @@ impl StateGuard<'_> {
             self.holes_changed();
             self.partition.request_work();
         }
+
         if let Err(TruncationFailure { error, is_retriable: false }) = &result {
             // Only recovery can determine how much of the log is left.
             let cause = format!("a truncation failed halfway: {error}");
@@ -375,6 +376,7 @@ impl StateGuard<'_> {
         }
         let producers = self.check(result.map_err(|failure| failure.error))?;
         self.truncated(producers);
+
         let (partition, leader_epoch) = (&self.partition.name, self.replica.leader_epoch());
         let (log_start_offset, to) = (self.log.log_start_offset(), self.log.log_end_offset());
         info!(%partition, %leader_epoch, from = %end, %to, %log_start_offset, "truncated");

@@ -149,6 +149,7 @@ impl RemoteLogManager {
                 .take(REPORTS_PER_REQUEST_MAX.get())
                 .collect()
         };
+
         let recorded = cluster.store_identity();
         // Each broker proposes its own id, so that one with another URL does not mark that store as the cluster's.
         let identity = recorded.unwrap_or_else(|| StoreIdentity {
@@ -172,6 +173,7 @@ impl RemoteLogManager {
                 written => written?,
             }
         }
+
         storage.check_store(identity).await?;
         let request = ReportManifestsRequest {
             broker_id: cluster.node_id,

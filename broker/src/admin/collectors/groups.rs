@@ -90,10 +90,12 @@ impl GroupMetrics {
         wait_for_views(&shards).await;
         let found = coordinated_groups(&shards).await;
         let image = broker.cluster.metadata.owned_image();
+
         for (group, _) in &found {
             let key = (Arc::clone(&group.group_type), Arc::clone(&group.group_state));
             *groups.by_type_and_state.entry(key).or_default() += 1;
         }
+
         let reading = blocking::spawn(move || read_offsets(found, |at| has_leader(&image, at)));
         let committed = reading.await.expect("reading offsets does not panic");
         let partitions: BTreeSet<_> =
@@ -101,6 +103,7 @@ impl GroupMetrics {
         if partitions.is_empty() {
             return groups;
         }
+
         match timeout(LIST_OFFSETS_TIMEOUT, end_offsets.fetch(broker, partitions)).await {
             Ok(Ok(ends)) => {
                 let lag = |(group, topic_partition, offset): (GroupId, TopicPartition, Offset)| {

@@ -184,6 +184,7 @@ async fn fetch(
     let config = topic_config::resolve(&source.broker.config, &source.image, topic.name.as_str());
     let requests_max =
         (FIRST_BATCHES_BYTES_MAX / (config.max_message_bytes as usize).max(1)).max(1);
+
     let mut wanted: BTreeMap<(BrokerId, i8), Vec<FetchPartition>> = BTreeMap::new();
     let mut waiting = BTreeMap::new();
     for reader in readers.iter_mut().filter(|reader| reader.needs_fetch()) {
@@ -208,6 +209,7 @@ async fn fetch(
         });
         waiting.insert(partition, reader);
     }
+
     let mut requests = Vec::new();
     for ((leader, isolation_level), partitions) in wanted {
         let topics = vec![FetchTopic { topic: topic.name.clone(), topic_id: topic.id, partitions }];
@@ -221,6 +223,7 @@ async fn fetch(
         };
         requests.push((leader, request));
     }
+
     let mut fetched_bytes = 0;
     for (leader, response) in source.call_each(requests).await {
         source.is_ok(leader, "Fetch", response.error_code);
@@ -243,6 +246,7 @@ async fn fetch(
             }
         }
     }
+
     for reader in waiting.into_values() {
         reader.has_failed = true;
     }

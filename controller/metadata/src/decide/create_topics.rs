@@ -37,6 +37,7 @@ impl ClusterImage {
         for topic in &request.topics {
             *requested.entry(&topic.name).or_default() += 1;
         }
+
         let mut creator = TopicCreator {
             image: self,
             placer: ReplicaPlacer::new(self),
@@ -45,6 +46,7 @@ impl ClusterImage {
             ids: BTreeSet::new(),
             restorer: Restorer::new(self, context.cluster_id),
         };
+
         let mut decision = Decision::unchanged(CreateTopicsResponse::default());
         for topic in &request.topics {
             // A duplicated topic name gets a single result.

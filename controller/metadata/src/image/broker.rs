@@ -196,6 +196,7 @@ impl Brokers {
             broker.epoch, record.broker_epoch,
             "wrong epoch in the registration change of broker {id}"
         );
+
         let broker = Arc::make_mut(broker);
         if let Some(fenced) = record.fenced {
             broker.fenced = fenced;

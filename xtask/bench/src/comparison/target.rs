@@ -159,6 +159,7 @@ impl Target {
         let directory = bench.subdirectory(&side.to_string());
         let key_store = directory.with_extension("pem");
         let (port, tls) = prepare_tls(&key_store)?;
+
         let cluster = if side == Side::Stub {
             stub_without_topic(&directory)?
         } else {
@@ -174,6 +175,7 @@ impl Target {
             }
             cluster
         };
+
         Ok(Self {
             side,
             topology: Topology::Replicated,

@@ -158,6 +158,7 @@ impl Partition {
             }
             (aborted, _) => aborted,
         };
+
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
         let Some(next_offset) = batches.next_offset() else {
             return Ok(Records { batches, aborted: Vec::new() });
@@ -170,6 +171,7 @@ impl Partition {
                 finding.await.expect("a transaction index lookup does not panic")
             }
         };
+
         if lookup.is_outdated() {
             return Ok(Records::default());
         }
