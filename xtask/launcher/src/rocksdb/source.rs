@@ -69,6 +69,8 @@ fn build(scratch: &Path, bindings: &Bindings, libclang: &Environment) -> Result<
         // here.
         .args(["--config", "profile.release.opt-level=2"])
         .env("RUSTFLAGS", cpu_flags())
+        // After `cargo xtask env`, it would make the bindings link that library and compile nothing.
+        .env_remove(super::DIRECTORY_VARIABLE)
         .envs(libclang.iter().cloned());
     let show = || {
         let names = outputs(scratch).map(|file| file.file_name());
