@@ -195,7 +195,14 @@ impl Partition {
         if replica.log.has_prefix(&self.committed, before) && !had_another {
             return 0;
         }
-        let kept = self.committed.common_end(&replica.log);
+
+        let mut kept = self.committed.common_end(&replica.log);
+        if kept == self.committed.start() {
+            // The logs share no batch. The leader's may start earlier, as on a new disk, and then the
+            // offsets of deleted records are lost too.
+            kept = kept.min(replica.log.start());
+        }
+
         let lost = self.committed.beyond(kept);
         self.lost_in.extend(lost.map(|batch| ((batch.end, batch.epoch), leader_epoch)));
         self.committed.truncate(kept);

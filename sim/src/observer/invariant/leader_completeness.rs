@@ -122,4 +122,22 @@ mod tests {
         assert_eq!(fixture.violated(), None);
         assert_eq!(fixture.reached("an election loses committed records"), 1);
     }
+
+    #[test]
+    fn unclean_election_may_lose_the_offsets_of_deleted_records() {
+        let mut fixture = Fixture::unclean_allowed();
+        fixture.commit_isr(&[1, 2], None).assign(1);
+        fixture.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
+        fixture.delete_before(1, 5).delete_before(2, 5);
+
+        // Broker 2 is elected without a batch, so the committed log restarts at offset 5.
+        fixture.commit_isr(&[1], None).assign(1).append(1, 2).claim_high_watermark(1, 7);
+        fixture.kill(1).commit_isr(&[2], Some(2)).assign(2);
+
+        // The log of broker 3 ends before that start.
+        fixture.kill(2).commit_isr(&[3], Some(3)).assign(3);
+        fixture.append(3, 2).claim_high_watermark(3, 2);
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("an election loses committed records"), 2);
+    }
 }
