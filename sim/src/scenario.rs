@@ -197,6 +197,7 @@ scenarios! {
         min_isr::elr_replica_leads_after_last_isr_member_loses_data,
         min_isr::last_follower_serves_recently_acked_records,
         min_isr::pending_produce_is_not_acked_below_min_isr,
+        names::unreachable_leader_is_replaced_after_its_isr_shrinks,
         min_isr::lowered_min_isr_acks_nothing_on_deposed_leader,
         quorum::controller_without_quorum_loses_its_brokers,
         quorum::unreachable_controller_resigns,

@@ -26,9 +26,9 @@ const SETTINGS: [&str; 3] = [
 ];
 
 /// Starts three nodes whose links the test can block.
-async fn start_with_links() -> (Vec<TestNode>, Links) {
+async fn start_with_links(further_settings: &[&str]) -> (Vec<TestNode>, Links) {
     let links = Links::default();
-    let mut hosts = cluster::formatted_hosts(&SETTINGS);
+    let mut hosts = cluster::formatted_hosts(&[&SETTINGS[..], further_settings].concat());
     for (id, host) in (1..).zip(&mut hosts) {
         let net = links.net_for(id);
         host.override_env(move |env| env.net = net.clone());
@@ -65,7 +65,9 @@ async fn assert_healed(nodes: &[TestNode], topic: &Topic) {
 
 #[tokio::test]
 async fn broker_isolated_from_its_peers_leaves_the_isr_and_cannot_commit() {
-    let (nodes, links) = start_with_links().await;
+    // With the detection, a follower would take over.
+    let (nodes, links) =
+        start_with_links(&["ottla.unresponsive.broker.detection.enable=false"]).await;
     let topic = create_two_partitions(&nodes).await;
     let isolated = &nodes[2];
     for (id, peer) in [(1, &nodes[0]), (2, &nodes[1])] {
@@ -104,7 +106,7 @@ async fn broker_isolated_from_its_peers_leaves_the_isr_and_cannot_commit() {
 
 #[tokio::test]
 async fn broker_isolated_from_the_controllers_is_fenced_and_cannot_commit() {
-    let (nodes, links) = start_with_links().await;
+    let (nodes, links) = start_with_links(&[]).await;
     let topic = create_two_partitions(&nodes).await;
     let zombie = &nodes[2];
     for (id, other) in [(1, &nodes[0]), (2, &nodes[1])] {

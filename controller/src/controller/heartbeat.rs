@@ -105,9 +105,11 @@ impl Controller {
         }
 
         let full = self.sessions.lock().full_log_dirs().clone();
-        if image.move_leaders_off_unreachable_broker(id, &full).response > 0 {
+        if image.move_leaders_off_unreachable_broker(id, &full, &self.settings).response > 0 {
             let partitions = self
-                .decide(move |image, _| image.move_leaders_off_unreachable_broker(id, &full))
+                .decide(move |image, context| {
+                    image.move_leaders_off_unreachable_broker(id, &full, context.settings)
+                })
                 .await?;
             tracing::warn!(
                 broker = %id, partitions,

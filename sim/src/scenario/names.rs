@@ -105,3 +105,26 @@ pub(super) async fn leader_that_no_follower_reaches_is_replaced(world: World) ->
     expect_writes(&mut fixture).await?;
     fixture.expect_acked_records().await
 }
+
+/// The followers' fetches go unanswered, and they leave the ISR before they notice. One of them takes
+/// over from the ELR.
+pub(super) async fn unreachable_leader_is_replaced_after_its_isr_shrinks(
+    world: World,
+) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(3).await?;
+    let at = fixture.partition.clone();
+    let leader = world.leader(&at).await?;
+
+    hide(&world, &leader);
+    for follower in world.followers(&at).await? {
+        world.network.silence(follower.address(), leader.address());
+    }
+    // Only a follower that lacks a record leaves the ISR.
+    let _unreplicated = fixture.write_with_acks_1(3).await;
+
+    world.wait_for_new_leader(&at, leader.id()).await?;
+    world.wait_for_isr_size(&at, 3).await?;
+    expect_writes(&mut fixture).await?;
+    fixture.expect_acked_records().await
+}

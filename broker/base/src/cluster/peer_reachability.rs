@@ -1,8 +1,8 @@
 //! Whether this broker can connect to each other broker. Heartbeats report it, so that the controller
 //! gives leadership only to brokers that their followers reach.
 //!
-//! A peer is checked when it is unfenced, when a fetch from it fails, and repeatedly while it is
-//! unreachable. A healthy cluster opens no connections for this.
+//! A peer is checked when it is unfenced, when a fetch from it fails or is overdue, and repeatedly
+//! while it is unreachable. A healthy cluster opens no connections for this.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,7 +53,7 @@ enum State {
 }
 
 impl PeerReachability {
-    /// Has a broker checked again, because a request to it has failed.
+    /// Has a broker checked again, because a request to it has failed or is overdue.
     pub fn suspect(&self, broker: BrokerId) {
         let is_stale =
             |id: BrokerId, state: &State| id == broker && matches!(state, State::Reached);

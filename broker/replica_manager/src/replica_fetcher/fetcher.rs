@@ -18,12 +18,13 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     future::pending,
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
 
 use base::runtime::{
-    YieldBudget,
+    Timer, YieldBudget,
     log::{debug, trace, warn},
 };
 use client::{backoff::Backoff, warnings::Warnings};
@@ -58,12 +59,18 @@ const LEADER_ERROR_BACKOFF_MIN: Duration = Duration::from_millis(2);
 /// its rate.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
+/// A fetch that is this late has the leader checked. If packets are dropped, the fetch fails only after
+/// `replica.socket.timeout.ms`, when the leader may already have removed this follower from the ISR.
+const OVERDUE_AFTER: Duration = Duration::from_secs(5);
+
 /// Fetches from one leader.
 pub(super) struct ReplicaFetcher {
     context: FetcherContext,
     leader: BrokerId,
     partitions: Arc<FetcherPartitions>,
     connection: LeaderConnection,
+    /// Fires when the fetch in flight is overdue.
+    overdue: Timer,
     session: FetchSessionHandler,
     /// The partitions in the session.
     fetchable: BTreeMap<Key, Arc<Partition>>,
@@ -127,6 +134,7 @@ impl ReplicaFetcher {
     ) -> Self {
         Self {
             connection: LeaderConnection::new(context.clone(), leader),
+            overdue: Timer::default(),
             context,
             leader,
             fetchable: BTreeMap::new(),
@@ -277,7 +285,29 @@ impl ReplicaFetcher {
         let is_outdated = async move {
             if may_cancel { partitions.wait_for_added().await } else { pending().await }
         };
-        let Some(result) = self.connection.call(&request, is_outdated).await else {
+
+        // The other lanes may fail to connect while the ISR members still fetch.
+        let (cluster, leader) = (&self.context.cluster, self.leader);
+        let suspect_leader = || {
+            if partitions.lane() == Lane::InSync {
+                cluster.reachability.suspect(leader);
+            }
+        };
+
+        let overdue_at =
+            Instant::now() + self.context.config.replica_fetch_wait_max + OVERDUE_AFTER;
+        let result = {
+            let mut call = pin!(self.connection.call(&request, is_outdated));
+            tokio::select! {
+                biased;
+                result = &mut call => result,
+                () = self.overdue.sleep_until(overdue_at) => {
+                    suspect_leader();
+                    call.await
+                }
+            }
+        };
+        let Some(result) = result else {
             // The fetch was cancelled, so that the added partition need not wait for its response.
             self.session.reset();
             self.was_cancelled = true;
@@ -289,11 +319,8 @@ impl ReplicaFetcher {
                 self.session.handle_response(response).map_err(|error| error.to_string())
             }
             Err(error) => {
+                suspect_leader();
                 self.disconnect();
-                // The other lanes may fail to connect while the ISR members still fetch.
-                if self.partitions.lane() == Lane::InSync {
-                    self.context.cluster.reachability.suspect(self.leader);
-                }
                 Err(error)
             }
         };

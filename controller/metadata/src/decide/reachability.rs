@@ -6,14 +6,14 @@
 use protocol::{BrokerId, PartitionIndex, TopicId, api::broker_heartbeat::UnconfirmedPeer};
 
 use super::{
-    Decision,
+    Decision, Settings,
     elect_leaders::ELECTIONS_PER_ROUND_MAX,
     full_log_dirs::{FullLogDirs, has_free_space},
 };
 use crate::{
     BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion, Partition,
-    election::ElectionTrigger,
-    record::{BrokerRegistrationChangeRecord, PartitionChangeRecord},
+    election::{Election, ElectionTrigger},
+    record::BrokerRegistrationChangeRecord,
 };
 
 impl ClusterImage {
@@ -64,6 +64,7 @@ impl ClusterImage {
         &self,
         id: BrokerId,
         full: &FullLogDirs,
+        settings: &Settings,
     ) -> Decision<usize> {
         let unreachable_from = self.unreachable_from(id);
         if unreachable_from.is_empty() {
@@ -76,20 +77,23 @@ impl ClusterImage {
                 && followers.all(|member| unreachable_from.contains(member))
         };
         let partitions = self.topics().iter().flat_map(|topic| {
-            topic.partitions().map(move |(index, partition)| (topic.id, index, partition))
+            topic.partitions().map(move |(index, partition)| (topic, index, partition))
         });
         let records: Vec<MetadataRecord> = partitions
             .filter(|(.., before)| is_cut_off(before))
-            .filter_map(|(topic_id, partition, before)| {
-                let leader = self.reachable_successor((topic_id, partition), before, id, full)?;
-                let change = PartitionChangeRecord {
-                    topic_id,
-                    partition,
-                    leader: Some(leader),
-                    ..PartitionChangeRecord::default()
-                };
-                Some(change.into())
+            .filter_map(|(topic, index, before)| {
+                let successor = self.reachable_successor((topic.id, index), before, id, full)?;
+                let config = self.topic_config(topic, settings);
+                let may_lead = |candidate: BrokerId| candidate == successor;
+                let outcome = Election::new(self, before, &config, &may_lead)
+                    .elect_leader(before.isr.clone(), None);
+
+                // The ELR no longer counts if the minimum ISR has been lowered to the leader alone.
+                let is_clean = outcome.leader == Some(successor)
+                    && outcome.leader_recovery_state == before.leader_recovery_state;
+                if is_clean { outcome.into_record(topic.id, index, before) } else { None }
             })
+            .map(MetadataRecord::from)
             .take(ELECTIONS_PER_ROUND_MAX)
             .collect();
 
@@ -97,7 +101,11 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// The best ISR member that all others reach, and that can serve what `leader` can.
+    /// The best replica that is cut off from `leader`, has all committed records, is reached by the
+    /// ISR, and can serve what `leader` can.
+    ///
+    /// The leader may have removed its followers from the ISR before their reports arrived. If it
+    /// commits nothing since, they are in the ELR.
     fn reachable_successor(
         &self,
         key: (TopicId, PartitionIndex),
@@ -106,9 +114,10 @@ impl ClusterImage {
         full: &FullLogDirs,
     ) -> Option<BrokerId> {
         let trigger = ElectionTrigger::Reevaluate;
+        let complete = if partition.isr.len() > 1 { &partition.isr } else { &partition.elr };
         let candidates = partition.replicas.iter().copied().filter(|id| {
-            *id != leader
-                && partition.isr.contains(id)
+            complete.contains(id)
+                && self.unreachable_from(leader).contains(id)
                 && trigger.may_lead(self.brokers(), partition, *id)
                 && self.is_reachable(partition, *id)
                 && has_free_space(partition, *id, full)
@@ -175,8 +184,9 @@ mod tests {
 
     fn move_off(cluster: &mut TestCluster, id: i32) -> usize {
         let full = no_full_dirs(4);
-        let moved = cluster
-            .decide(|image, _| image.move_leaders_off_unreachable_broker(BrokerId(id), &full));
+        let moved = cluster.decide(|image, context| {
+            image.move_leaders_off_unreachable_broker(BrokerId(id), &full, context.settings)
+        });
         cluster.check();
         moved
     }
@@ -203,6 +213,35 @@ mod tests {
         assert_eq!(balance(&mut cluster), 0);
         report(&mut cluster, 3, &[]);
         assert_eq!((balance(&mut cluster), leader(&cluster)), (1, Some(1)));
+    }
+
+    /// A cluster whose leader, broker 1, has removed both followers from the ISR at once.
+    fn cluster_with_lone_leader(min_isr: &str) -> TestCluster {
+        let mut cluster = TestCluster::with_brokers(4);
+        cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", min_isr)]);
+        cluster.propose_isr("t", &[1]);
+        cluster
+    }
+
+    #[test]
+    fn elr_member_takes_over_if_the_isr_has_shrunk_before_its_report() {
+        let mut cluster = cluster_with_lone_leader("2");
+        report(&mut cluster, 4, &[1]);
+        assert_eq!(move_off(&mut cluster, 1), 0, "the followers may only be slow");
+
+        report(&mut cluster, 3, &[1]);
+        assert_eq!((move_off(&mut cluster, 1), leader(&cluster)), (1, Some(3)));
+        let partition = cluster.partition("t", 0);
+        assert_eq!(partition.isr, brokers(&[3]));
+        assert_eq!(partition.elr, brokers(&[1, 2]));
+    }
+
+    #[test]
+    fn leader_that_commits_alone_stays() {
+        let mut cluster = cluster_with_lone_leader("1");
+        report(&mut cluster, 2, &[1]);
+        report(&mut cluster, 3, &[1]);
+        assert_eq!((move_off(&mut cluster, 1), leader(&cluster)), (0, Some(1)));
     }
 
     #[test]
