@@ -256,6 +256,7 @@ scenarios! {
     LONG_WORK on (long_work::with_short_commit_timeout) {
         long_work::write_committed_during_long_work_does_not_time_out,
         long_work::queued_commits_outlive_their_connection,
+        long_work::queued_commit_does_not_overwrite_a_newer_one,
     }
     OFFSETS_LOG on (offsets_log::three_brokers_with_min_isr_one) {
         offsets_log::coordinator_matches_offsets_log_after_truncation,

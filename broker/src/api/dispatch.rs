@@ -187,7 +187,12 @@ impl RequestHandler {
 }
 
 impl Handler for RequestHandler {
-    fn start(&self, frame: Frame, received: Instant) -> Result<StartedRequest, String> {
+    fn start(
+        &self,
+        frame: Frame,
+        received: Instant,
+        backlog_since: Instant,
+    ) -> Result<StartedRequest, String> {
         let broker = Arc::clone(&self.broker);
         let state = Arc::clone(&self.state);
         let login = self.state.login.as_deref();
@@ -202,7 +207,10 @@ impl Handler for RequestHandler {
             return Err(reason.to_owned());
         }
 
-        let context = |header: &_| RequestContext::new(Arc::clone(&self.connection), state, header);
+        let context = |header: &_| RequestContext {
+            backlog_since: Some(backlog_since),
+            ..RequestContext::new(Arc::clone(&self.connection), state, header)
+        };
         let call = Call::new(broker, frame, context).map_err(malformed_header)?;
 
         if let Some(login) = login {

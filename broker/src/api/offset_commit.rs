@@ -13,6 +13,7 @@ use protocol::{
         OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     },
 };
+use tokio::time::Instant;
 
 use super::shared::{group_access, topic_access};
 use crate::{
@@ -130,16 +131,12 @@ async fn commit(
     request: OffsetCommitRequest,
 ) -> Result<OffsetCommitResponse, ErrorCode> {
     let (group, version) = (request.group_id.clone(), context.api_version);
-    let result = group_access::submit_for_offsets(
-        broker,
-        context,
-        &group,
-        Operation::Read,
-        Work::Short,
-        |groups, request_id, offsets, now| {
-            groups.offset_commit(request_id, version, request, offsets, now)
-        },
-    );
+    let arrived_at = context.backlog_since.unwrap_or_else(Instant::now);
+
+    let coordinator = group_access::coordinator_of(broker, context, &group, Operation::Read)?;
+    let result = coordinator.submit_when_settled(&group, Work::Short, |shard, request_id, now| {
+        shard.offset_commit(request_id, version, request, arrived_at, now)
+    });
     match result.await? {
         Response::OffsetCommit(response) => Ok(response),
         other => unreachable!("unexpected response to OffsetCommit: {other:?}"),

@@ -8,6 +8,7 @@ use std::{
 use ::metadata::config::ClientAttributes;
 use base::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid, sync::Mutex};
+use tokio::time::Instant;
 
 use super::shared::{
     exceeded_limits::ExceededLimits, login::Login, refused_batches::RefusedBatches,
@@ -61,6 +62,8 @@ pub(super) struct RequestContext {
     pub(super) client_id: Option<Arc<str>>,
     pub(super) correlation_id: CorrelationId,
     pub(super) api_version: i16,
+    /// The earliest time at which the request may have reached this node. Absent within an Envelope.
+    pub(super) backlog_since: Option<Instant>,
     /// Present for a forwarded request. Set if this controller is not the active one, so that the
     /// forwarding broker tries another.
     pub(super) misdirected: Option<Arc<AtomicBool>>,
@@ -81,6 +84,7 @@ impl RequestContext {
             connection_state,
             correlation_id: header.correlation_id,
             api_version: header.api_version,
+            backlog_since: None,
             misdirected: None,
         }
     }

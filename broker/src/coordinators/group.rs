@@ -1,6 +1,7 @@
 //! The group coordinator: runs the `coordinator` crate's groups on the coordinator runtime, with
 //! `__consumer_offsets` as their log.
 
+mod commit_order;
 mod committed_offsets;
 mod event_log;
 mod group_configs;

@@ -63,6 +63,15 @@ pub(super) async fn write_committed_during_long_work_does_not_time_out(world: Wo
 /// A client sends two commits and disconnects, seconds before another group's join releases the shard's
 /// lock. The second commit is the one that stays.
 pub(super) async fn queued_commits_outlive_their_connection(world: World) -> Result<()> {
+    disconnect_with_queued_commits(world, None).await
+}
+
+/// The same client reconnects, and commits again while its second commit has yet to start.
+pub(super) async fn queued_commit_does_not_overwrite_a_newer_one(world: World) -> Result<()> {
+    disconnect_with_queued_commits(world, Some(Offset(3))).await
+}
+
+async fn disconnect_with_queued_commits(world: World, newer: Option<Offset>) -> Result<()> {
     /// Enough for a request to reach the coordinator.
     const STEP: Duration = Duration::from_secs(1);
 
@@ -83,6 +92,11 @@ pub(super) async fn queued_commits_outlive_their_connection(world: World) -> Res
     ensure!(committed.is_err(), "the commits did not wait for the lock: {committed:?}");
     drop(leaving);
 
+    if let Some(offset) = newer {
+        let returning = fixture.pool(broker).await?;
+        fixture.commit_at(&returning, broker, offset).await?;
+    }
+
     sleep(5 * STEP).await;
-    fixture.expect_committed(Offset(2)).await
+    fixture.expect_committed(newer.unwrap_or(Offset(2))).await
 }

@@ -92,6 +92,8 @@ pub(super) struct Connection<H> {
     close_reason: Option<CloseReason>,
     /// When the last request arrived, or the last response was sent.
     idle_since: Instant,
+    /// When the first request was read since the socket was last found empty.
+    backlog_since: Instant,
     /// The deadline for pending requests, set when the client closes its side.
     closes_at: Option<Instant>,
     /// Present until the connection has logged in.
@@ -102,6 +104,8 @@ struct ReceivedFrame {
     frame: Frame,
     /// When the frame's last byte was read.
     received: Instant,
+    /// The earliest time at which it may have arrived in the socket.
+    backlog_since: Instant,
 }
 
 /// A started request: the future of its current stage, and its trace.
@@ -154,6 +158,7 @@ impl<H: Handler> Connection<H> {
             is_reading: true,
             close_reason: None,
             idle_since: Instant::now(),
+            backlog_since: Instant::now(),
             closes_at: None,
             login_deadline: login.map(|login| login.deadline),
         }
@@ -332,7 +337,11 @@ impl<H: Handler> Connection<H> {
             Err(error) => return Err(CloseReason::Frame(error)),
             Ok(Some(frame)) => {
                 self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
-                self.read_ahead.push_back(ReceivedFrame { frame, received: self.idle_since });
+                if self.frames.take_has_run_dry() {
+                    self.backlog_since = self.idle_since;
+                }
+                let (received, backlog_since) = (self.idle_since, self.backlog_since);
+                self.read_ahead.push_back(ReceivedFrame { frame, received, backlog_since });
             }
             // The client has closed its side, and may still read the responses.
             Ok(None) => {
@@ -355,12 +364,15 @@ impl<H: Handler> Connection<H> {
         if !self.may_start() {
             return;
         }
-        let Some(ReceivedFrame { frame, received }) = self.read_ahead.pop_front() else { return };
+        let Some(ReceivedFrame { frame, received, backlog_since }) = self.read_ahead.pop_front()
+        else {
+            return;
+        };
 
         // The wait behind the client's own long poll does not count as queue time.
         let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
         let now = Instant::now();
-        match self.handler.start(frame, received) {
+        match self.handler.start(frame, received, backlog_since) {
             Ok(StartedRequest { summary, handling, outlives_connection }) => {
                 let trace = RequestTrace::start(summary, queued, now);
                 self.starting_outlives = outlives_connection;
@@ -489,8 +501,8 @@ impl<H: Handler> Closed<H> {
     }
 
     fn start_next(&mut self) -> Option<InFlight<Handled>> {
-        let ReceivedFrame { frame, received } = self.read_ahead.pop_front()?;
-        let started = self.handler.start(frame, received).ok()?;
+        let ReceivedFrame { frame, received, backlog_since } = self.read_ahead.pop_front()?;
+        let started = self.handler.start(frame, received, backlog_since).ok()?;
 
         let trace = RequestTrace::start(started.summary, received, Instant::now());
         started.outlives_connection.then_some(InFlight { future: started.handling, trace })

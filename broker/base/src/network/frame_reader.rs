@@ -4,7 +4,7 @@
 //! its declared length. A frame may arrive slowly, but times out if it stalls. The declared length
 //! decides its [`SizeClass`], so that large, slow frames hold only a part of the budget.
 
-use std::{io, pin::pin, time::Duration};
+use std::{future::poll_fn, io, pin::pin, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use client::frame::ReadAhead;
@@ -92,6 +92,8 @@ pub(crate) struct FrameReader<R> {
     pending_permit: Option<BoxFuture<'static, MemoryPermit>>,
     /// Whether large frames stay unread, because the connection cannot start a request now.
     large_frames_paused: bool,
+    /// Whether the stream has been found empty between two frames.
+    has_run_dry: bool,
 }
 
 /// The part of the length prefix read so far. Usually all of it arrives with the end of the
@@ -128,6 +130,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             waiting_since: None,
             pending_permit: None,
             large_frames_paused: false,
+            has_run_dry: true,
         }
     }
 
@@ -172,6 +175,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.body.is_none() && self.prefix.filled == 0
     }
 
+    /// Whether the stream was empty before the frame that was just returned. If not, that frame may
+    /// have waited unread since the previous one arrived. Call it once for each frame.
+    pub(crate) fn take_has_run_dry(&mut self) -> bool {
+        std::mem::take(&mut self.has_run_dry)
+    }
+
     /// The next frame; `None` when the stream ends between two frames.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         if self.body.is_none() {
@@ -205,7 +214,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let filled = self.prefix.filled;
             let reading = self.stream.read(&mut self.prefix.bytes[filled..]);
             let read = match filled {
-                0 => reading.await?,
+                0 => {
+                    let (mut reading, has_run_dry) = (pin!(reading), &mut self.has_run_dry);
+                    let watching = poll_fn(|cx| {
+                        let poll = reading.as_mut().poll(cx);
+                        *has_run_dry |= poll.is_pending();
+                        poll
+                    });
+                    watching.await?
+                }
                 _ => within(&mut self.waiting_since, STALL_TIMEOUT, reading).await?,
             };
             if read == 0 {
@@ -415,6 +432,20 @@ mod tests {
         assert!(frames.next().await.unwrap().unwrap().bytes.is_empty());
         assert!(timeout(100 * STALL_TIMEOUT, frames.next()).await.is_err());
         assert!(frames.is_between_frames());
+    }
+
+    #[tokio::test]
+    async fn backlog_lasts_until_the_stream_is_found_empty() {
+        let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
+        let frame = [&length_prefix(3)[..], b"abc"].concat();
+        for _ in 0..2 {
+            client.write_all(&frame.repeat(3)).await.unwrap();
+            for is_first in [true, false, false] {
+                frames.next().await.unwrap().unwrap();
+                assert_eq!(frames.take_has_run_dry(), is_first);
+            }
+            assert!(frames.next().now_or_never().is_none());
+        }
     }
 
     #[tokio::test]

@@ -16,9 +16,16 @@ pub trait Handler: Send + Sync + 'static {
     /// Starts a request whose last byte was read at `received`. The connection starts its next
     /// request only after the future completes.
     ///
+    /// The request may have waited in the socket behind others since `backlog_since`.
+    ///
     /// # Errors
     /// The reason to close the connection, for a frame that is no request of a served API.
-    fn start(&self, frame: Frame, received: Instant) -> Result<StartedRequest, String>;
+    fn start(
+        &self,
+        frame: Frame,
+        received: Instant,
+        backlog_since: Instant,
+    ) -> Result<StartedRequest, String>;
 
     /// The limits of a connection that has yet to log in. `None` once it has, or if it need not.
     fn login_limits(&self) -> Option<LoginLimits>;

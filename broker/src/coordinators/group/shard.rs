@@ -11,12 +11,16 @@ use base::runtime::offload;
 use coordinator::{GroupConfig, Groups, Now, RequestId, Response, ShareStateStep, Write};
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition,
-    TransactionProtocol, group_record::CoordinatorRecord,
+    TransactionProtocol, api::offset_commit::OffsetCommitRequest, group_record::CoordinatorRecord,
 };
+use tokio::time::Instant;
 
 use super::{
     AppendedOffsets, KnownGroupConfigs, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY,
-    ShareStateSender, event_log, pending_view, uncommitted::UncommittedOffsets,
+    ShareStateSender,
+    commit_order::{self, CommitOrder},
+    event_log, pending_view,
+    uncommitted::UncommittedOffsets,
 };
 use crate::coordinators::runtime::{
     BatchKind, Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -44,6 +48,7 @@ pub(crate) struct GroupShard {
     groups: Groups,
     view: OffsetsView,
     uncommitted: UncommittedOffsets,
+    commit_order: CommitOrder,
     /// The groups with returned offsets that the view lacks, and the end offset of the last batch.
     returns: BTreeMap<GroupId, Offset>,
     topics: Arc<ArcSwap<KnownTopics>>,
@@ -91,6 +96,30 @@ impl GroupShard {
         let producer_id = effects.write.as_ref().and_then(|write| write.moved_transaction);
         let kind = producer_id.map_or(BatchKind::Plain, |id| self.open_transaction(id));
         Ok(self.effects(effects, kind))
+    }
+
+    /// OffsetCommit. It is refused if one that arrived after `arrived_at` has overtaken it.
+    pub(crate) fn offset_commit(
+        &mut self,
+        request_id: RequestId,
+        api_version: i16,
+        request: OffsetCommitRequest,
+        arrived_at: Instant,
+        now: Now,
+    ) -> Result<Effects<Self>, store::Error> {
+        let keys = commit_order::keys(&request);
+        if self.commit_order.is_overtaken(&keys, arrived_at) {
+            let response = Response::OffsetCommit(commit_order::refusal(&request));
+            return Ok(Effects { responses: vec![(request_id, response)], write: None });
+        }
+
+        let effects = self.decide(|groups, offsets| {
+            groups.offset_commit(request_id, api_version, request, offsets, now)
+        })?;
+        if effects.write.is_some() {
+            self.commit_order.record(&keys, arrived_at, now.elapsed);
+        }
+        Ok(effects)
     }
 
     /// The kind of a batch that joins a producer's open transaction. If the log does not have that
@@ -159,6 +188,7 @@ impl StateMachine for GroupShard {
             groups,
             view,
             uncommitted: UncommittedOffsets::new(pending),
+            commit_order: CommitOrder::default(),
             returns: BTreeMap::new(),
             topics: Arc::clone(&config.topics),
             configs: Arc::clone(&config.configs),
