@@ -10,10 +10,7 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::{
-    api::{Broker, RequestContext},
-    coordinators::runtime::Work,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -71,7 +68,6 @@ async fn submit(
         context,
         &group,
         delete,
-        Work::Long,
         |all, request_id, offsets, now| all.delete_groups(request_id, groups, offsets, now),
     );
     match result.await? {

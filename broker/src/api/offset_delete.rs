@@ -14,10 +14,7 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::{
-    api::{Broker, RequestContext},
-    coordinators::runtime::Work,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -58,7 +55,6 @@ pub(super) async fn handle(
         &context,
         &group,
         delete,
-        Work::Long,
         |groups, request_id, offsets, now| groups.offset_delete(request_id, request, offsets, now),
     );
     let mut response = match result.await {

@@ -337,7 +337,7 @@ impl<H: Handler> Connection<H> {
             Err(error) => return Err(CloseReason::Frame(error)),
             Ok(Some(frame)) => {
                 self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
-                if self.frames.take_has_run_dry() {
+                if self.frames.take_was_empty() {
                     self.backlog_since = self.idle_since;
                 }
                 let (received, backlog_since) = (self.idle_since, self.backlog_since);

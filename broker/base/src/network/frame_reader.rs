@@ -93,7 +93,7 @@ pub(crate) struct FrameReader<R> {
     /// Whether large frames stay unread, because the connection cannot start a request now.
     large_frames_paused: bool,
     /// Whether the stream has been found empty between two frames.
-    has_run_dry: bool,
+    was_empty: bool,
 }
 
 /// The part of the length prefix read so far. Usually all of it arrives with the end of the
@@ -130,7 +130,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             waiting_since: None,
             pending_permit: None,
             large_frames_paused: false,
-            has_run_dry: true,
+            was_empty: true,
         }
     }
 
@@ -177,8 +177,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Whether the stream was empty before the frame that was just returned. If not, that frame may
     /// have waited unread since the previous one arrived. Call it once for each frame.
-    pub(crate) fn take_has_run_dry(&mut self) -> bool {
-        std::mem::take(&mut self.has_run_dry)
+    pub(crate) fn take_was_empty(&mut self) -> bool {
+        std::mem::take(&mut self.was_empty)
     }
 
     /// The next frame; `None` when the stream ends between two frames.
@@ -215,10 +215,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let reading = self.stream.read(&mut self.prefix.bytes[filled..]);
             let read = match filled {
                 0 => {
-                    let (mut reading, has_run_dry) = (pin!(reading), &mut self.has_run_dry);
+                    let mut reading = pin!(reading);
+                    let was_empty = &mut self.was_empty;
                     let watching = poll_fn(|cx| {
                         let poll = reading.as_mut().poll(cx);
-                        *has_run_dry |= poll.is_pending();
+                        *was_empty |= poll.is_pending();
                         poll
                     });
                     watching.await?
@@ -442,7 +443,7 @@ mod tests {
             client.write_all(&frame.repeat(3)).await.unwrap();
             for is_first in [true, false, false] {
                 frames.next().await.unwrap().unwrap();
-                assert_eq!(frames.take_has_run_dry(), is_first);
+                assert_eq!(frames.take_was_empty(), is_first);
             }
             assert!(frames.next().now_or_never().is_none());
         }

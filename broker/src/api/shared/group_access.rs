@@ -114,12 +114,11 @@ pub(in crate::api) async fn submit_for_offsets(
     context: &RequestContext,
     group: &GroupId,
     operation: Operation,
-    work: Work,
     request: impl FnOnce(&mut Groups, RequestId, &AppendedOffsets<'_>, Now) -> Effects,
 ) -> Result<Response, ErrorCode> {
     let coordinator = coordinator_of(broker, context, group, operation)?;
     coordinator
-        .submit_when_settled(group, work, |shard, request_id, now| {
+        .submit_when_settled(group, Work::Long, |shard, request_id, now| {
             shard.decide(|groups, offsets| request(groups, request_id, offsets, now))
         })
         .await

@@ -22,7 +22,7 @@ use protocol::{
 use tokio::time::Instant;
 
 /// How long a commit is remembered at least. It is twice the time for which a closed connection is served.
-const GENERATION_TIME_MAX: Duration = Duration::from_secs(60);
+const GENERATION_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// A generation ends early once it has this many offsets. It then takes about 2 MB.
 const GENERATION_KEYS_MAX: usize = 1 << 15;
