@@ -140,7 +140,7 @@ pub(super) fn assemble(
         Arc::clone(&replicas.partitions),
         Arc::clone(&groups),
         Arc::clone(&schemas),
-        replicas.log_dirs.large_batches.reads.clone(),
+        replicas.log_dirs.large_batches.mirrors.clone(),
     ));
 
     Broker {

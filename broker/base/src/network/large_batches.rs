@@ -3,6 +3,9 @@
 //! A read's first batch ignores its size limits, and a node has such reads for each leader, mirror or
 //! partition. So a large batch takes a turn before it is read. A holder may have a stalled peer or
 //! disk, so the first in the queue waits only for a limited time, and then overdraws the budget.
+//!
+//! Holders that wait for different things have different queues. Each kind counts in a [`SizeClass`]
+//! of its own, whatever its size: the longer it may hold the memory, the larger the class.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,8 +36,12 @@ const READS_WAIT_MAX: Duration = Duration::from_secs(10);
 pub struct LargeBatches {
     /// For followers and repairs.
     pub replication: LargeBatchMemory,
-    /// For lookups by time, mirrors and dead letters.
+    /// For lookups by time, which hold it only while they search the local log.
+    pub lookups: LargeBatchMemory,
+    /// For dead letters and the other reads of the local log. It has the budget of `lookups`.
     pub reads: LargeBatchMemory,
+    /// For the downloads of mirrors, which may have a slow link. It has the budget of `lookups`.
+    pub mirrors: LargeBatchMemory,
 }
 
 impl LargeBatches {
@@ -43,10 +50,16 @@ impl LargeBatches {
             let bytes = config.memory.bytes(share);
             LargeBatchMemory::new(bytes, config.replica_fetch_response_bytes_max, wait_max)
         };
-        Self {
-            replication: memory(Share::LargeReplication, REPLICATION_WAIT_MAX),
-            reads: memory(Share::LargeReads, READS_WAIT_MAX),
-        }
+        Self::of(
+            memory(Share::LargeReplication, REPLICATION_WAIT_MAX),
+            memory(Share::LargeReads, READS_WAIT_MAX),
+        )
+    }
+
+    fn of(replication: LargeBatchMemory, lookups: LargeBatchMemory) -> Self {
+        let reads = lookups.with_own_queue(SizeClass::Medium);
+        let mirrors = lookups.with_own_queue(SizeClass::Large);
+        Self { replication, lookups, reads, mirrors }
     }
 }
 
@@ -54,6 +67,7 @@ impl LargeBatches {
 #[derive(Clone, Debug)]
 pub struct LargeBatchMemory {
     budget: MemoryBudget,
+    class: SizeClass,
     /// The largest response that needs no turn.
     uncounted_bytes_max: usize,
     wait_max: Duration,
@@ -65,10 +79,17 @@ impl LargeBatchMemory {
     fn new(bytes: usize, fetch_bytes_max: usize, wait_max: Duration) -> Self {
         Self {
             budget: MemoryBudget::new(bytes),
+            // The one class that may use the whole budget.
+            class: SizeClass::Small,
             uncounted_bytes_max: fetch_bytes_max.saturating_add(EXCESS_BYTES_MAX),
             wait_max,
             first_in_queue: Arc::default(),
         }
+    }
+
+    /// The same budget, for holders that may keep it longer.
+    fn with_own_queue(&self, class: SizeClass) -> Self {
+        Self { class, first_in_queue: Arc::default(), ..self.clone() }
     }
 
     pub fn used_bytes(&self) -> usize {
@@ -83,12 +104,10 @@ impl LargeBatchMemory {
     }
 
     fn acquire(&self, bytes: usize) -> BoxFuture<'static, MemoryPermit> {
-        let Self { budget, wait_max, first_in_queue, .. } = self.clone();
+        let Self { budget, class, wait_max, first_in_queue, .. } = self.clone();
         Box::pin(async move {
             let _first = first_in_queue.lock().await;
 
-            // All holders are large, so they count in the one class that may use the whole budget.
-            let class = SizeClass::Small;
             let acquired = timeout(wait_max, budget.acquire(class, bytes)).await;
             acquired.unwrap_or_else(|_| budget.overdraw(class, bytes))
         })
@@ -141,7 +160,7 @@ impl AsRef<[u8]> for ReservedBatches {
 
 #[cfg(test)]
 mod tests {
-    use futures_util::future::join_all;
+    use futures_util::{future::join_all, poll};
     use tokio::time::Instant;
 
     use super::*;
@@ -160,6 +179,23 @@ mod tests {
         let _overdrafts = join_all([reserve(), reserve()]).await;
         assert_eq!(started_at.elapsed(), 2 * REPLICATION_WAIT_MAX);
         assert_eq!(memory.used_bytes(), 60 * MIB);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_mirror_delays_no_read_and_neither_delays_a_lookup() {
+        let memory = || LargeBatchMemory::new(12 * MIB, MIB, READS_WAIT_MAX);
+        let LargeBatches { lookups, reads, mirrors, .. } = LargeBatches::of(memory(), memory());
+        let started_at = Instant::now();
+        let _downloading = mirrors.reserve(16 * MIB).unwrap().await;
+        let mut queued = mirrors.reserve(16 * MIB).unwrap();
+        assert!(poll!(&mut queued).is_pending());
+
+        let (mut read, mut lookup) = (BatchTurn::default(), BatchTurn::default());
+        reads.take_turn(&mut read, 16 * MIB).await;
+        lookups.take_turn(&mut lookup, 3 * MIB).await;
+
+        assert_eq!(started_at.elapsed(), Duration::ZERO);
+        assert_eq!(reads.used_bytes(), 35 * MIB);
     }
 
     #[tokio::test(start_paused = true)]

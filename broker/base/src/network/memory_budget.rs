@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use protocol::{rarely, sync::Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::size_classes::{Amounts, ClassAccounts, SizeClass, Ticket};
+use super::size_classes::{Amounts, CLASSES, ClassAccounts, SizeClass, Ticket};
 
 /// The unit in which memory is counted.
 const KIB: usize = 1024;
@@ -27,7 +27,7 @@ struct Pool {
     total_kibibytes: usize,
     accounts: Mutex<ClassAccounts<Wakeup>>,
     /// For each class, the right of one partly read request to exceed the budget.
-    overdrafts: [Arc<Semaphore>; 3],
+    overdrafts: [Arc<Semaphore>; CLASSES],
     /// For the capacity of buffers beyond their permits, a quarter of the total.
     spare_kibibytes: Arc<Semaphore>,
 }
@@ -252,7 +252,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::{
-        SizeClass::{Large, Medium, Small},
+        SizeClass::{Huge, Medium, Small},
         *,
     };
 
@@ -284,11 +284,11 @@ mod tests {
     #[test]
     fn one_partial_holder_of_each_class_may_overdraw_at_a_time() {
         let budget = MemoryBudget::new(8 * MIB);
-        let mut first = budget.try_acquire(Large, 2 * MIB).unwrap();
-        let mut second = budget.try_acquire(Large, 3 * MIB).unwrap();
-        first.merge(budget.acquire_more(Large, MIB).now_or_never().unwrap());
+        let mut first = budget.try_acquire(Huge, 2 * MIB).unwrap();
+        let mut second = budget.try_acquire(Huge, 3 * MIB).unwrap();
+        first.merge(budget.acquire_more(Huge, MIB).now_or_never().unwrap());
         assert!(first.is_overdraft());
-        let mut waiting = budget.acquire_more(Large, MIB);
+        let mut waiting = budget.acquire_more(Huge, MIB);
         assert!((&mut waiting).now_or_never().is_none());
 
         let medium = budget.try_acquire(Medium, 2 * MIB).unwrap();
@@ -316,10 +316,10 @@ mod tests {
         let budget = MemoryBudget::new(8 * MIB);
         let mut permit = budget.acquire_up_to(MIB);
         permit.merge(budget.charge(20 * MIB));
-        assert!(budget.try_acquire(Large, 3 * MIB).is_none());
+        assert!(budget.try_acquire(Huge, 3 * MIB).is_none());
 
         drop(permit.split(20 * MIB));
         assert_eq!(budget.used_bytes(), MIB);
-        assert!(budget.try_acquire(Large, 20 * MIB).is_some());
+        assert!(budget.try_acquire(Huge, 20 * MIB).is_some());
     }
 }

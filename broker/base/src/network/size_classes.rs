@@ -13,24 +13,34 @@ const SMALL_BYTES_MAX: usize = 128 << 10;
 /// The largest medium holder. It covers the default size limits of a batch and of a producer's request.
 const MEDIUM_BYTES_MAX: usize = 2 << 20;
 
+/// The largest large holder. It covers most raised size limits, and most listings.
+const LARGE_BYTES_MAX: usize = 8 << 20;
+
+/// The number of size classes.
+pub(super) const CLASSES: usize = 4;
+
 /// The class of a request, a batch or a response, by its whole size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SizeClass {
     Small,
     Medium,
     Large,
+    Huge,
 }
 
 impl SizeClass {
-    pub(super) const ASCENDING: [Self; 3] = [Self::Small, Self::Medium, Self::Large];
+    pub(super) const ASCENDING: [Self; CLASSES] =
+        [Self::Small, Self::Medium, Self::Large, Self::Huge];
 
     pub fn of(bytes: usize) -> Self {
         if bytes <= SMALL_BYTES_MAX {
             Self::Small
         } else if bytes <= MEDIUM_BYTES_MAX {
             Self::Medium
-        } else {
+        } else if bytes <= LARGE_BYTES_MAX {
             Self::Large
+        } else {
+            Self::Huge
         }
     }
 
@@ -39,13 +49,14 @@ impl SizeClass {
         match self {
             Self::Small => total,
             Self::Medium => total - total / 8,
-            Self::Large => total / 8 * 5,
+            Self::Large => total / 8 * 6,
+            Self::Huge => total / 8 * 5,
         }
     }
 }
 
 /// An amount for each class, indexed by [`SizeClass`].
-pub(super) type Amounts = [usize; 3];
+pub(super) type Amounts = [usize; CLASSES];
 
 /// A position in a class's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,14 +74,14 @@ struct Waiter<T> {
 pub(super) struct ClassAccounts<T> {
     total: usize,
     held: Amounts,
-    queues: [BTreeMap<Ticket, Waiter<T>>; 3],
+    queues: [BTreeMap<Ticket, Waiter<T>>; CLASSES],
     tickets_issued: u64,
 }
 
 impl<T> ClassAccounts<T> {
     pub(super) fn new(total: usize) -> Self {
-        let queues = [BTreeMap::new(), BTreeMap::new(), BTreeMap::new()];
-        Self { total, held: [0; 3], queues, tickets_issued: 0 }
+        let queues = SizeClass::ASCENDING.map(|_| BTreeMap::new());
+        Self { total, held: [0; CLASSES], queues, tickets_issued: 0 }
     }
 
     /// The sum of all holdings, which may exceed the total.
@@ -170,7 +181,7 @@ impl<T> ClassAccounts<T> {
 #[cfg(test)]
 mod tests {
     use super::{
-        SizeClass::{Large, Medium},
+        SizeClass::{Huge, Large, Medium},
         *,
     };
 
@@ -181,52 +192,63 @@ mod tests {
     #[test]
     fn larger_classes_leave_a_part_to_the_smaller_ones() {
         let mut accounts = ClassAccounts::new(80);
-        assert_eq!(available(&accounts), [80, 70, 50]);
+        assert_eq!(available(&accounts), [80, 70, 60, 50]);
 
-        assert!(accounts.try_take(Large, 1000), "the first holder of a class may overdraw");
-        assert!(!accounts.try_take(Large, 1));
-        accounts.enqueue(Large, 1000, "large");
-        assert_eq!(available(&accounts), [30, 20, 0]);
+        assert!(accounts.try_take(Huge, 1000), "the first holder of a class may overdraw");
+        assert!(!accounts.try_take(Huge, 1));
+        accounts.enqueue(Huge, 1000, "huge");
+        assert_eq!(available(&accounts), [30, 20, 10, 0]);
 
         assert!(accounts.try_take(Medium, 1000));
         accounts.enqueue(Medium, 1000, "medium");
-        assert_eq!(available(&accounts), [10, 0, 0]);
+        assert_eq!(available(&accounts), [10, 0, 0, 0]);
+    }
+
+    #[test]
+    fn slow_holders_of_17_mb_delay_none_of_4_mb() {
+        let mut accounts = ClassAccounts::new(56 << 20);
+        let (slow, fast) = (17_000_000, 4_000_000);
+        assert_eq!([slow, fast].map(SizeClass::of), [Huge, Large]);
+        assert!(accounts.try_take(Huge, slow) && accounts.try_take(Huge, slow));
+        accounts.enqueue(Huge, slow, "third");
+
+        assert!(accounts.try_take(Large, fast));
     }
 
     #[test]
     fn one_overdraft_of_a_class_is_granted_at_a_time() {
         let mut accounts = ClassAccounts::new(80);
-        assert!(accounts.try_take(Large, 100));
+        assert!(accounts.try_take(Huge, 100));
         for tag in ["first", "second"] {
-            accounts.enqueue(Large, 100, tag);
+            accounts.enqueue(Huge, 100, tag);
         }
 
-        assert_eq!(accounts.release([0, 0, 100]), ["first"]);
-        assert_eq!(accounts.release([0, 0, 100]), ["second"]);
+        assert_eq!(accounts.release([0, 0, 0, 100]), ["first"]);
+        assert_eq!(accounts.release([0, 0, 0, 100]), ["second"]);
         assert_eq!(accounts.used(), 100);
     }
 
     #[test]
     fn smaller_holders_cannot_pass_a_waiter_for_ever() {
         let mut accounts = ClassAccounts::new(80);
-        assert!(accounts.try_take(Large, 10) && accounts.try_take(Medium, 60));
-        accounts.enqueue(Large, 30, "large");
+        assert!(accounts.try_take(Huge, 10) && accounts.try_take(Medium, 60));
+        accounts.enqueue(Huge, 30, "huge");
 
-        assert!(accounts.release([0, 20, 0]).is_empty());
+        assert!(accounts.release([0, 20, 0, 0]).is_empty());
         assert!(!accounts.try_take(Medium, 1));
-        assert_eq!(accounts.release([0, 10, 0]), ["large"]);
+        assert_eq!(accounts.release([0, 10, 0, 0]), ["huge"]);
     }
 
     #[test]
     fn cancelled_waiter_makes_way_and_returns_its_grant() {
         let mut accounts = ClassAccounts::new(80);
-        assert!(accounts.try_take(Large, 10));
-        let first = accounts.enqueue(Large, 45, "first");
-        assert!(accounts.is_low() && !accounts.try_take(Large, 5));
-        let second = accounts.enqueue(Large, 5, "second");
+        assert!(accounts.try_take(Huge, 10));
+        let first = accounts.enqueue(Huge, 45, "first");
+        assert!(accounts.is_low() && !accounts.try_take(Huge, 5));
+        let second = accounts.enqueue(Huge, 5, "second");
 
-        assert_eq!(accounts.cancel(Large, first, 45), ["second"]);
-        assert!(accounts.cancel(Large, second, 5).is_empty());
+        assert_eq!(accounts.cancel(Huge, first, 45), ["second"]);
+        assert!(accounts.cancel(Huge, second, 5).is_empty());
         assert_eq!(accounts.used(), 10);
         assert!(!accounts.is_low());
     }

@@ -102,7 +102,7 @@ impl Partition {
                     Ok(SearchOutcome::Finished(found)) => found,
                     // The wait holds no permit, so that it delays no lookup among ordinary batches.
                     Ok(SearchOutcome::TooLarge(batch_bytes)) => {
-                        self.log_dir.large_batches.reads.take_turn(&mut turn, batch_bytes).await;
+                        self.log_dir.large_batches.lookups.take_turn(&mut turn, batch_bytes).await;
                         continue;
                     }
                     // Retention deleted the segment during the lookup. Search the remaining log.
