@@ -4,6 +4,8 @@
 //!
 //! An entry is *held* until its reader has finished it, because evicting it earlier means a second download. It yields
 //! only to a reader whose previous request did not use it, so a slow consumer never evicts its own entries.
+//!
+//! A load that finds a large batch at the end of its range *grows*: it waits for the space before it reads the rest.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,6 +42,9 @@ const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Prefetching leaves this fraction of the size and of the loads to the readers that wait.
 const RESERVE_DIVISOR: u64 = 3;
+
+/// How far a load may read beyond its range without waiting for space.
+const UNRESERVED_BYTES_MAX: u64 = 128 << 10;
 
 /// A range of an object. For a page or an index, `end` is its size in memory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,6 +90,8 @@ impl Value for Bytes {
 struct Load<V> {
     key: CacheKey,
     is_prefetch: bool,
+    /// Replaces the end of `key`, once the load has grown.
+    grown_end: OnceLock<u64>,
     result: OnceLock<Result<V, StoreError>>,
     ended: Notify,
 }
@@ -99,9 +106,10 @@ impl<V: Value> Load<V> {
     }
 
     fn end(&self) -> u64 {
+        let expected = self.grown_end.get().copied().unwrap_or(self.key.end);
         self.value()
             .and_then(V::batch_bytes)
-            .map_or(self.key.end, |len| self.key.start.saturating_add(len))
+            .map_or(expected, |len| self.key.start.saturating_add(len))
     }
 
     /// The error of a prefetch may lie in a later chunk than the reader needs.
@@ -126,6 +134,7 @@ enum Stage {
 struct Slot<V> {
     load: Arc<Load<V>>,
     size: u64,
+    has_grown: bool,
     stage: Stage,
     used_at: Instant,
 }
@@ -135,6 +144,7 @@ struct Slot<V> {
 struct Queue {
     by_use: BTreeSet<(Instant, CacheKey)>,
     bytes: u64,
+    grown_entries: usize,
 }
 
 #[derive(Debug)]
@@ -154,15 +164,26 @@ impl<V: Value> State<V> {
         self.queue(Stage::Loading).bytes + self.queue(Stage::Held).bytes
     }
 
+    fn has_unfinished_grown_entry(&self) -> bool {
+        self.queue(Stage::Loading).grown_entries + self.queue(Stage::Held).grown_entries > 0
+    }
+
     /// Adds an entry, or moves it to the end of a queue.
     fn set(&mut self, load: &Arc<Load<V>>, stage: Stage) {
         self.remove(&load.key);
         let (size, used_at) = (size_of_range(load.key.start, load.end()), Instant::now());
+        let has_grown = load.grown_end.get().is_some();
+
         let queue = &mut self.queues[stage as usize];
         queue.by_use.insert((used_at, load.key.clone()));
         queue.bytes += size;
+        queue.grown_entries += usize::from(has_grown);
+
         self.metrics.remote.cached_bytes.fetch_add(size, Ordering::Relaxed);
-        self.slots.insert(load.key.clone(), Slot { load: Arc::clone(load), size, stage, used_at });
+        self.slots.insert(
+            load.key.clone(),
+            Slot { load: Arc::clone(load), size, has_grown, stage, used_at },
+        );
     }
 
     fn set_used(&mut self, load: &Arc<Load<V>>) {
@@ -177,12 +198,15 @@ impl<V: Value> State<V> {
     }
 
     fn remove(&mut self, key: &CacheKey) {
-        let Some((key, Slot { size, stage, used_at, .. })) = self.slots.remove_entry(key) else {
+        let Some((key, Slot { size, has_grown, stage, used_at, .. })) =
+            self.slots.remove_entry(key)
+        else {
             return;
         };
         let queue = &mut self.queues[stage as usize];
         queue.by_use.remove(&(used_at, key));
         queue.bytes -= size;
+        queue.grown_entries -= usize::from(has_grown);
         self.metrics.remote.cached_bytes.fetch_sub(size, Ordering::Relaxed);
     }
 
@@ -288,6 +312,36 @@ impl<V: Value> Cache<V> {
         self.find_or_start(lookup, true, &start).map(|load| (load.end(), load.value().cloned()))
     }
 
+    /// Waits until the running load of `key` may read up to `end`.
+    pub(super) async fn grow(&self, key: &CacheKey, end: u64) {
+        while end.saturating_sub(key.end) > UNRESERVED_BYTES_MAX && !self.try_grow(key, end) {
+            sleep(SPACE_POLL_INTERVAL).await;
+        }
+    }
+
+    /// One grown entry at a time may exceed the cache. So no batch is too large, and neither other
+    /// waiting loads nor readers of small batches can stop it.
+    fn try_grow(&self, key: &CacheKey, end: u64) -> bool {
+        let mut state = self.state.lock();
+        // A load grows only once, since it could otherwise wait for itself.
+        let slot = state.slots.get(key).filter(|slot| !slot.has_grown);
+        let Some(load) = slot.map(|slot| Arc::clone(&slot.load)) else { return true };
+
+        let others_max = self.bytes_max.saturating_sub(end - key.end);
+        while state.unfinished_bytes() > others_max && state.has_unfinished_grown_entry() {
+            if !state.evict_oldest(Stage::Held, HOLD) {
+                return false;
+            }
+        }
+
+        load.grown_end.get_or_init(|| end);
+        state.set(&load, Stage::Loading);
+        while state.unfinished_bytes() + state.queue(Stage::Finished).bytes > self.bytes_max
+            && state.evict_oldest(Stage::Finished, Duration::ZERO)
+        {}
+        true
+    }
+
     /// The value and its key, if it is loaded.
     pub(super) fn cached(&self, lookup: &Lookup) -> Option<(CacheKey, V)> {
         let load = self.state.lock().find(lookup)?;
@@ -354,6 +408,7 @@ impl<V: Value> Cache<V> {
         let load = Arc::new(Load {
             key: lookup.key.clone(),
             is_prefetch,
+            grown_end: OnceLock::new(),
             result: OnceLock::new(),
             ended: Notify::new(),
         });
@@ -442,6 +497,33 @@ mod tests {
             cache.expire();
         }
         assert!((0..9).filter(|name| cache.cached(&object(*name)).is_some()).eq([0, 1, 7, 8]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn loads_that_grow_beyond_the_cache_take_turns() {
+        const BATCH_BYTES: u64 = 2 * UNRESERVED_BYTES_MAX;
+        let cache = cache();
+        let growing = |key: &CacheKey| {
+            let (cache, key) = (Arc::clone(&cache), key.clone());
+            async move {
+                cache.grow(&key, BATCH_BYTES).await;
+                load(&CacheKey { end: BATCH_BYTES, ..key }).await
+            }
+        };
+        for name in 0..3 {
+            assert_eq!(cache.get(object(name), growing).now_or_never(), None);
+        }
+
+        for _turn in 0..2 {
+            sleep(HOLD / 2).await;
+            let names: Vec<_> =
+                (0..3).filter(|name| cache.cached(&object(*name)).is_some()).collect();
+            assert_eq!(names.len(), 1);
+            assert!(cache.used_bytes() < 2 * BATCH_BYTES);
+            cache.release(&object(names[0]).key);
+        }
+        sleep(HOLD / 2).await;
+        assert_eq!(cache.used_bytes(), BATCH_BYTES + ENTRY_OVERHEAD_BYTES, "no load still waits");
     }
 
     #[tokio::test(start_paused = true)]

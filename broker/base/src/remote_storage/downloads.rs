@@ -141,15 +141,18 @@ impl RemoteStorage {
         key: &CacheKey,
     ) -> impl Future<Output = Result<Bytes, StoreError>> + use<> {
         let (storage, place, range) = (Arc::clone(self), place.clone(), key.start..key.end);
+        let key = key.clone();
         // Taken at once, so that a read precedes its prefetches.
         let mut turn = Some(self.fetch_turn(&range));
         async move {
             let whole = place.chunk.position..range.end.max(place.chunk.range().end);
             if range != whole {
-                let batches = storage.download_prefix(&place, range.clone(), turn.take()).await?;
+                let batches = storage.download_prefix(&place, &key, turn.take()).await?;
                 if place.index.has_batches(place.offset, &batches) {
                     return Ok(batches);
                 }
+                drop(batches);
+                storage.chunks.grow(&key, whole.end).await;
             }
             let verify = |bytes: Bytes| {
                 let mut chunks = place
@@ -164,13 +167,14 @@ impl RemoteStorage {
         }
     }
 
-    /// The whole batches in about `range`, which lies within a chunk. They are not verified.
+    /// The whole batches in about the range of `key`, which lies within a chunk. They are not verified.
     async fn download_prefix(
         &self,
         place: &Place,
-        range: Range<u64>,
+        key: &CacheKey,
         turn: Option<Turn>,
     ) -> Result<Bytes, StoreError> {
+        let range = key.start..key.end;
         let bytes = self.read_paced(place, range.clone(), turn, Ok).await?;
         let end = range
             .start
@@ -179,6 +183,8 @@ impl RemoteStorage {
         if end <= range.end {
             return Ok(slice(&bytes, range.start, &(range.start..end)));
         }
+
+        self.chunks.grow(key, end).await;
         Ok([bytes, self.read_paced(place, range.end..end, None, Ok).await?].concat().into())
     }
 
