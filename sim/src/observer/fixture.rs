@@ -249,6 +249,22 @@ impl Fixture {
         ])
     }
 
+    /// Commits an empty ISR and ELR, with `last` as the last known leader and this former ELR.
+    pub(crate) fn commit_former_elr(&mut self, former: &[i32], last: i32) -> &mut Self {
+        let change =
+            PartitionChangeRecord { former_elr: Some(brokers(former)), ..self.change(&[]) };
+        self.commit_last_known(last).commit(vec![change.into()])
+    }
+
+    /// Commits one entry that elects `leader`, and then unregisters another broker.
+    pub(crate) fn commit_election_and_unregister(&mut self, leader: i32, broker: i32) -> &mut Self {
+        let election =
+            PartitionChangeRecord { leader: Some(BrokerId(leader)), ..self.change(&[leader]) };
+        let (broker_id, broker_epoch) = (BrokerId(broker), BrokerEpoch(broker.into()));
+        let unregistration = UnregisterBrokerRecord { broker_id, broker_epoch };
+        self.commit(vec![election.into(), unregistration.into()])
+    }
+
     pub(crate) fn unregister(&mut self, broker: i32) -> &mut Self {
         let (broker_id, broker_epoch) = (BrokerId(broker), BrokerEpoch(broker.into()));
         self.commit(vec![UnregisterBrokerRecord { broker_id, broker_epoch }.into()])

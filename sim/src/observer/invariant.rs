@@ -145,7 +145,8 @@ pub(crate) struct PartitionTransition {
 
 impl PartitionTransition {
     /// Describes a change that leads towards `image`. `reregisters` selects the brokers that
-    /// register again on the way, and so may have lost data.
+    /// register again on the way, and so may have lost data. `is_unregistered` selects those that
+    /// have no registration at this change.
     pub(crate) fn new(
         record: usize,
         partition_id: PartitionId,
@@ -153,6 +154,7 @@ impl PartitionTransition {
         after: Option<Decided>,
         image: &ClusterImage,
         reregisters: impl Fn(BrokerId) -> bool,
+        is_unregistered: impl Fn(BrokerId) -> bool,
     ) -> Self {
         let is_intact = |broker: &BrokerId| {
             let directory = after.as_ref().and_then(|after| after.directory(*broker));
@@ -163,8 +165,8 @@ impl PartitionTransition {
         let candidates = before.iter().flat_map(|before| before.isr.iter().chain(&before.elr));
         // An unregistration takes a broker out of the ELR, but gives up none of its records.
         let mut former = before.iter().flat_map(|before| &before.former_elr);
-        let has_intact_candidate = candidates.into_iter().any(is_intact)
-            || former.any(|broker| image.brokers().get(*broker).is_none());
+        let has_intact_candidate =
+            candidates.into_iter().any(is_intact) || former.any(|broker| is_unregistered(*broker));
         let comparison = LogComparison::None;
         Self {
             record,

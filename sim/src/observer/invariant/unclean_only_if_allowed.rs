@@ -79,6 +79,17 @@ mod tests {
     }
 
     #[test]
+    fn former_elr_member_is_awaited_only_if_it_is_unregistered_before_the_election() {
+        let mut fixture = Fixture::new();
+        fixture.commit_former_elr(&[2], 1).unregister(2).commit_isr(&[1], Some(1));
+        assert_eq!(fixture.violated(), Some(UNCLEAN_ONLY_IF_ALLOWED));
+
+        let mut fixture = Fixture::new();
+        fixture.commit_former_elr(&[2], 1).commit_election_and_unregister(1, 2);
+        assert_eq!(fixture.violated(), None);
+    }
+
+    #[test]
     fn electing_an_earlier_leader_is_unclean() {
         let mut fixture = Fixture::unclean_allowed();
         fixture.commit_last_known(1).commit_isr(&[2], Some(2)).kill(2).commit_isr(&[1], Some(1));

@@ -6,7 +6,7 @@ use metadata::{
     ClusterImage, MetadataRecord, Partition as Decided,
     record::{LeaderRecoveryState, LogComparison},
 };
-use protocol::BrokerId;
+use protocol::{BrokerId, Offset};
 
 use super::Model;
 use crate::observer::{
@@ -44,6 +44,7 @@ impl Model {
                     after,
                     image,
                     reregisters,
+                    |broker| self.is_unregistered_at(records, at, partition_id, broker),
                 ));
             };
         for (at, record) in records.iter().enumerate() {
@@ -92,8 +93,62 @@ impl Model {
             }
             step.ends_recovery =
                 step.election().is_some() && awaiting_reports.remove(&step.partition_id);
+
+            if step.ends_recovery && self.must_compare_with_bucket(step, image) {
+                step.comparison = LogComparison::Complete;
+            }
         }
         steps
+    }
+
+    /// Whether a broker has no registration at record `at` of an entry. An entry can hold several
+    /// decisions, so the image after it does not tell.
+    fn is_unregistered_at(
+        &self,
+        records: &[MetadataRecord],
+        at: usize,
+        partition_id: PartitionId,
+        broker: BrokerId,
+    ) -> bool {
+        let unregisters = |record: &MetadataRecord| match record {
+            MetadataRecord::RegisterBroker(record) if record.broker_id == broker => Some(false),
+            MetadataRecord::UnregisterBroker(record) if record.broker_id == broker => Some(true),
+            _ => None,
+        };
+        let (earlier, later) = records.split_at(at);
+
+        // An unregistration takes the broker out of the ISR and the ELR before its own record.
+        let known = self.partitions.get(&partition_id).and_then(|known| known.decided.as_ref());
+        let was_complete =
+            known.is_some_and(|known| known.isr.contains(&broker) || known.elr.contains(&broker));
+        if was_complete && later.iter().find_map(unregisters) == Some(true) {
+            return true;
+        }
+
+        let latest = earlier.iter().rev().find_map(unregisters);
+        latest.unwrap_or_else(|| self.quorum.image.brokers().get(broker).is_none())
+    }
+
+    /// Whether a disaster recovery has the logs of all replicas, but the bucket may have more than
+    /// the best of them: a log is empty, or an earlier leader has not finished reading the bucket.
+    ///
+    /// The election is then recorded like an unclean one, so that the leader starts in the
+    /// recovering state. It still has to choose the most complete log.
+    fn must_compare_with_bucket(&self, step: &PartitionTransition, image: &ClusterImage) -> bool {
+        let known = self.partitions.get(&step.partition_id);
+        let (Some(known), Some(before), Some(after)) = (known, &step.before, &step.after) else {
+            return false;
+        };
+
+        let lost_brokers = &image.recovery().lost_brokers;
+        let has_all_logs = after.replicas.iter().all(|broker| !lost_brokers.contains(broker));
+        let has_empty_log = known.replicas.values().any(|replica| replica.log.end() == Offset(0))
+            || before.replicas.iter().any(|broker| !known.replicas.contains_key(broker));
+
+        image.remote_logs().active(step.partition_id.topic).is_some()
+            && has_all_logs
+            && (has_empty_log || before.leader_recovery_state == LeaderRecoveryState::Recovering)
+            && after.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 
     /// Adopts an image whose last entries were never reported as applied, because the first
@@ -101,6 +156,7 @@ impl Model {
     pub(super) fn adopt(&mut self, image: &ClusterImage) {
         let mut steps = Vec::new();
         let may_have_reregistered = |broker: BrokerId| !image.brokers().is_active(broker);
+        let is_unregistered = |broker: BrokerId| image.brokers().get(broker).is_none();
         for topic in image.topics().iter() {
             for (index, decided) in topic.partitions() {
                 let partition_id = PartitionId { topic: topic.id, partition: index };
@@ -114,6 +170,7 @@ impl Model {
                     after,
                     image,
                     may_have_reregistered,
+                    is_unregistered,
                 );
                 // The elections of a recovery and of a topic that allows unclean ones are lossy too.
                 let allows_unclean =
@@ -145,6 +202,7 @@ impl Model {
                 None,
                 image,
                 may_have_reregistered,
+                is_unregistered,
             ));
         }
         steps.iter().filter(|step| step.before != step.after).for_each(|step| self.decided(step));
