@@ -94,7 +94,12 @@ impl Model {
             step.ends_recovery =
                 step.election().is_some() && awaiting_reports.remove(&step.partition_id);
 
-            if step.ends_recovery && self.must_compare_with_bucket(step, image) {
+            // An operator's unclean election can end the wait too, but it assigns no replicas.
+            let is_from_reports = matches!(
+                &records[step.record],
+                MetadataRecord::PartitionChange(change) if change.replicas.is_some()
+            );
+            if step.ends_recovery && is_from_reports && self.must_compare_with_bucket(step, image) {
                 step.comparison = LogComparison::Complete;
             }
         }
