@@ -342,6 +342,11 @@ impl<V: Value> Cache<V> {
         true
     }
 
+    /// Whether an entry serves the lookup, or will once it is loaded.
+    pub(super) fn has(&self, lookup: &Lookup) -> bool {
+        self.state.lock().find(lookup).is_some()
+    }
+
     /// The value and its key, if it is loaded.
     pub(super) fn cached(&self, lookup: &Lookup) -> Option<(CacheKey, V)> {
         let load = self.state.lock().find(lookup)?;
@@ -524,6 +529,16 @@ mod tests {
         }
         sleep(HOLD / 2).await;
         assert_eq!(cache.used_bytes(), BATCH_BYTES + ENTRY_OVERHEAD_BYTES, "no load still waits");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn read_has_an_entry_only_once_it_has_space() {
+        let cache = cache();
+        for name in 0..5 {
+            assert_eq!(cache.get(object(name), load).now_or_never(), None);
+        }
+
+        assert!((0..5).filter(|name| cache.has(&object(*name))).eq(0..4));
     }
 
     #[tokio::test(start_paused = true)]

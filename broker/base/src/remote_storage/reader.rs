@@ -66,10 +66,16 @@ impl RemoteLogReader {
         let lookup = place.lookup(cursor, bytes);
         let (offsets, in_chunk) =
             (place.chunk.end_offset..until, place.chunk.range().end - lookup.key.start);
-        // `join` polls the read first, so that the prefetches do not take its space in the cache.
-        let prefetch =
-            async { self.prefetch(offsets, bytes.saturating_sub(in_chunk), cursor.pause) };
-        futures_util::future::join(storage.batches(place, lookup), prefetch).await.0.map(Some)
+
+        // `join` polls the read first. If it has to wait for space in the cache, prefetches would take that space, and
+        // each retry would renew their hold.
+        let read = storage.batches(place, lookup.clone());
+        let prefetch = async {
+            if storage.chunks.has(&lookup) {
+                self.prefetch(offsets, bytes.saturating_sub(in_chunk), cursor.pause);
+            }
+        };
+        futures_util::future::join(read, prefetch).await.0.map(Some)
     }
 
     /// The batches within the limits, from `first` and the cached ones after it, and the aborted transactions that
