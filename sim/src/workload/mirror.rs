@@ -1,10 +1,10 @@
 //! A mirror between two clusters, and the requests of its operator.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Cluster};
-use metadata::{SCHEMAS_TOPIC, record::MirrorRecord};
+use client::{Admin, Cluster, ConfigResource, admin::ConfigChange};
+use metadata::{SCHEMAS_TOPIC, config::DELETED_TOPIC_RETENTION_MS, record::MirrorRecord};
 use protocol::{
     ErrorCode, TopicName, TopicPartition,
     api::{
@@ -35,6 +35,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The time limit of an action that is repeated until it has taken effect. It outlasts any period of faults.
 const ACTION_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// The retention of deleted topics that the refusal of `replace-schemas` advises.
+const ADVISED_RETENTION_MS: &str = "86400000";
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -166,7 +169,31 @@ impl Mirror {
     pub(crate) async fn replace_schemas(&self) -> Result<()> {
         let id_of = || self.target.cast.image().topics().get(SCHEMAS_TOPIC).map(|topic| topic.id);
         let own = id_of();
-        self.repeat(request(REPLACE_SCHEMAS, None), |_| id_of() != own).await
+        let replace = request(REPLACE_SCHEMAS, None);
+
+        if self.target.spec().number(DELETED_TOPIC_RETENTION_MS) == 0 && !self.has_set_retention() {
+            let result = self.send(&replace).await;
+            ensure!(id_of() == own, "the schemas are replaced while the trash is off: {result:?}");
+            self.turn_trash_on().await?;
+        }
+        self.repeat(replace, |_| id_of() != own).await
+    }
+
+    /// Whether a dynamic value overrides the target's static retention of deleted topics.
+    fn has_set_retention(&self) -> bool {
+        let every_broker = metadata::ConfigResource::every_broker();
+        self.target.cast.image().configs().get(&every_broker, DELETED_TOPIC_RETENTION_MS).is_some()
+    }
+
+    async fn turn_trash_on(&self) -> Result<()> {
+        self.target.trace.note("operator: turns the trash on");
+        let change = ConfigChange::set(DELETED_TOPIC_RETENTION_MS, ADVISED_RETENTION_MS.to_owned());
+        let changes = BTreeMap::from([(ConfigResource::EveryBroker, vec![change])]);
+
+        let admin = Admin::new(self.target_cluster.clone());
+        let results = admin.incremental_alter_configs(&changes, false).await?;
+        results.into_values().collect::<Result<(), _>>()?;
+        self.target.wait_for_metadata_propagation().await
     }
 
     /// Deletes the mirror of a healed cluster, once all its topics are writable.
