@@ -28,7 +28,7 @@ pub(crate) const KEEP_ALL_RECORDS: &[(&str, &str)] =
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RecoveryAction {
-    /// Stop waiting for the reports of these brokers, and for logs that they cannot read.
+    /// Stop waiting for the reports of these brokers, and for logs that they cannot read or repair.
     GiveUpOn(Vec<BrokerId>),
     /// Add a topic to the metadata, with its kept logs as the replicas.
     Adopt {
@@ -85,6 +85,9 @@ impl ClusterImage {
                     Ok(_) => "its election is due".to_owned(),
                     Err(Obstacle::NoLog) => "no broker has a log of it".to_owned(),
                     Err(Obstacle::Unreadable(id)) => format!("broker {id} cannot read its log"),
+                    Err(Obstacle::Undecided(id)) => {
+                        format!("broker {id} is asking the other replicas to repair a torn write")
+                    }
                     Err(Obstacle::Inactive(id)) => {
                         format!("broker {id} has the most complete log, and is fenced")
                     }

@@ -3,7 +3,7 @@
 //! The reports of all brokers are awaited, not only those of a partition's replicas: a reassignment
 //! that the recovered metadata lacks may have moved the partition to any broker. A broker reports
 //! only after it has applied an image in which the partition has no leader, so its log no longer
-//! changes.
+//! changes, except by the repair of a torn write.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -148,6 +148,7 @@ impl<'a> Survey<'a> {
 pub(super) enum Obstacle {
     NoLog,
     Unreadable(BrokerId),
+    Undecided(BrokerId),
     Inactive(BrokerId),
 }
 
@@ -286,6 +287,18 @@ impl ClusterImage {
             }
         }
 
+        // An undecided log may still grow beyond its reported end. Its broker decides once all
+        // replicas have answered it, or else once there is a leader, so it is awaited only if all
+        // can answer.
+        let can_all_answer =
+            partition.replicas.iter().all(|id| readable.iter().any(|(holder, _)| holder == id));
+        let undecided = holders
+            .iter()
+            .find(|(id, log)| log.is_undecided && !self.recovery().lost_brokers.contains(id));
+        if can_all_answer && let Some((id, _)) = undecided {
+            return Err(Obstacle::Undecided(*id));
+        }
+
         let positions: Vec<_> = readable.iter().map(|(_, position)| *position).collect();
         let rank = best_rank(&positions, partition.lossy_epoch).ok_or(Obstacle::NoLog)?;
         let best = readable.iter().filter(|(_, position)| position.rank() == rank);
@@ -351,7 +364,8 @@ fn election(
     };
 
     let is_known = |id: &BrokerId| {
-        reporters.contains(id) && log_of(*id).is_none_or(|log| log.position.is_some())
+        reporters.contains(id)
+            && log_of(*id).is_none_or(|log| log.position.is_some() && !log.is_undecided)
     };
     let mut changes = if replicas.iter().all(is_known) {
         // The ISR comes first, so that the election counts as a clean one.

@@ -70,6 +70,21 @@ impl Recovered {
         kinds
     }
 
+    /// Stores a report of `t-0` whose log has a torn write at `end`, and intact batches after it.
+    fn insert_undecided(&mut self, id: i32, epoch: i32, end: i64) {
+        let (last_epoch, log_end_offset) = (LeaderEpoch(epoch), Offset(end));
+        let log = ReportedLog {
+            topic: "t".into(),
+            topic_id: self.topic,
+            partition: PartitionIndex(0),
+            directory: directory(id, 1),
+            position: Some(LogPosition { last_epoch, log_end_offset, ..LogPosition::default() }),
+            is_undecided: true,
+            ..ReportedLog::default()
+        };
+        self.reports.insert(BrokerId(id), self.cluster.epoch(id), vec![log]);
+    }
+
     /// Reports the log of `t-0` on brokers 1, 2, and so on.
     fn report_all(&mut self, logs: &[Option<(i32, i64)>]) -> Vec<ElectionKind> {
         let mut kinds = Vec::new();
@@ -178,6 +193,33 @@ fn partition_waits_for_a_fenced_best_log_and_for_an_unreadable_one() {
     recovered.cluster.unfence(1);
     assert_eq!(recovered.report(4, &[]), [ElectionKind::Unclean]);
     assert_eq!(recovered.leader("t", 0), Some(1));
+}
+
+#[test]
+fn partition_waits_for_the_repair_of_a_torn_write() {
+    let mut recovered = Recovered::new();
+    recovered.report_all(&[Some((1, 5)), Some((1, 5))]);
+    recovered.insert_undecided(3, 1, 2);
+    assert_eq!(recovered.report(4, &[]), []);
+    let waiting = recovered.cluster.image.waiting_partitions(&recovered.reports);
+    assert_eq!(waiting[0].reason, "broker 3 is asking the other replicas to repair a torn write");
+
+    let repaired = ("t", recovered.topic, 0, 1, 9);
+    assert_eq!(recovered.report(3, &[repaired]), [ElectionKind::InSync]);
+    assert_eq!(recovered.leader("t", 0), Some(3));
+}
+
+#[test]
+fn torn_write_is_not_awaited_if_a_replica_is_lost() {
+    for (reporters, lost) in [(1, 2), (2, 3)] {
+        let mut recovered = Recovered::new();
+        recovered.report_all(&[Some((1, 5)); 2][..reporters]);
+        recovered.insert_undecided(3, 1, 2);
+        recovered.act(&RecoveryAction::GiveUpOn(brokers(&[lost]))).unwrap();
+
+        assert_eq!(recovered.report(4, &[]), [ElectionKind::Unclean], "broker {lost} is lost");
+        assert_eq!(recovered.leader("t", 0), Some(1));
+    }
 }
 
 #[test]
