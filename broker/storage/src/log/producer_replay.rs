@@ -259,6 +259,21 @@ impl Log {
         }
     }
 
+    /// Removes the invalid snapshots from the recovery point on. They may not have been synced, so
+    /// a power loss explains them. Once the recovery point has passed one, it would count as damage.
+    pub(super) fn remove_torn_snapshots(&mut self, recovery_point: Offset) -> Result<(), Error> {
+        // The replay that follows verifies the newest one.
+        let older = self.snapshots.range(recovery_point..).rev().skip(1);
+        for offset in older.copied().collect::<Vec<_>>() {
+            let path = self.snapshot_path(offset);
+            if SnapshotFile::read(&self.dir, &path)?.is_none() {
+                self.remove_file(&path)?;
+                self.forget_snapshot(offset);
+            }
+        }
+        Ok(())
+    }
+
     /// The newest valid snapshot that precedes the markers that must be replayed. Removes the
     /// invalid snapshots that it meets.
     fn find_snapshot(

@@ -249,6 +249,9 @@ impl Log {
         log.remove_snapshots(|log, offset| offset > log.log_end_offset)?;
         let recovered_from =
             if is_clean { None } else { Some(recovery_point.min(log.log_end_offset)) };
+        if let Some(recovered_from) = recovered_from {
+            log.remove_torn_snapshots(recovered_from)?;
+        }
         let reindex = log.load_txn_indexes(&files.txn_indexes, checksums, recovered_from)?;
         log.replay_and_reindex(replay, &reindex)?;
 

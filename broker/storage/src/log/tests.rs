@@ -610,6 +610,21 @@ fn tiered_log_lacks_producers_until_its_start_snapshot_is_restored() {
     assert!(!fixture.log.has_incomplete_producer_state());
 }
 
+/// The replay needs only the newest snapshot, and a scrub would report an older torn one as damage.
+#[test]
+fn recovery_removes_a_torn_snapshot_before_an_intact_one() {
+    let mut fixture = Fixture::new(small(600));
+    (0..12).for_each(|_| fixture.append(1, 100).unwrap());
+    assert_eq!(fixture.segments(), [0, 6, 12, 18]);
+
+    let torn = "00000000000000000012.snapshot";
+    OpenOptions::new().write(true).open(fixture.path(torn)).unwrap().set_len(5).unwrap();
+
+    let fixture = fixture.reopen(small(600), &mut ());
+    assert!(!fixture.file_names().iter().any(|name| name == torn));
+    assert_eq!(fixture.log.snapshots.iter().map(|offset| offset.0).collect::<Vec<_>>(), [6, 18]);
+}
+
 /// A failed replay after a truncation would take the replica offline, where nothing repairs it.
 #[test]
 fn replay_treats_a_deleted_segment_as_a_hole() {
