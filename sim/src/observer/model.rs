@@ -203,7 +203,7 @@ impl Model {
     }
 
     pub(crate) fn process_ended(&mut self, broker: BrokerId, exit_kind: ExitKind) {
-        let epoch = self.quorum.image.brokers().get(broker).map(|broker| broker.epoch);
+        let epoch = self.quorum.broker_epochs.get(&broker).copied();
         let machine = self.machines.entry(broker).or_default();
         machine.is_up = false;
         machine.published = None;

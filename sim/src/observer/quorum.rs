@@ -31,6 +31,8 @@ pub(crate) struct Quorum {
     pub(crate) topic_ids: BTreeSet<TopicId>,
     /// The highest broker epoch assigned so far.
     pub(crate) last_broker_epoch: BrokerEpoch,
+    /// The epoch of each broker's latest registration, even if it is unregistered since.
+    pub(crate) broker_epochs: BTreeMap<BrokerId, BrokerEpoch>,
 }
 
 /// A controller's applied, commit, snapshot and purge indexes.
@@ -173,6 +175,7 @@ impl Quorum {
             self.index = Some(index);
             self.topic_ids.extend(image.topics().iter().map(|topic| topic.id));
             self.last_broker_epoch = self.last_broker_epoch.max(image.brokers().last_epoch());
+            self.broker_epochs.extend(image.brokers().iter().map(|known| (known.id, known.epoch)));
             self.image = image.clone();
         }
     }

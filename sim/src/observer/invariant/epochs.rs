@@ -42,7 +42,9 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
 /// Checks that a broker that starts serving has a newer broker epoch than its previous process.
 /// Planted bug `RestartedBrokerKeepsRegistration`.
 pub(crate) fn check_serving(model: &Model, broker: BrokerId) -> Verdict {
-    let epoch = model.quorum.image.brokers().get(broker).map(|registered| registered.epoch);
+    // An operator may have unregistered the broker since it was unfenced. It learns that only from
+    // its next heartbeat.
+    let epoch = model.quorum.broker_epochs.get(&broker).copied();
     let before = model.machines.get(&broker).map(|machine| machine.epoch_at_end);
     demand!(
         epoch > before,
@@ -148,6 +150,16 @@ mod tests {
         fixture.serves(1).kill(1).opens(1).register(1).serves(1);
         assert_eq!(fixture.violated(), None);
         fixture.kill(1).opens(1).serves(1);
+        assert_eq!(fixture.violated(), Some(EPOCHS_INCREASE));
+    }
+
+    #[test]
+    fn epoch_of_an_unregistered_broker_is_valid_only_for_the_process_that_got_it() {
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).unregister(3).serves(3);
+        assert_eq!(fixture.violated(), None);
+
+        fixture.kill(3).opens(3).serves(3);
         assert_eq!(fixture.violated(), Some(EPOCHS_INCREASE));
     }
 }
