@@ -35,6 +35,14 @@ pub(crate) fn count(marker: &str) -> u64 {
     COUNTS.with_borrow(|counts| counts.get(marker).copied().unwrap_or(0))
 }
 
+/// Runs a node's code for the simulator itself. Its markers are not counted, and trigger no fault.
+pub(crate) fn muted<R>(work: impl FnOnce() -> R) -> R {
+    protocol::coverage::listen(|_| {});
+    let result = work();
+    protocol::coverage::listen(on_reached);
+    result
+}
+
 fn on_reached(marker: &'static str) {
     COUNTS.with_borrow_mut(|counts| *counts.entry(marker).or_default() += 1);
     let woken: Vec<_> = WAITERS

@@ -1,7 +1,7 @@
 //! The global observer. It receives the internal events of all nodes, and checks the invariants
 //! after each one.
 //!
-//! It uses no randomness, reads only simulated time, and has no effect that a node could notice. It
+//! It shares no random stream, reads only simulated time, and has no effect that a node could notice. It
 //! reads recovered logs from the disk instead of trusting a node's report. It stores the first
 //! violation for the runner, because a panic inside a node would be less informative.
 //!
@@ -17,12 +17,15 @@
 //! | `lives` | the objects of other lives, and the uploads that must stay |
 //! | `mirrors` | mirror topics, and the link to the model of their source |
 //! | `trash` | the entries of the trash, and deleted topics that may come back |
+//! | `compaction` | the records that a compacted log must keep |
+//! | `shadow` | the recovery of forked disks |
 //! | `disk` | reading a replica's files |
-//! | `watched_disk` | reporting the records that a process removes from its disk |
+//! | `watched_disk` | reporting a process's syncs, and the records that it removes from its disk |
 //! | `coverage` | counters of rare situations that a run has reached |
 
 pub(crate) mod answers;
 mod bucket;
+mod compaction;
 pub mod coverage;
 pub mod disk;
 #[cfg(test)]
@@ -36,6 +39,7 @@ pub(crate) mod model;
 pub(crate) mod partition;
 pub(crate) mod quorum;
 pub(crate) mod replica;
+pub(crate) mod shadow;
 mod tiered_storage;
 pub(crate) mod transactions;
 pub(crate) mod trash;
@@ -442,8 +446,7 @@ impl ProcessObserver {
     }
 
     fn synced_end(&self, replica: ReplicaId) -> Offset {
-        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
-        self.observer.model().synced_end(partition_id, replica.broker)
+        self.observer.model().synced_end(PartitionId::of(replica), replica.broker)
     }
 
     /// Checks a replica's event. `read` returns the log on the disk, if the check needs it.
@@ -468,7 +471,11 @@ impl ProcessObserver {
             self.read_appended(replica, header);
         }
         let found = read();
-        self.check(|model| model.on_replica_event(replica, event, found));
+        self.check(|model| {
+            model.track_promise(replica, event);
+            model.on_replica_event(replica, event, found)?;
+            model.check_compaction(replica, event)
+        });
     }
 
     fn directory(&self, replica: ReplicaId) -> Option<String> {
@@ -476,13 +483,11 @@ impl ProcessObserver {
     }
 
     fn name(&self, replica: ReplicaId) -> Option<TopicPartition> {
-        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
-        self.observer.model().name(partition_id)
+        self.observer.model().name(PartitionId::of(replica))
     }
 
     fn transactional_name(&self, replica: ReplicaId) -> Option<TopicPartition> {
-        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
-        self.observer.model().transactional_name(partition_id)
+        self.observer.model().transactional_name(PartitionId::of(replica))
     }
 }
 

@@ -340,13 +340,13 @@ impl LogManager {
 }
 
 /// Rebuilds the producer state from a log's snapshot and batches.
-pub(crate) struct ProducerStateReplay {
-    pub(crate) states: ProducerStates,
+pub struct ProducerStateReplay {
+    pub states: ProducerStates,
     first_local_epoch: protocol::LeaderEpoch,
 }
 
 impl ProducerStateReplay {
-    pub(crate) fn new(config: &storage::LogConfig) -> Self {
+    pub fn new(config: &storage::LogConfig) -> Self {
         let first_local_epoch = config.first_local_epoch;
         let mut replay = Self { states: ProducerStates::new(), first_local_epoch };
         replay.snapshot(&mut std::iter::empty());

@@ -55,7 +55,8 @@ pub use replica::{
 };
 use replica::{Phase, Refusal};
 pub use role::Leadership;
-pub(crate) use state::{PartitionState, index_entry, log_config};
+pub use state::log_config;
+pub(crate) use state::{PartitionState, index_entry};
 pub(crate) use status::log_extent;
 pub use status::{ReplicaStatus, ReplicaUsage};
 use storage::{EpochEnd, NoWaitScope};

@@ -116,6 +116,13 @@ impl SimDisk {
         DiskSnapshot(self.state.lock().tree.fork())
     }
 
+    /// A separate disk with the same files and unsynced changes, and no faults. The seed decides the effects
+    /// of its power losses.
+    #[must_use]
+    pub fn fork(&self, seed: u64) -> Self {
+        Self::with_tree(self.state.lock().tree.fork(), seed)
+    }
+
     /// Crashes the process, and replaces all files with those of a snapshot.
     pub fn roll_back(&self, snapshot: &DiskSnapshot) {
         self.crash(Crash::Process);

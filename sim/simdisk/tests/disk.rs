@@ -22,6 +22,23 @@ fn crashed_process_handles_fail() {
 }
 
 #[test]
+fn fork_loses_unsynced_changes_without_affecting_its_origin() {
+    let (disk, path) = (SimDisk::new(1), Path::new("/file"));
+    let file = disk.open(path, Mode::Write).unwrap();
+    file.write_all_at(b"unsynced", 0).unwrap();
+
+    let survives = |seed| {
+        let fork = disk.fork(seed);
+        fork.crash(Crash::Power);
+        read_file(&fork.reopen(), path).unwrap().is_some_and(|bytes| bytes == b"unsynced")
+    };
+    assert!((0..50).any(survives) && !(0..50).all(survives));
+
+    file.sync_data().unwrap();
+    assert_eq!(read_file(&disk, path).unwrap().unwrap(), b"unsynced");
+}
+
+#[test]
 fn power_loss_keeps_synced_data_and_may_lose_or_tear_the_rest() {
     let (mut lost, mut kept, mut torn) = (0, 0, 0);
     for seed in 0..200 {

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -10,7 +11,7 @@ use protocol::{
     Offset, TopicId,
     records::{BatchHeader, Batches, validate},
 };
-use simdisk::SimDisk;
+use simdisk::{Crash, SimDisk};
 use storage::formats::{JOURNAL_FILES, journal_entries, journal_marker_name};
 
 use super::log::{BatchInfo, Log};
@@ -54,6 +55,13 @@ pub struct DiskFiles {
     log_dirs: Vec<PathBuf>,
 }
 
+/// The current content of a segment.
+#[derive(Debug)]
+pub(super) struct Segment {
+    pub(super) base_offset: Offset,
+    pub(super) bytes: Vec<u8>,
+}
+
 impl DiskFiles {
     /// Reads from these log directories of `disk`.
     #[must_use]
@@ -87,6 +95,49 @@ impl DiskFiles {
         let mut paths = segments_below(&self.disk, &original.with_file_name(""));
         paths.retain(|path| path.to_string_lossy().ends_with(SWAP));
         paths.into_iter().map(|path| self.content(&path))
+    }
+
+    /// The segments of this topic's partition that overlap `offsets`, in order. `None` unless exactly one
+    /// log directory has the log.
+    pub(super) fn segments_in(
+        &self,
+        directory: &str,
+        topic: TopicId,
+        offsets: &Range<Offset>,
+    ) -> Option<Vec<Segment>> {
+        let mut paths =
+            self.directories_named(directory).filter(|path| self.belongs_to(topic, path));
+        let path = paths.next().filter(|_| paths.next().is_none())?;
+
+        let mut wanted = Vec::new();
+        self.disk.look_at_names(&path, |names| {
+            for name in names.rev() {
+                let Some(base_offset) = base_offset_of(name, LOG) else { continue };
+                if base_offset < offsets.end {
+                    wanted.push((base_offset, path.join(name)));
+                }
+                if base_offset <= offsets.start {
+                    break;
+                }
+            }
+        })?;
+
+        let read = |(base_offset, path): (Offset, PathBuf)| Segment {
+            base_offset,
+            bytes: self.content(&path),
+        };
+        Some(wanted.into_iter().rev().map(read).collect())
+    }
+
+    pub(super) fn log_dirs(&self) -> &[PathBuf] {
+        &self.log_dirs
+    }
+
+    /// A separate disk with the files that a power loss would leave now.
+    pub(super) fn after_power_loss(&self, seed: u64) -> SimDisk {
+        let fork = self.disk.fork(seed);
+        fork.crash(Crash::Power);
+        fork.reopen()
     }
 
     fn belongs_to(&self, topic: TopicId, path: &Path) -> bool {

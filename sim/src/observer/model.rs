@@ -24,6 +24,7 @@ use tiering::Retention;
 use super::{
     ExitKind, Observer,
     bucket::Bucket,
+    compaction::CompactedLogs,
     coverage::{self as point, Coverage},
     disk::DiskLog,
     invariant::{self, Entry, EventContext, PartitionTransition, last_copy::LastCopies},
@@ -33,6 +34,7 @@ use super::{
     partition::{Appender, Partition, PartitionId},
     quorum::{Outcome, Quorum},
     replica::{Replica, Role},
+    shadow::ShadowRecovery,
     transactions::Transactions,
 };
 use crate::{
@@ -56,6 +58,8 @@ pub(crate) struct Model {
     pub(crate) topics: BTreeMap<TopicId, Topic>,
     pub(crate) partitions: BTreeMap<PartitionId, Partition>,
     pub(crate) transactions: Transactions,
+    pub(super) compacted_logs: CompactedLogs,
+    pub(super) shadow: ShadowRecovery,
     pub(crate) bucket: Bucket,
     pub(super) lives: Lives,
     /// Whether a disaster has ended all checks but those of `lives`.
@@ -82,6 +86,8 @@ pub(crate) struct Machine {
     is_damaged: bool,
     /// The damage is not repaired yet, so the logs may lack records that the model has.
     is_under_repair: bool,
+    /// A scrub has found no damage since the last was injected.
+    is_repaired: bool,
     /// The index of the broker's published image.
     pub(crate) published: Option<i64>,
     /// The latest generation that the broker has published since its disk was new.
@@ -230,14 +236,16 @@ impl Model {
     }
 
     pub(crate) fn disk_damaged(&mut self, broker: BrokerId) {
-        self.machines.entry(broker).or_default().is_damaged = true;
+        let machine = self.machines.entry(broker).or_default();
+        (machine.is_damaged, machine.is_repaired) = (true, false);
         for (losses, _) in replicas_on(&mut self.partitions, broker) {
             losses.stopped_uncleanly(broker, true);
         }
     }
 
     pub(crate) fn set_under_repair(&mut self, broker: BrokerId, is_under_repair: bool) {
-        self.machines.entry(broker).or_default().is_under_repair = is_under_repair;
+        let machine = self.machines.entry(broker).or_default();
+        (machine.is_under_repair, machine.is_repaired) = (is_under_repair, !is_under_repair);
     }
 
     pub(crate) fn is_under_repair(&self, broker: BrokerId) -> bool {
@@ -271,6 +279,10 @@ impl Model {
     /// Whether the broker's disk has no injected damage.
     pub(crate) fn is_disk_intact(&self, broker: BrokerId) -> bool {
         self.machines.get(&broker).is_none_or(|machine| !machine.is_damaged)
+    }
+
+    pub(super) fn is_disk_intact_or_repaired(&self, broker: BrokerId) -> bool {
+        self.machines.get(&broker).is_none_or(|machine| !machine.is_damaged || machine.is_repaired)
     }
 
     pub(crate) fn unclean_election_requested(&mut self, name: &TopicName) {

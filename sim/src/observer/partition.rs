@@ -6,6 +6,7 @@ use std::{
     iter::successors,
 };
 
+use broker::observer::ReplicaId;
 use metadata::{Partition as Decided, record::PartitionChangeRecord};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 
@@ -20,6 +21,12 @@ use super::{
 pub(crate) struct PartitionId {
     pub(crate) topic: TopicId,
     pub(crate) partition: PartitionIndex,
+}
+
+impl PartitionId {
+    pub(crate) fn of(replica: ReplicaId) -> Self {
+        Self { topic: replica.topic, partition: replica.partition }
+    }
 }
 
 impl fmt::Display for PartitionId {

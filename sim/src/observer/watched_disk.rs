@@ -1,5 +1,5 @@
-//! The disk of a node's process, which reports each removal of records to the observer. Faults use
-//! the [`SimDisk`] directly, so what they destroy is not reported.
+//! The disk of a node's process, which reports its syncs and each removal of records to the observer.
+//! Faults use the [`SimDisk`] directly, so what they destroy is not reported.
 //!
 //! The reports neither trigger nor consume an injected fault.
 
@@ -15,12 +15,16 @@ use std::{
 
 use protocol::BrokerId;
 use simdisk::SimDisk;
-use storage::disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
+use storage::{
+    disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space},
+    formats::JOURNAL_FILES,
+};
 
 use super::{
     Observer,
     disk::{is_deleted_directory, is_segment, segments_below},
     invariant::last_copy::Removal,
+    shadow::DiskChange,
 };
 
 /// Only a fault leaves less free space than this.
@@ -68,6 +72,16 @@ impl WatchedDisk {
         Ok(())
     }
 
+    /// Reports that a sync is about to begin. After an injected error, the page cache and the device may differ.
+    fn report_sync(&self, path: &Path) {
+        let has_failed = self.disk.has_failed();
+        let was_full = self.was_full.fetch_or(has_failed, Ordering::SeqCst);
+
+        if !has_failed && !self.disk.is_down() {
+            self.observer.syncing(self.broker, path, was_full);
+        }
+    }
+
     fn has_swap_beside(&self, segment: &Path) -> bool {
         let directory = segment.parent().unwrap_or(segment);
         let swaps = self.disk.look_at_names(directory, |names| {
@@ -82,7 +96,9 @@ impl Disk for WatchedDisk {
         let file = self.disk.open(path, mode)?;
 
         // A temporary file may become a segment while it is open.
-        if mode == Mode::Read || !path.to_string_lossy().contains(".log") {
+        let is_watched = path.to_string_lossy().contains(".log")
+            || JOURNAL_FILES.iter().any(|name| path.ends_with(name));
+        if mode == Mode::Read || !is_watched {
             return Ok(file);
         }
         let (opened_as, id) = (path.to_owned(), self.disk.boot_scoped_id(path));
@@ -90,6 +106,8 @@ impl Disk for WatchedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.observer.disk_changing(DiskChange::Rename, to);
+
         // A segment is gone once it or its directory is renamed for deletion, or another file replaces it.
         let is_deletion = is_deleted_directory(to) || is_segment(from) && !is_segment(to);
         let removed = if is_deletion { from } else { to };
@@ -97,6 +115,7 @@ impl Disk for WatchedDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.observer.disk_changing(DiskChange::Removal, path);
         self.remove(path, 0, || self.disk.remove_file(path))
     }
 
@@ -125,6 +144,7 @@ impl Disk for WatchedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.report_sync(dir);
         self.disk.sync_dir(dir)
     }
 
@@ -148,7 +168,7 @@ impl Disk for WatchedDisk {
     }
 }
 
-/// An open file that is a segment, or may become one.
+/// An open file that is a journal or a segment, or may become one.
 #[derive(Debug)]
 struct WatchedFile {
     file: Arc<dyn File>,
@@ -188,10 +208,14 @@ impl File for WatchedFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.file.write_all_at(bytes, position)
+        let written = self.file.write_all_at(bytes, position);
+        self.disk.was_full.fetch_or(written.is_err(), Ordering::SeqCst);
+        written
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
+        self.disk.observer.disk_changing(DiskChange::Truncation, &self.opened_as);
+
         let shrinks = self.file.len().is_ok_and(|before| before > len);
         match shrinks.then(|| self.path()).flatten() {
             Some(path) => self.disk.remove(&path, len, || self.file.truncate(len)),
@@ -200,6 +224,7 @@ impl File for WatchedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.disk.report_sync(&self.opened_as);
         self.file.sync_data()
     }
 

@@ -68,3 +68,5 @@ pub(super) fn probed(
 
 #[cfg(test)]
 mod last_copy_tests;
+#[cfg(test)]
+mod shadow_tests;

@@ -316,7 +316,7 @@ pub(crate) fn index_entry(
 
 /// The log's part of a topic's configuration. `seed` is a random number that selects this log's
 /// roll jitter, from 0 to `segment.jitter.ms`, and the ids of its journal entries.
-pub(crate) fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
+pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
     let jitter_max = config.segment_jitter_ms.min(config.segment_ms);
     let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
     let segment_jitter_ms =

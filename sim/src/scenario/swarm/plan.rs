@@ -64,6 +64,8 @@ features! {
     /// An admin lists and describes everything, and the admin port is probed.
     Monitoring = 20,
     InvalidRequests = 12,
+    /// The observer recovers forks of the brokers' disks.
+    ShadowRecovery = 50,
     ShortFaults = 60,
     LostResponses = 30,
     Duplicates = 30,

@@ -78,6 +78,10 @@ impl Site {
             .config("internal.segment.bytes", (6_000 << task_rng().gen_range(0..3)).to_string())
             .config("message.timestamp.type", time_type);
 
+        world.observer.watch_compaction();
+        if plan.has(Feature::ShadowRecovery) {
+            world.observer.recover_forks();
+        }
         world.observer.watch_last_copies();
         if plan.has(Feature::NoBudget) {
             world.observer.ignore_fault_budget();
