@@ -25,7 +25,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::entity::{Rng, Stream};
+use crate::{
+    entity::{Rng, Stream},
+    hold::HoldableJobs,
+};
 pub(crate) use wrappers::Delayed;
 
 /// The range of a healthy device's mean sync time, in microseconds.
@@ -82,8 +85,13 @@ impl Latency {
             syncs: AtomicU64::default(),
         });
         MACHINES.with_borrow_mut(|machines| machines.insert(node, Arc::clone(&latency)));
-        blocking::install(Arc::new(Pool));
+        blocking::install(Arc::new(HoldableJobs(Pool)));
         latency
+    }
+
+    /// The machine's node in madsim.
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
     }
 
     /// Makes every sync take this much longer.

@@ -17,6 +17,7 @@ pub mod env;
 mod format;
 pub mod harness;
 pub mod history;
+mod hold;
 pub mod invariant;
 mod journal;
 mod latency;

@@ -47,13 +47,24 @@ fn on_reached(marker: &'static str) {
 /// Waits until a node reaches a marker, or [`ANY_RARE`] one, and returns both. No simulated time passes
 /// between the two, but the node runs on until its task yields.
 pub(crate) async fn next(wanted: &str) -> Option<Hit> {
+    next_where(wanted, |_| true).await
+}
+
+/// Like [`next`], for a node that `accepts` returns true for. It is called within the marker, under any
+/// lock, and perhaps once more after the caller has stopped waiting.
+pub(crate) async fn next_where(
+    wanted: &str,
+    mut accepts: impl FnMut(NodeId) -> bool + 'static,
+) -> Option<Hit> {
     let (wanted, (sender, receiver)) = (wanted.to_owned(), oneshot::channel());
     let mut stream = (wanted == ANY_RARE).then(|| Stream::new(draw_seed()));
-    let is_wanted = move |marker: &str| match &mut stream {
+    let mut is_marker = move |marker: &str| match &mut stream {
         // A chance of one in n for the nth hit would give each marker the same share.
         Some(stream) => stream.gen_range(0..2 * count(marker) * count(marker).isqrt().isqrt()) == 0,
         None => marker == wanted,
     };
+    let is_wanted = move |marker: &str| is_marker(marker) && accepts(madsim::plugin::node());
+
     WAITERS.with_borrow_mut(|all| {
         all.retain(|(_, waiter)| !waiter.is_closed());
         all.push((Box::new(is_wanted), sender));

@@ -9,6 +9,7 @@ pub mod election;
 mod fault;
 pub(crate) mod file_damage;
 pub mod full_disk;
+pub(crate) mod holds;
 pub mod io_error;
 pub mod kill;
 pub mod late_duplicate;

@@ -23,6 +23,7 @@ use tokio::{sync::mpsc, time::sleep};
 use crate::{
     cluster_spec::SHORT_ORPHAN_GRACE,
     entity::{Rng, Stream},
+    hold::{self, Subject},
     observer::Observer,
     trace::now,
 };
@@ -429,6 +430,9 @@ impl ObjectStore for Client {
     fn put<'a>(&'a self, key: &'a str, pieces: Vec<Bytes>) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let effect = self.admit(Verb::Put, key).await?;
+            if StoreIdentity::parse(key).is_none() {
+                hold::pass(&[Subject::Upload(madsim::plugin::node())]).await;
+            }
             self.transfer(effect, pieces.iter().map(Bytes::len).sum()).await;
             self.bucket.state.lock().traffic.entry(key.to_owned()).or_default().0 += 1;
             self.bucket.observer.object_sent(key);

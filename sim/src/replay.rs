@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    nemesis::{Fault, mirror, object_store, operations::is_operation},
+    nemesis::{Fault, holds, mirror, object_store, operations::is_operation},
     planted_bugs,
     run::{Recording, record_scenario},
     scenario,
@@ -35,6 +35,7 @@ pub fn replay(schedule: &Schedule) -> Result<Recording> {
         ensure!(
             Fault::named(action).is_some()
                 || is_operation(action)
+                || holds::Kind::named(action).is_some()
                 || mirror::Action::named(action).is_some()
                 || object_store::named(action).is_some(),
             "unknown action {action}"

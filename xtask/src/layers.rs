@@ -44,7 +44,7 @@ const CRATES: &[Layering] = &[
         source: "sim/src",
         layers: &[
             &["entity"],
-            &["journal", "markers", "schedule"],
+            &["hold", "journal", "markers", "schedule"],
             &["choices", "trace"],
             &["cpu"],
             &["logs"],

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{Fault, Impact, budget, event_times, log_uniform, object_store};
+use super::{Fault, Impact, budget, event_times, holds, log_uniform, object_store};
 use crate::{
     entity::{Entity, Rng, seq::SliceRandom, task_rng},
     machine::Machine,
@@ -84,6 +84,7 @@ impl FaultPlan {
         let times = event_times(duration, || exponential(self.gap_mean));
         let mut events: Vec<_> = times.into_iter().filter_map(event).collect();
         events.extend(object_store::draw(world, duration));
+        events.extend(holds::draw(world, duration));
         events
     }
 
@@ -98,6 +99,7 @@ impl FaultPlan {
         });
         let mut faults = period.events(Fault::named).into_iter().peekable();
         let mut tasks = object_store::spawn(world, period);
+        tasks.extend(holds::spawn(world, period));
         let mut supervise_at = Instant::now() + SUPERVISION_INTERVAL;
         loop {
             let next = faults.peek().map_or(supervise_at, |(_, due)| due.at.min(supervise_at));

@@ -14,7 +14,7 @@ use std::{
 
 use client::net::{FileSender, Stream};
 use futures_util::future::try_join;
-use protocol::sync::Mutex;
+use protocol::{ApiKey, sync::Mutex};
 use tokio::{
     io::{
         AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, ReadHalf,
@@ -31,7 +31,10 @@ use super::{
     file_sender::{SendQueue, ServerEnd},
     requests::Framing,
 };
-use crate::trace::now;
+use crate::{
+    hold::{self, Subject},
+    trace::now,
+};
 
 /// The size of the send buffer and of the receive buffer.
 pub(super) const WINDOW_BYTES: usize = 64 << 10;
@@ -49,6 +52,9 @@ pub(super) struct Connection {
     reset: Notify,
     /// All data is dropped, and neither end is notified.
     is_silent: AtomicBool,
+    is_closed_by_client: AtomicBool,
+    /// It has carried a request that a held task must not handle after the client's retry.
+    must_not_be_overtaken: AtomicBool,
     next_response: Mutex<NextResponse>,
     responses: Arc<SendQueue>,
 }
@@ -94,13 +100,18 @@ impl Connection {
             is_reset: AtomicBool::new(false),
             reset: Notify::new(),
             is_silent: AtomicBool::new(false),
+            is_closed_by_client: AtomicBool::new(false),
+            must_not_be_overtaken: AtomicBool::new(false),
             next_response: Mutex::default(),
             responses: Arc::default(),
         });
         let (near_end, near) = tokio::io::duplex(WINDOW_BYTES);
         let (far_end, far) = tokio::io::duplex(WINDOW_BYTES);
-        let end = |stream| Box::new(End { stream, connection: Arc::clone(&shared) }) as Stream;
-        let (client, server) = (end(near_end), ServerEnd::new(end(far_end), &shared.responses));
+        let end = |stream, is_client| {
+            Box::new(End { stream, connection: Arc::clone(&shared), is_client }) as Stream
+        };
+        let client = end(near_end, true);
+        let server = ServerEnd::new(end(far_end, false), &shared.responses);
         (Opened { shared, near, far }, client, (Box::new(server.clone()), Box::new(server)))
     }
 
@@ -132,6 +143,31 @@ impl Connection {
     async fn hang_if_silent(&self, sender: IpAddr) {
         if self.is_silent.load(Ordering::SeqCst) || self.is_forgotten_by(sender) {
             std::future::pending::<()>().await;
+        }
+    }
+
+    /// Waits while a hold keeps a segment that completes these requests. Returns whether one did.
+    ///
+    /// A held request arrives after its retry, so only those that may be duplicated are held.
+    async fn wait_while_held(&self, (sender, receiver): Link, requests: &[Request]) -> bool {
+        let port = self.to.port();
+        let subjects =
+            [Subject::Sent { by: sender, port }, Subject::Received { by: receiver, port }];
+        requests.iter().all(Request::may_be_duplicated) && hold::pass(&subjects).await
+    }
+
+    /// Notes a request that the client has sent.
+    fn on_sent(&self, request: &Request) {
+        // The evidence of a late EndTxn is its delivery, and misses a delay within the server.
+        if !request.may_be_duplicated() || request.version_of(ApiKey::EndTxn).is_some() {
+            self.must_not_be_overtaken.store(true, Ordering::SeqCst);
+        }
+    }
+
+    fn on_closed_by_client(&self) {
+        self.is_closed_by_client.store(true, Ordering::SeqCst);
+        if self.must_not_be_overtaken.load(Ordering::SeqCst) {
+            hold::release_tasks_of(self.to.ip());
         }
     }
 
@@ -202,15 +238,28 @@ async fn carry_one_way(
 ) -> Result<(), Reset> {
     let mut buffer = vec![0; SEGMENT_BYTES_MAX];
     let service = (connection.ends[0].address, connection.to);
+    let mut is_rest_lost = false;
     loop {
         let (sender, receiver) = link;
-        let read = from.read(&mut buffer).await.unwrap_or(0);
-        let read_at = now();
-        if requests.is_none() {
+        let read = if is_rest_lost { 0 } else { from.read(&mut buffer).await.unwrap_or(0) };
+
+        let mut completed = Vec::new();
+        if let Some((framing, first_sent_at)) = &mut requests {
+            framing.feed(&buffer[..read], first_sent_at.unwrap_or_else(now), |request| {
+                connection.on_sent(&request);
+                completed.push(request);
+            });
+        } else {
             connection.on_response(network).await;
         }
+
         connection.hang_if_silent(sender).await;
         sleep(network.delay(link)).await;
+        if read > 0 && connection.wait_while_held(link, &completed).await {
+            connection.hang_if_silent(sender).await;
+            // The client may have retried the requests behind this one, whatever their APIs.
+            is_rest_lost = connection.is_closed_by_client.load(Ordering::SeqCst);
+        }
         if network.is_blocked(link, service) {
             network.wait_until_unblocked(link, service).await;
             // A retransmission needs the sender to be still alive.
@@ -223,11 +272,12 @@ async fn carry_one_way(
             let _already_closed = to.shutdown().await;
             return Ok(());
         }
-        match &mut requests {
-            Some((framing, first_sent_at)) => {
-                framing.feed(&buffer[..read], first_sent_at.unwrap_or(read_at), |request| {
+
+        match &requests {
+            Some((_, first_sent_at)) => {
+                for request in completed {
                     connection.on_request(network, request, first_sent_at.is_some());
-                });
+                }
             }
             None if connection.next_response.lock().is_lost => return Err(Reset),
             None => connection.responses.deliver(&mut buffer[..read]),
@@ -242,6 +292,15 @@ async fn carry_one_way(
 struct End {
     stream: DuplexStream,
     connection: Arc<Connection>,
+    is_client: bool,
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        if self.is_client {
+            self.connection.on_closed_by_client();
+        }
+    }
 }
 
 impl End {

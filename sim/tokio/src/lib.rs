@@ -1,12 +1,14 @@
 //! The runtime that this workspace imports as `tokio`.
 //!
-//! In a normal build it is tokio. With `--cfg madsim` it is the simulator's runtime, except for its timers.
-//! In both, [`spawn`] boxes its future.
+//! In a normal build it is tokio. With `--cfg madsim` it is the simulator's runtime, except for its timers
+//! and for a gate that can stop one task. In both, [`spawn`] boxes its future.
 
 use std::pin::Pin;
 
 pub use madsim_tokio::*;
 
+#[cfg(madsim)]
+pub mod gate;
 #[cfg(madsim)]
 pub mod time;
 
@@ -18,5 +20,7 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     let boxed: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(future);
+    #[cfg(madsim)]
+    let boxed = gate::gated(boxed);
     madsim_tokio::spawn(boxed)
 }

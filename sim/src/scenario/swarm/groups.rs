@@ -66,7 +66,8 @@ pub(super) async fn commit_offsets(part: &Part<'_>) -> Result<()> {
     part.wait_for(Stage::Healed).await;
     let attempts = registers.finish(&part.cluster).await?;
     let session = Duration::from_millis(world.spec().number("broker.session.timeout.ms"));
-    let stale_max = if part.faults.faults.is_empty() { STALE_MAX_WITHOUT_FAULTS } else { session };
+    let has_faults = !part.faults.faults.is_empty() || part.plan.has(Feature::Holds);
+    let stale_max = if has_faults { session } else { STALE_MAX_WITHOUT_FAULTS };
     Ok(invariant::committed_offsets::check_except(&attempts, stale_max, &|fetch| {
         world.cast.was_quorum_down(&(fetch.began..fetch.ended))
     })?)
