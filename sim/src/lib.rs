@@ -11,6 +11,7 @@ pub mod cluster_spec;
 pub mod cluster_view;
 pub mod convergence;
 mod cpu;
+pub mod density;
 mod deprecated;
 pub mod entity;
 pub mod env;

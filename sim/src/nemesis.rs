@@ -117,7 +117,13 @@ fn random_duration() -> Duration {
 
 /// The duration of a fault. A long one keeps others from starting, so some seeds have only short ones.
 fn fault_time(least: Duration, most: Duration) -> Duration {
-    log_uniform(least, if choices::has_made("ShortFaults") { most / 15 } else { most })
+    let is_short = choices::has_made("ShortFaults") || is_dense();
+    log_uniform(least, if is_short { most / 15 } else { most })
+}
+
+/// Whether this is a dense seed of the swarm, whose faults are short and frequent.
+fn is_dense() -> bool {
+    choices::has_made("Dense")
 }
 
 /// A random duration with a log-uniform distribution.

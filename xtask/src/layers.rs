@@ -67,7 +67,7 @@ const CRATES: &[Layering] = &[
             &["run"],
             &["report", "shrink"],
             &["nemesis"],
-            &["harness", "scenario"],
+            &["density", "harness", "scenario"],
             &["planted_bugs"],
             &["replay"],
         ],

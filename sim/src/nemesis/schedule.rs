@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{Fault, Impact, budget, event_times, holds, log_uniform, object_store};
+use super::{Fault, Impact, budget, event_times, holds, is_dense, log_uniform, object_store};
 use crate::{
     entity::{Entity, Rng, seq::SliceRandom, task_rng},
     machine::Machine,
@@ -39,6 +39,13 @@ const SUPERVISION_INTERVAL: Duration = Duration::from_secs(1);
 /// The mean duration of a phase.
 const PHASE_MEAN: Duration = Duration::from_secs(20);
 
+/// The same in a dense seed. Its quiet phases let the ISRs fill, which the budget requires for a loss.
+const DENSE_PHASE_MEAN: Duration = Duration::from_secs(2);
+
+/// The range of a dense seed's mean time between two faults.
+const DENSE_GAP_MEAN_MIN: Duration = Duration::from_millis(60);
+const DENSE_GAP_MEAN_MAX: Duration = Duration::from_millis(300);
+
 /// The kinds, the rate and the concurrency of the faults to inject.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultPlan {
@@ -53,6 +60,11 @@ pub(crate) struct FaultPlan {
 impl FaultPlan {
     /// These faults, at a rate that suits a period of this length.
     pub(crate) fn new(faults: Vec<Fault>, period: Duration, flush: Flush) -> Self {
+        if is_dense() {
+            let gap_mean = log_uniform(DENSE_GAP_MEAN_MIN, DENSE_GAP_MEAN_MAX);
+            return Self { faults, gap_mean, at_once_max: task_rng().gen_range(2..6), flush };
+        }
+
         let gap_mean =
             log_uniform(Duration::from_millis(300), (period / 10).max(Duration::from_secs(1)));
         Self { faults, gap_mean, at_once_max: task_rng().gen_range(1..5), flush }
@@ -195,7 +207,8 @@ impl Phase {
         let mut rng = task_rng();
         let is_quiet = rng.gen_bool(0.25);
         let some = schedule.faults.iter().copied().filter(|_| !is_quiet && rng.gen_bool(0.7));
-        Self { faults: some.collect(), end: at + exponential(PHASE_MEAN) }
+        let mean = if is_dense() { DENSE_PHASE_MEAN } else { PHASE_MEAN };
+        Self { faults: some.collect(), end: at + exponential(mean) }
     }
 }
 

@@ -1,5 +1,6 @@
 //! A campaign runs many seeds on all cores, each in its own process.
 
+use super::density::Density;
 use super::seed_run::{RunOptions, SeedRun, Violation};
 use crate::project::{Project, cores};
 use anyhow::{Context, Result};
@@ -46,6 +47,7 @@ pub(crate) struct Report {
     pub(crate) simulated: f64,
     /// The anomalies that were traced to a late EndTxn, summed over all runs.
     pub(crate) late_end_txn_anomalies: usize,
+    pub(crate) density: Density,
     /// The wall-clock duration.
     pub(crate) elapsed: Duration,
 }
@@ -116,6 +118,7 @@ impl Campaign {
             violations: tally.violations,
             simulated: tally.simulated,
             late_end_txn_anomalies: tally.late_end_txn_anomalies,
+            density: tally.density,
             elapsed: started_at.elapsed(),
         })
     }
@@ -160,6 +163,7 @@ struct Tally {
     completed: usize,
     simulated: f64,
     late_end_txn_anomalies: usize,
+    density: Density,
     violations: Vec<(u64, Violation)>,
     /// The highest seed to run.
     limit: u64,
@@ -173,6 +177,7 @@ impl Tally {
             Ok(run) => {
                 self.completed += 1;
                 self.simulated += run.simulated;
+                self.density.add(run.density);
                 self.late_end_txn_anomalies += run.late_end_txn_anomalies;
                 if let Some(violation) = run.violation {
                     self.violations.push((seed, violation));
