@@ -8,6 +8,9 @@
 //! removal has no reason. `remote-log-complete` checks the deletion of objects, as long as the metadata
 //! keeps their remote log, which it must for a topic in the trash.
 //!
+//! A coordinator responds once the high watermark has passed its records, so every committed batch of
+//! `__consumer_offsets` and `_schemas` counts as acknowledged.
+//!
 //! Only the scenarios that report their DeleteRecords requests to the observer turn this check on.
 
 use std::{
@@ -16,7 +19,7 @@ use std::{
 };
 
 use broker::observer::{EraseCause, Event};
-use metadata::{MetadataRecord, record::RemoteLogState};
+use metadata::{MetadataRecord, SCHEMAS_TOPIC, record::RemoteLogState};
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
     records::{BatchHeader, validate},
@@ -27,7 +30,7 @@ use storage::trash::TrashClass;
 use super::Entry;
 use crate::{
     observer::{
-        DiskFiles,
+        DiskFiles, Observer,
         model::{CheckResult, Model},
         partition::{Partition, PartitionId},
         replica::Role,
@@ -35,6 +38,9 @@ use crate::{
     },
     property::{Finding, LAST_COPY_KEPT},
 };
+
+/// The topics of the committed offsets and of the schemas.
+pub(crate) const COORDINATOR_TOPICS: [&str; 2] = ["__consumer_offsets", SCHEMAS_TOPIC];
 
 /// Bytes of a segment that a node has just removed.
 #[derive(Debug)]
@@ -83,6 +89,12 @@ impl Model {
     /// Records a batch that an event appends or acknowledges.
     pub(crate) fn track_copies(&mut self, id: PartitionId, broker: BrokerId, event: &Event<'_>) {
         let copies = &mut self.last_copies;
+        let replica = || self.partitions.get(&id)?.replicas.get(&broker);
+        let is_coordinator_topic = || {
+            let topic = self.topics.get(&id.topic);
+            topic.is_some_and(|topic| COORDINATOR_TOPICS.contains(&topic.name.as_str()))
+        };
+
         match *event {
             _ if !copies.is_watched => {}
             Event::Appended { header, as_leader: true, .. } if !header.attributes.is_control() => {
@@ -90,10 +102,16 @@ impl Model {
             }
             Event::Acknowledged { end, acks: Acks::All, .. } => {
                 // A retried batch may be from an earlier epoch than its acknowledgement.
-                let replica =
-                    self.partitions.get(&id).and_then(|known| known.replicas.get(&broker));
-                let batch = replica.and_then(|replica| replica.log.before(end));
+                let batch = replica().and_then(|replica| replica.log.before(end));
                 copies.acknowledged.extend(batch.map(|batch| (id, batch.end, batch.epoch)));
+            }
+            Event::HighWatermark { high_watermark, as_leader: true, .. }
+                if is_coordinator_topic() =>
+            {
+                let Some(leader) = replica() else { return };
+                let uncommitted = leader.log.beyond(leader.high_watermark);
+                let committed = uncommitted.take_while(|batch| batch.end <= high_watermark);
+                copies.acknowledged.extend(committed.map(|batch| (id, batch.end, batch.epoch)));
             }
             _ => {}
         }
@@ -245,6 +263,18 @@ impl Model {
         batch.next_offset() <= partition.log_start_max
             || topic.retention.ms.is_some_and(is_expired)
             || topic.retention.bytes.is_some_and(is_excess)
+    }
+}
+
+impl Observer {
+    /// Whether the committed log of a topic lacks an acknowledged batch, since an election has lost it.
+    pub(crate) fn has_lost_acknowledged(&self, topic: &str) -> bool {
+        let model = self.model();
+        model.last_copies.acknowledged.iter().any(|(id, end, epoch)| {
+            let is_of_topic = model.name(*id).is_some_and(|name| name.topic.as_str() == topic);
+            let kept = model.partitions.get(id).and_then(|known| known.committed.before(*end));
+            is_of_topic && kept.is_none_or(|kept| (kept.end, kept.epoch) != (*end, *epoch))
+        })
     }
 }
 

@@ -1,9 +1,9 @@
 //! Tests of `last-copy-kept` on an idle cluster, whose disks a test changes as a node would.
 
 use anyhow::{Context, Result};
-use client::{Producer, ProducerOptions, ProducerRecord};
+use client::{Offsets, Producer, ProducerOptions, ProducerRecord};
 use futures_util::future::LocalBoxFuture;
-use protocol::BrokerId;
+use protocol::{BrokerId, Offset};
 use storage::disk::{Disk, Mode};
 
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     observer::WatchedDisk,
     property::LAST_COPY_KEPT,
     run::{Plan, Scenario, run},
-    workload::{Flush, create, small_topic},
+    workload::{Flush, commit_first, create, small_topic},
     world::World,
 };
 
@@ -61,6 +61,28 @@ async fn destroy_copies(world: World, last: Last) -> Result<()> {
     world.observer.violation().map_or(Ok(()), |violation| Err(violation.into()))
 }
 
+/// Commits an offset, and removes the logs of `__consumer_offsets` from these brokers.
+async fn remove_offsets(world: World, brokers: &[i32]) -> Result<()> {
+    world.observer.watch_last_copies();
+    world.start().await?;
+    let cluster = world.client().await?;
+    let at = create(&cluster, small_topic("orders", 1, Flush::Sometime)).await?.remove(0);
+    commit_first(&cluster, &"billing".into(), &Offsets::from([(at, Offset(1).into())])).await?;
+    convergence::wait_for_quiescence(&world).await?;
+
+    for id in brokers.iter().copied().map(BrokerId) {
+        let machine = world.machine(id);
+        machine.kill();
+        let disk = WatchedDisk::new(machine.files(), id, &world.observer);
+        for log in machine.logs() {
+            if log.to_string_lossy().contains("__consumer_offsets") {
+                disk.remove_dir_all(&log)?;
+            }
+        }
+    }
+    world.observer.violation().map_or(Ok(()), |violation| Err(violation.into()))
+}
+
 fn violated(play: fn(World) -> LocalBoxFuture<'static, Result<()>>) -> Option<&'static str> {
     let scenario = Box::leak(Box::new(Scenario::new("a_test", || ClusterSpec::combined(3), play)));
     let failure = run(Plan::new(scenario, 1)).err()?;
@@ -72,6 +94,12 @@ fn removal_or_truncation_of_the_last_copy_is_detected() {
     let removed = violated(|world| Box::pin(destroy_copies(world, Last::Removed)));
     let truncated = violated(|world| Box::pin(destroy_copies(world, Last::Truncated)));
     assert_eq!([removed, truncated], [Some(LAST_COPY_KEPT); 2]);
+}
+
+#[test]
+fn removal_of_the_last_copy_of_a_committed_offset_is_detected() {
+    assert_eq!(violated(|world| Box::pin(remove_offsets(world, &[1, 2]))), None);
+    assert_eq!(violated(|world| Box::pin(remove_offsets(world, &[1, 2, 3]))), Some(LAST_COPY_KEPT));
 }
 
 #[test]
