@@ -17,6 +17,7 @@
 //! | `lives` | the objects of other lives, and the uploads that must stay |
 //! | `mirrors` | mirror topics, and the link to the model of their source |
 //! | `trash` | the entries of the trash, and deleted topics that may come back |
+//! | `snapshots` | the replicas of a broker whose disks are rolled back |
 //! | `disk` | reading a replica's files |
 //! | `watched_disk` | reporting the records that a process removes from its disk |
 //! | `coverage` | counters of rare situations that a run has reached |
@@ -36,6 +37,7 @@ pub(crate) mod model;
 pub(crate) mod partition;
 pub(crate) mod quorum;
 pub(crate) mod replica;
+mod snapshots;
 mod tiered_storage;
 pub(crate) mod transactions;
 pub(crate) mod trash;
@@ -59,6 +61,8 @@ use tokio::sync::Notify;
 
 pub use coverage::Reached;
 pub use disk::{DiskFiles, LogFiles};
+pub(crate) use invariant::last_copy::COORDINATOR_TOPICS;
+pub(crate) use snapshots::SavedReplicas;
 pub(crate) use watched_disk::WatchedDisk;
 
 use crate::{

@@ -51,6 +51,10 @@ pub use crate::deprecated::workload_gamble as gamble;
 #[allow(deprecated)]
 pub use crate::deprecated::workload_witness as witness;
 
+/// The topics of a run without the fault budget, each with its first replication factor.
+pub(crate) const FEW_REPLICAS: [(&str, i16); 3] =
+    [("one-replica", 1), ("two-replicas", 2), ("three-replicas", 3)];
+
 /// Signals workloads to stop. Clones share the signal.
 #[derive(Clone, Debug, Default)]
 pub struct StopSignal(Arc<AtomicBool>);

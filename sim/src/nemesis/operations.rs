@@ -5,9 +5,12 @@
 //! convergence checks judge the state that the requests leave.
 
 mod addresses;
+mod advice;
 mod decommission;
 mod elections;
 mod replicas;
+mod rollback;
+mod slip_series;
 mod slips;
 mod voters;
 
@@ -65,6 +68,12 @@ pub(crate) enum Operation {
     UnregisterMovingBroker,
     /// Removes the replica that has the records which an unclean election has lost.
     RemoveLostReplica,
+    /// Makes several random slips on one partition, each before the last has taken effect.
+    SlipSeries,
+    /// Takes the riskiest step that `ottla topic explain` advises for a partition.
+    FollowAdvice,
+    /// Puts a broker's log directories back from a snapshot.
+    RollBackBroker,
 }
 
 impl Operation {
@@ -83,6 +92,9 @@ impl Operation {
             Self::Reconfigure,
             Self::UnregisterMovingBroker,
             Self::RemoveLostReplica,
+            Self::SlipSeries,
+            Self::FollowAdvice,
+            Self::RollBackBroker,
         ])
     }
 
@@ -99,7 +111,8 @@ impl Operation {
                 Duration::from_secs(40)
             }
             Self::Elect | Self::Reconfigure => Duration::from_secs(2),
-            Self::SlowDown => Duration::from_secs(5),
+            Self::SlowDown | Self::FollowAdvice => Duration::from_secs(5),
+            Self::SlipSeries | Self::RollBackBroker => Duration::from_secs(20),
         };
         let times = event_times(duration, || log_uniform(pause_max / 30, pause_max));
         times.into_iter().map(move |at| Event::new(at, self.name()))
@@ -128,6 +141,9 @@ impl Operation {
             Self::SlowDown => elections::slow_down(operator.world),
             Self::UnregisterMovingBroker => slips::unregister_moving_broker(operator).await,
             Self::RemoveLostReplica => slips::remove_lost_replica(operator).await,
+            Self::SlipSeries => slip_series::run(operator).await?,
+            Self::FollowAdvice => advice::follow(operator).await,
+            Self::RollBackBroker => rollback::run(operator.world).await?,
         }
         Ok(())
     }

@@ -106,11 +106,16 @@ impl Partition {
         self.losses.former_replicas = former.copied().collect();
     }
 
-    /// A broker opens an empty log. If it was removed before, or has erased its old one, it rightly has none.
-    pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
+    /// Whether a broker rightly has no log: it was removed before, or has erased its old one.
+    pub(super) fn may_lack_log(&self, broker: BrokerId) -> bool {
         let was_removed =
             self.removed.contains_key(&broker) || self.elected_after_removal.contains_key(&broker);
-        if was_removed || self.erased.contains(&broker) {
+        was_removed || self.erased.contains(&broker)
+    }
+
+    /// Forgets the old log of a broker that opens an empty one, if it may lack that.
+    pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
+        if self.may_lack_log(broker) {
             self.replicas.remove(&broker);
         }
     }

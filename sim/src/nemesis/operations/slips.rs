@@ -13,6 +13,8 @@ use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     nemesis::{TEARDOWN_DELAY, log_uniform, poll_until, restart::stop_or_kill},
+    observer::COORDINATOR_TOPICS,
+    workload::FEW_REPLICAS,
     world::World,
 };
 
@@ -35,7 +37,7 @@ pub(super) async fn unregister_moving_broker(operator: &Operator<'_>) {
     let Some(_reservation) = source.try_reserve() else { return };
 
     let _isolation = world.isolate_from(target, [source]);
-    reassign(operator, &at, vec![target.id()]).await;
+    reassign(operator, &at, Some(vec![target.id()])).await;
     if source.serves() && task_rng().gen_bool(0.7) {
         stop_or_kill(source).await;
     }
@@ -71,7 +73,7 @@ pub(super) async fn remove_lost_replica(operator: &Operator<'_>) {
         sleep(ELECTION_INTERVAL).await;
     }
 
-    reassign(operator, &at, vec![follower.id(), spare.id()]).await;
+    reassign(operator, &at, Some(vec![follower.id(), spare.id()])).await;
     let is_removed = || {
         let mut partitions = world.cast.partitions().into_iter();
         partitions.all(|(name, state)| name != at || !state.replicas.contains(&leader.id()))
@@ -110,14 +112,29 @@ fn pick_partition(world: &World, replicas: usize) -> Option<(TopicPartition, &Ma
     Some((at.clone(), world.machine(state.leader?), other))
 }
 
-async fn reassign(operator: &Operator<'_>, at: &TopicPartition, replicas: Vec<BrokerId>) {
-    let targets = ReassignmentTargets::from([(at.clone(), Some(replicas))]);
+/// The partitions whose workloads allow for any replication factor, and for any loss that a fault causes.
+pub(super) fn exposed_partitions(world: &World) -> Vec<(TopicPartition, Partition)> {
+    let mut partitions = world.cast.partitions();
+    partitions.retain(|(at, _)| {
+        let topic = at.topic.as_str();
+        COORDINATOR_TOPICS.contains(&topic) || FEW_REPLICAS.iter().any(|(name, _)| *name == topic)
+    });
+    partitions
+}
+
+/// Starts a move or, for `None`, cancels one.
+pub(super) async fn reassign(
+    operator: &Operator<'_>,
+    at: &TopicPartition,
+    replicas: Option<Vec<BrokerId>>,
+) {
+    let targets = ReassignmentTargets::from([(at.clone(), replicas)]);
     let options = ReassignmentOptions::default();
     let request = operator.admin.alter_partition_reassignments(&targets, options);
     operator.attempt(format!("reassign {targets:?}"), request).await;
 }
 
-async fn elect_uncleanly(operator: &Operator<'_>, partitions: &[TopicPartition]) {
+pub(super) async fn elect_uncleanly(operator: &Operator<'_>, partitions: &[TopicPartition]) {
     for at in partitions {
         operator.world.observer.unclean_election_requested(&at.topic);
     }

@@ -26,7 +26,7 @@ use crate::{
         partition_fixture::by_offset,
     },
     workload::{
-        StopSignal,
+        FEW_REPLICAS, StopSignal,
         churn::TopicChurn,
         consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
         create,
@@ -216,7 +216,7 @@ pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
 /// to a fault, and the observer checks that no node deletes one.
 pub(super) async fn write_to_few_replicas(part: &Part<'_>) -> Result<()> {
     let mut writers = Vec::new();
-    for (name, replicas) in [("one-replica", 1), ("two-replicas", 2), ("three-replicas", 3)] {
+    for (name, replicas) in FEW_REPLICAS {
         let topic = small_topic(name, 3, part.faults.flush)
             .replication_factor(replicas)
             .config("min.insync.replicas", "1")
