@@ -10,6 +10,7 @@ mod health;
 mod invalid_requests;
 mod mirror;
 pub(super) mod monitoring;
+mod offsets_and_schemas;
 pub(super) mod plan;
 pub(super) mod presets;
 mod reconciliation;
@@ -56,6 +57,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("Retention", |part| Box::pin(records::delete_records(part))),
     ("UncleanTopic", |part| Box::pin(records::write_unsafely(part))),
     ("NoBudget", |part| Box::pin(records::write_to_few_replicas(part))),
+    ("OffsetsAndSchemas", |part| Box::pin(offsets_and_schemas::run(part))),
     ("TopicChurn", |part| Box::pin(records::recreate_topic(part))),
     ("Undelete", |part| Box::pin(records::undelete_topics(part))),
     ("TopicAdmin", |part| Box::pin(records::change_topics(part))),

@@ -1,9 +1,9 @@
 //! The disasters that end a life of a cluster, and the operators' slips around them. They lose acknowledged data, which
-//! the swarm's workloads do not allow for. So each runs last, in a small cluster of its own, with the seed's settings
-//! and those of its faults that destroy no data.
+//! the swarm's workloads do not allow for. So each runs in a small cluster of its own, with the seed's settings and
+//! those of its faults that destroy no data. The seed's first cluster has no faults and no other feature.
 
 mod bucket;
-mod schema_ids;
+pub(super) mod schema_ids;
 mod stray_life;
 mod tiered_cluster;
 mod way_back;

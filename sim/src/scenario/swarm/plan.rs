@@ -24,10 +24,25 @@ macro_rules! features {
     };
 }
 
+// Of two choices that conflict, the earlier wins.
 features! {
+    /// All brokers of a tiered cluster lose their disks, and the metadata survives.
+    LostDisks = 6,
+    /// The disks of a tiered cluster are put back from snapshots.
+    Rollback = 6,
+    /// A newly formatted cluster with the same id runs on the bucket of a lost one.
+    StrayLife = 6,
+    /// An empty bucket replaces the cluster's.
+    LostStore = 6,
+    /// The metadata is recovered from a backup that lacks a tiered topic.
+    OldBackup = 6,
+    /// A failover and its way back, twice, with producers that survive them.
+    WayBack = 6,
     SingleNode = 8,
     /// Faults may destroy any number of copies. Only the observer checks the records.
-    NoBudget = 10,
+    NoBudget = 22,
+    /// Offset commits and registrations, of which a fault may lose any. See [`UNBUDGETED`].
+    OffsetsAndSchemas = 0,
     SeveralDisks = 20,
     Security = 15,
     Tiering = 25,
@@ -75,21 +90,16 @@ features! {
     Recovery = 8,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
-    /// All brokers of a tiered cluster lose their disks, and the metadata survives.
-    LostDisks = 4,
-    /// The disks of a tiered cluster are put back from snapshots.
-    Rollback = 4,
-    /// A newly formatted cluster with the same id runs on the bucket of a lost one.
-    StrayLife = 4,
-    /// An empty bucket replaces the cluster's.
-    LostStore = 4,
-    /// The metadata is recovered from a backup that lacks a tiered topic.
-    OldBackup = 4,
-    /// A failover and its way back, twice, with producers that survive them.
-    WayBack = 4,
 }
 
 const OPERATION_PERCENT: u32 = 15;
+
+/// Each runs in a cluster of its own. So a seed with one draws nothing else but faults, and is cheap.
+const DISASTERS: &str = "LostDisks Rollback StrayLife LostStore OldBackup WayBack";
+
+/// The choices that only the seeds without the fault budget draw, and the percentage of those that do.
+const UNBUDGETED: &str = "OffsetsAndSchemas SlipSeries FollowAdvice RollBackBroker";
+const UNBUDGETED_PERCENT: u32 = 50;
 
 /// Each choice on the left brings those on the right.
 const IMPLIED: &[(&str, &str)] = &[
@@ -100,6 +110,7 @@ const IMPLIED: &[(&str, &str)] = &[
     ("MoveLogDir", "SeveralDisks"),
     ("SecondQuorum", "Misdirect"),
     ("UnregisterMovingBroker RemoveLostReplica", "NoBudget"),
+    (UNBUDGETED, "NoBudget"),
     ("NoBudget", "UnregisterMovingBroker"),
     ("NoBudget", "RemoveLostReplica"),
     ("NoBudget", "ClockJump"),
@@ -166,7 +177,8 @@ impl Plan {
         let fault_percent = [5, 15, 30, 30, 50, 50][stream("faults").gen_range(0..6)];
         for (name, percent) in candidates(fault_percent) {
             let extended = plan.with(&name);
-            let is_drawn = stream(&name).gen_ratio(preset.percent(&name, percent), 100);
+            let usual = plan.usual_percent(&name, percent);
+            let is_drawn = stream(&name).gen_ratio(preset.percent(&name, usual), 100);
             if extended.is_allowed()
                 && !extended.is_excluded()
                 && choices::has(format!("{prefix}{name}"), is_drawn)
@@ -174,14 +186,27 @@ impl Plan {
                 plan = extended;
             }
         }
+
+        if plan.has_any(DISASTERS) {
+            plan.period = Duration::ZERO;
+        }
         let lacks_records = plan.has(Feature::ShareGroup) && !plan.has(Feature::Transactions);
         let is_idle =
             !plan.has_any(NEED_DURABILITY) && !plan.has_any("Retention Divergence NoBudget");
         if lacks_records || is_idle { plan.with("Records") } else { plan }
     }
 
+    /// The percentage of the seeds with these choices so far that draw another.
+    fn usual_percent(&self, name: &str, listed: u32) -> u32 {
+        match is_among(name, UNBUDGETED) {
+            true if self.has(Feature::NoBudget) => UNBUDGETED_PERCENT,
+            true => 0,
+            false => listed,
+        }
+    }
+
     fn with(&self, name: &str) -> Self {
-        let implied = IMPLIED.iter().filter(|(by, _)| by.split(' ').any(|it| it == name));
+        let implied = IMPLIED.iter().filter(|(by, _)| is_among(name, by));
         let mut plan = self.clone();
         plan.choices.extend(implied.map(|(_, it)| *it).chain([name]).map(String::from));
         plan
@@ -190,7 +215,12 @@ impl Plan {
     fn is_allowed(&self) -> bool {
         let has_conflict =
             CONFLICTS.iter().any(|(one, other)| self.has_any(one) && self.has_any(other));
-        !(has_conflict || self.may_lose_tail() && self.has_any(NEED_DURABILITY))
+        let suits_disaster = |name: &String| {
+            is_among(name, DISASTERS) || name == "ShortFaults" || Fault::named(name).is_some()
+        };
+        let dilutes_disaster = self.has_any(DISASTERS) && !self.choices.iter().all(suits_disaster);
+
+        !(has_conflict || dilutes_disaster || self.may_lose_tail() && self.has_any(NEED_DURABILITY))
     }
 
     fn is_excluded(&self) -> bool {
@@ -243,6 +273,7 @@ impl Plan {
         let settings = [
             (Feature::FollowerReads, selector),
             (Feature::Registry, registry::LISTENER),
+            (Feature::OffsetsAndSchemas, registry::LISTENER),
             (Feature::Balancer, "ottla.balancer.enable=true"),
             (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
         ];
@@ -278,6 +309,10 @@ impl Plan {
     }
 }
 
+fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|listed| listed == name)
+}
+
 fn excluded() -> impl Iterator<Item = &'static str> {
     let lines = include_str!("../../../excluded-combinations.txt").lines();
     lines.filter(|line| !line.starts_with('#')).filter_map(|line| Some(line.split_once(": ")?.0))
@@ -295,11 +330,33 @@ mod tests {
         for name in pairs
             .chain(presets)
             .chain(excluded())
-            .chain([NEED_DURABILITY])
+            .chain([NEED_DURABILITY, DISASTERS])
             .flat_map(|it| it.split(' '))
         {
             let is_known = candidates(0).any(|(it, _)| it == name.trim_end_matches('?'));
             assert!(is_known || [presets::ANY, presets::FAULTS].contains(&name), "{name}");
+        }
+    }
+
+    #[test]
+    fn disaster_is_combined_only_with_faults_and_other_disasters() {
+        let disaster = Plan::default().with("Rollback");
+        for name in ["WayBack", "ShortFaults", "Kill"] {
+            assert!(disaster.with(name).is_allowed(), "{name}");
+        }
+        for name in ["Transactions", "NoBudget", "Reassign"] {
+            assert!(!disaster.with(name).is_allowed(), "{name}");
+        }
+    }
+
+    #[test]
+    fn unbudgeted_choices_are_drawn_only_without_the_budget() {
+        let (budgeted, unbudgeted) = (Plan::default(), Plan::default().with("NoBudget"));
+        for name in UNBUDGETED.split(' ') {
+            assert_eq!(budgeted.usual_percent(name, OPERATION_PERCENT), 0, "{name}");
+            assert_eq!(unbudgeted.usual_percent(name, 0), UNBUDGETED_PERCENT, "{name}");
+            assert!(unbudgeted.with(name).is_allowed(), "{name}");
+            assert!(!budgeted.with("Records").with(name).is_allowed(), "{name}");
         }
     }
 

@@ -24,6 +24,7 @@ const MOVES: &str = "Reassign Throttle? MoveLogDir? Decommission? ChangeVoters? 
 const ELECTIONS: &str = "Elect SlowDown";
 const DAMAGE: &str = "FileDamage BitRot? Kill? PowerLoss? Wipe? Restart? Election? Cut? SlowDisk?";
 const SLIPS: &str = "FileSlip DecayEverywhere? ForgottenDisk? FullDisk? Kill? PowerLoss? Election";
+const RECKLESS: &str = "OffsetsAndSchemas? SlipSeries? FollowAdvice? RollBackBroker?";
 const MIRRORED: &str = "Pipeline Compaction Tiering? Security? Elect?";
 const SINGLE: &str = "SingleNode Records TopicAdmin Kill KillWhileStarting KillWithinChange Restart \
                       Cut Reset Silence SlowLink SlowDisk ClockJump";
@@ -81,7 +82,7 @@ presets! {
     ADDRESS_SWARMS { address_swarm: [30] [CLUSTER, "Misdirect SecondQuorum?", FAULTS] }
     RECOVERY_SWARMS { recovery_swarm: [12] ["Records Recovery Journal?", FAULTS] }
     LAST_COPY_SWARMS {
-        last_copy_swarm: [30] ["NoBudget Reassign? Tiering? Retention? SeveralDisks?", FAULTS]
+        last_copy_swarm: [30] ["NoBudget Reassign? Tiering? Retention? SeveralDisks?", RECKLESS, FAULTS]
         last_copy_recovery_swarm: [10] ["NoBudget Recovery Kill? PowerLoss? ShortFaults"]
     }
     UNDELETE_SWARMS {

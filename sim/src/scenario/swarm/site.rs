@@ -91,7 +91,9 @@ impl Site {
         let internal = [
             (
                 OFFSETS,
-                plan.has_any(readers) || plan.has_any("Pipeline Undelete") || plan.has_mirror(),
+                plan.has_any(readers)
+                    || plan.has_any("Pipeline Undelete OffsetsAndSchemas")
+                    || plan.has_mirror(),
             ),
             (TRANSACTION_STATE, plan.has_any("Transactions Pipeline Restore Undelete")),
             (SHARE_STATE, plan.has_any("ShareGroup ChangingQueues MirrorPromotion")),

@@ -19,14 +19,17 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The acknowledged schemas. Each has a subject of its own, whose name is also its only symbol.
 #[derive(Debug, Default)]
-pub(super) struct SchemaIds {
+pub(in crate::scenario::swarm) struct SchemaIds {
     subjects: BTreeMap<i64, String>,
     attempts: usize,
 }
 
 impl SchemaIds {
     /// Sends one registration of a new schema. Returns its id, if it is acknowledged.
-    pub(super) async fn try_to_register(&mut self, world: &World) -> Result<Option<i64>> {
+    pub(in crate::scenario::swarm) async fn try_to_register(
+        &mut self,
+        world: &World,
+    ) -> Result<Option<i64>> {
         let broker = world.any_broker().id();
         self.attempts += 1;
         let subject = format!("subject_{:05}_via_{broker}", self.attempts);
@@ -48,7 +51,7 @@ impl SchemaIds {
     }
 
     /// Registers a new schema in a healed cluster, and returns its id.
-    pub(super) async fn register(&mut self, world: &World) -> Result<i64> {
+    pub(in crate::scenario::swarm) async fn register(&mut self, world: &World) -> Result<i64> {
         let deadline = Instant::now() + STEP_TIME_MAX;
         while Instant::now() < deadline {
             if let Some(id) = self.try_to_register(world).await? {
@@ -65,7 +68,7 @@ impl SchemaIds {
     }
 
     /// Waits until every broker has all schemas.
-    pub(super) async fn expect_all(&self, world: &World) -> Result<()> {
+    pub(in crate::scenario::swarm) async fn expect_all(&self, world: &World) -> Result<()> {
         self.expect(world, &Vec::from_iter(self.subjects.keys().copied())).await
     }
 
