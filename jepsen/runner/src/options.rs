@@ -129,7 +129,7 @@ impl FaultCommands {
 pub struct Options {
     /// How long the workloads run.
     pub time: Duration,
-    /// How long the final reads may take, including the cluster's recovery.
+    /// How long the final commits may take, including the cluster's recovery, and then the final reads.
     pub recovery_time: Duration,
     /// The workloads. If empty, all that the cluster supports, except [`Workload::Share`].
     pub workloads: BTreeSet<Workload>,

@@ -1,5 +1,6 @@
 //! Runs the workloads: paces their threads, bounds their volume, and makes their final reads.
 
+mod final_commit;
 mod final_read;
 mod queue;
 mod registers;
@@ -229,9 +230,8 @@ impl Driver {
             || self.topic().is_some_and(|topic| topic.polled() / POLLED_PER_OPERATION_MAX >= limit)
     }
 
-    /// Makes the final reads, or records that the history lacks them.
+    /// Makes the final commit and the final reads, or records that the history lacks them.
     async fn finish(&self, mut worker: Worker) {
-        let Context { options, cancelled, .. } = &*self.context;
         let acknowledged = match &self.target {
             Target::Queue(topic) | Target::Transactions(topic) => topic.acknowledged(),
             Target::Registers(registers) => registers.acknowledged(),
@@ -242,19 +242,12 @@ impl Driver {
                 "{acknowledged} writes succeeded during the run; the minimum is {ACKNOWLEDGED_MIN}"
             ));
         }
-        let mut missing = "its group returned no record";
-        let reading = async {
+
+        let finishing = async {
             self.await_group(&mut worker).await;
-            missing = "its final reads did not finish";
-            while self.final_read(&mut worker).await.is_err() {
-                sleep(BACKOFF).await;
-            }
+            self.await_final_read(&mut worker).await;
         };
-        let finished =
-            cancelled.unless_set(timeout(options.recovery_time, Box::pin(reading))).await;
-        if let Some(Err(_elapsed)) = finished {
-            self.inconclusive(&format!("{missing} within {:?}", options.recovery_time));
-        }
+        let _finished = self.context.cancelled.unless_set(Box::pin(finishing)).await;
         worker.close().await;
     }
 
@@ -264,13 +257,27 @@ impl Driver {
         self.context.inconclusive(&format!("{}: {problem}{cause}", self.workload));
     }
 
-    /// Continues a workload with a group until that group has returned a record. The final read
-    /// bypasses the group, and would hide that it never worked.
+    /// Waits for the workload's consumer group, if it has one, to work again.
     async fn await_group(&self, worker: &mut Worker) {
         let has_group = matches!(self.workload, Workload::Subscribe | Workload::Transactions);
-        while has_group && self.topic().is_some_and(|topic| topic.polled() == 0) {
-            let _logged = self.step(worker).await;
-            sleep(BACKOFF).await;
+        let Some(topic) = self.topic().filter(|_| has_group) else { return };
+
+        let time_max = self.context.options.recovery_time;
+        if !final_commit::wait(topic, worker, time_max).await {
+            self.inconclusive(&format!("its group committed no new record within {time_max:?}"));
+        }
+    }
+
+    async fn await_final_read(&self, worker: &mut Worker) {
+        let reading = async {
+            while self.final_read(worker).await.is_err() {
+                sleep(BACKOFF).await;
+            }
+        };
+
+        let time_max = self.context.options.recovery_time;
+        if timeout(time_max, Box::pin(reading)).await.is_err() {
+            self.inconclusive(&format!("its final reads did not finish within {time_max:?}"));
         }
     }
 

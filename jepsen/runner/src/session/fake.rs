@@ -16,6 +16,9 @@ use crate::{names::PARTITIONS, workload::CONFIG_BASE};
 /// A defect strikes once in this many opportunities.
 const PERIOD: u64 = 13;
 
+/// The age of the cluster at which a lasting defect begins.
+const DEATH: Duration = Duration::from_secs(1);
+
 /// How far the described configurations lag behind.
 const CONFIG_LAG: Duration = Duration::from_millis(60);
 
@@ -48,6 +51,12 @@ pub(crate) enum Defect {
     LostAccept,
     /// A release finishes its record.
     LostRelease,
+    /// From `DEATH` on, the polls of a group's members return nothing.
+    StarvedGroup,
+    /// From `DEATH` on, a group's commits succeed without an effect.
+    IgnoredCommits,
+    /// From `DEATH` on, all commits of offsets and changes of configurations fail.
+    RefusedUpdates,
 }
 
 type Partition = (String, i32);
@@ -56,6 +65,7 @@ type Partition = (String, i32);
 struct State {
     defect: Defect,
     opportunities: u64,
+    dies_at: Option<Instant>,
     logs: BTreeMap<Partition, Vec<Entry>>,
     /// The session that has each transactional id.
     producers: BTreeMap<String, u64>,
@@ -95,6 +105,29 @@ impl State {
         self.defect == defect && self.opportunities.is_multiple_of(PERIOD)
     }
 
+    fn has_died_of(&self, defect: Defect) -> bool {
+        self.defect == defect && self.dies_at.is_some_and(|time| Instant::now() >= time)
+    }
+
+    fn refusal(&self, request: &Request) -> Option<Failure> {
+        match request {
+            Request::Send { .. } if self.defect == Defect::ReadOnly => {
+                Some(Failure::definite("not enough replicas"))
+            }
+            Request::Send { .. } if self.defect == Defect::Unauthorized => {
+                Some(Failure { severity: Severity::Refused, ..Failure::definite("denied") })
+            }
+            Request::CommitPositions
+            | Request::CommitOffset { .. }
+            | Request::AlterConfig { .. }
+                if self.has_died_of(Defect::RefusedUpdates) =>
+            {
+                Some(Failure::definite("refused"))
+            }
+            _ => None,
+        }
+    }
+
     fn end_transaction(&mut self, id: &str, status: &Status) {
         let open = Status::Open(id.to_owned());
         for entry in self.logs.values_mut().flatten().filter(|entry| entry.status == open) {
@@ -107,7 +140,8 @@ pub(crate) struct FakeClient(Arc<Mutex<State>>);
 
 impl FakeClient {
     pub(crate) fn new(defect: Defect) -> Self {
-        Self(Arc::new(Mutex::new(State { defect, ..State::default() })))
+        let dies_at = Some(Instant::now() + DEATH);
+        Self(Arc::new(Mutex::new(State { defect, dies_at, ..State::default() })))
     }
 }
 
@@ -166,6 +200,9 @@ impl FakeSession {
         {
             return Err(Failure::indeterminate("fenced"));
         }
+        if let Some(failure) = state.refusal(&request) {
+            return Err(failure);
+        }
         match request {
             Request::Open(settings) => {
                 if let Some(id) = &settings.transactional_id {
@@ -190,12 +227,6 @@ impl FakeSession {
                 self.positions.retain(|partition, _| kept.contains(partition));
                 let starts = partitions.iter().filter_map(|it| Some((it.partition, it.offset?)));
                 self.positions.extend(starts.map(|(at, offset)| (at, offset.try_into().unwrap())));
-            }
-            Request::Send { .. } if state.defect == Defect::ReadOnly => {
-                return Err(Failure::definite("not enough replicas"));
-            }
-            Request::Send { .. } if state.defect == Defect::Unauthorized => {
-                return Err(Failure { severity: Severity::Refused, ..Failure::definite("denied") });
             }
             Request::Send { partition, value } => {
                 let status = match transaction {
@@ -240,7 +271,7 @@ impl FakeSession {
                     state.offsets.insert(group, offset);
                 }
             }
-            Request::FetchOffset { group } => reply.offset = state.offsets.get(&group).copied(),
+            Request::FetchOffset { group } => reply.offset = self.committed_offset(state, &group),
             Request::AlterConfig { topic, key, value } => {
                 if !state.strikes(Defect::LostConfig) {
                     state.configs.push((Instant::now(), topic, key, value));
@@ -263,9 +294,17 @@ impl FakeSession {
         (self.settings.topic.clone(), index)
     }
 
+    fn committed_offset(&self, state: &State, group: &str) -> Option<i64> {
+        if self.settings.group.as_deref() != Some(group) {
+            return state.offsets.get(group).copied();
+        }
+        state.positions.get(&self.partition(0)).map(|position| i64::try_from(*position).unwrap())
+    }
+
     fn poll(&mut self, state: &mut State) -> Vec<Consumed> {
         if let Some(group) = &self.settings.group {
-            if *state.owners.entry(group.clone()).or_insert(self.id) != self.id {
+            let is_owner = *state.owners.entry(group.clone()).or_insert(self.id) == self.id;
+            if !is_owner || state.has_died_of(Defect::StarvedGroup) {
                 return Vec::new();
             }
             for index in 0..PARTITIONS {
@@ -309,6 +348,9 @@ impl FakeSession {
     }
 
     fn commit_positions(&self, state: &mut State) {
+        if state.has_died_of(Defect::IgnoredCommits) {
+            return;
+        }
         for (index, position) in &self.positions {
             state.positions.insert(self.partition(*index), *position);
         }

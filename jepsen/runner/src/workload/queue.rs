@@ -43,8 +43,19 @@ pub(super) async fn step(topic: &Topic, worker: &mut Worker) -> Result<(), Failu
         let write = topic.random_write(worker);
         return send(topic, worker, write).await.map(drop);
     }
-    let records = poll(topic, worker, POLL_WAIT_MS).await?;
-    if is_member && !records.is_empty() {
+    match is_member {
+        true => poll_and_commit(topic, worker, POLL_WAIT_MS).await,
+        false => poll(topic, worker, POLL_WAIT_MS).await.map(drop),
+    }
+}
+
+/// Polls as a member of the group, and commits the positions if that returned records.
+pub(super) async fn poll_and_commit(
+    topic: &Topic,
+    worker: &mut Worker,
+    wait_ms: u64,
+) -> Result<(), Failure> {
+    if !poll(topic, worker, wait_ms).await?.is_empty() {
         // A rebalance may refuse the commit. The records are then polled again, which is allowed.
         let _logged = worker.call(Request::CommitPositions).await;
     }

@@ -61,7 +61,8 @@ impl Registers {
         self.read(worker, index, op).await
     }
 
-    /// Makes one attempt to read the current value of every register.
+    /// Makes one attempt to show that every register has kept its value, and takes a new one. The
+    /// first read comes before the write, which would hide a lost value.
     pub(super) async fn final_read(&self, worker: &mut Worker) -> Result<(), Failure> {
         let settings = worker.settings();
         worker.open(settings).await?;
@@ -70,6 +71,8 @@ impl Registers {
             _ => RegisterOp::ReadConfig,
         };
         for index in 0..names::key_count(worker.workload) {
+            self.read(worker, index, op).await?;
+            self.write(worker, index).await?;
             self.read(worker, index, op).await?;
         }
         Ok(())

@@ -46,7 +46,7 @@ async fn correct_cluster_with_lagging_configs_is_valid() {
     assert!(report.allowed.contains_key(&AnomalyKind::StaleConfigRead), "{report}");
     // A share group's acknowledgements come on top of the limit.
     let mut counts = report.workloads.iter().filter(|(it, _)| **it != jepsen::Workload::Share);
-    assert!(counts.all(|(_, counts)| counts.operations.total() < 330), "{report}");
+    assert!(counts.all(|(_, counts)| counts.operations.total() < 345), "{report}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,6 +112,29 @@ async fn unfinished_final_read_is_inconclusive() {
     let (_, report) = run(&context(options, Defect::StuckPartition)).await;
     assert_eq!(report.validity(), Validity::Inconclusive, "{report}");
     assert_eq!(report.reasons, ["assign: its final reads did not finish within 1s"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn workload_that_stops_working_is_not_valid() {
+    let no_commit = "its group committed no new record within 12s";
+    let no_final_read = "its final reads did not finish within 12s";
+    let cases = [
+        (Workload::Subscribe, Defect::StarvedGroup, no_commit),
+        (Workload::Subscribe, Defect::IgnoredCommits, no_commit),
+        (Workload::Subscribe, Defect::RefusedUpdates, no_commit),
+        (Workload::Transactions, Defect::StarvedGroup, no_commit),
+        (Workload::Offsets, Defect::RefusedUpdates, no_final_read),
+        (Workload::Configs, Defect::RefusedUpdates, no_final_read),
+    ];
+
+    for (workload, defect, problem) in cases {
+        let (_, report) = run(&context(options(&[workload]), defect)).await;
+        assert_eq!(report.validity(), Validity::Inconclusive, "{workload}, {defect:?}: {report}");
+
+        let expected = format!("{workload}: {problem}");
+        let is_named = report.reasons.iter().any(|reason| reason.starts_with(&expected));
+        assert!(is_named, "{defect:?}: {report}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

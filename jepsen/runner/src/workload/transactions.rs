@@ -58,7 +58,8 @@ pub(super) async fn step(topic: &Topic, worker: &mut Worker) -> Result<(), Failu
     }
 }
 
-async fn ensure_member(worker: &mut Worker) -> Result<(), Failure> {
+/// Joins the group with a new session, unless the worker has a usable one.
+pub(super) async fn ensure_member(worker: &mut Worker) -> Result<(), Failure> {
     if worker.is_open() {
         return Ok(());
     }
