@@ -7,7 +7,7 @@ use protocol::variation::{self, Chooser};
 
 use crate::{
     entity::{Rng, Stream},
-    schedule::Scheduler,
+    schedule::{Scheduler, UserCluster},
 };
 
 // Each run has its own thread.
@@ -25,6 +25,11 @@ pub(crate) fn begin_run(scheduler: &Scheduler) {
 /// The stream of a choice. The presets draw differently from the same seed.
 pub(crate) fn stream(name: &str) -> Stream {
     Stream::named(&SCHEDULER.with_borrow(|it| it.look(|it| format!("{} {name}", it.scenario))))
+}
+
+/// The user's own cluster, if the run simulates one.
+pub(crate) fn user_cluster() -> Option<UserCluster> {
+    SCHEDULER.with_borrow(|scheduler| scheduler.look(|schedule| schedule.cluster.clone()))
 }
 
 /// Whether the run has made a choice whose name starts like this.

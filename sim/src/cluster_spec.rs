@@ -3,6 +3,7 @@
 mod security;
 pub(crate) mod settings;
 mod tiered_storage;
+mod user;
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -13,6 +14,7 @@ use crate::entity::{Rng, task_rng};
 
 pub use security::{SUPER_USER, USERS, password_of};
 pub(crate) use tiered_storage::{LONG_ORPHAN_GRACE, SHORT_ORPHAN_GRACE};
+pub(crate) use user::RACKS;
 
 /// The port of the broker listener.
 pub const BROKER_PORT: u16 = 9092;

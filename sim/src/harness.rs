@@ -12,7 +12,7 @@ pub use self::test_cluster::TestCluster;
 use crate::{
     cluster_spec::ClusterSpec,
     nemesis::Fault,
-    report,
+    report::{self, shell_word},
     run::Setup,
     schedule::{Schedule, Scheduler},
     world::World,
@@ -139,10 +139,6 @@ fn cargo_profile() -> Option<String> {
     let deps = program.parent().filter(|directory| directory.ends_with("deps"))?;
     let profile = deps.parent()?.file_name()?.to_str()?;
     (profile != "debug").then(|| profile.to_owned())
-}
-
-fn shell_word(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 fn reports() -> PathBuf {

@@ -38,6 +38,7 @@ pub mod shrink;
 pub mod store;
 mod stranger;
 pub mod trace;
+pub mod user_config;
 pub mod workload;
 pub mod world;
 

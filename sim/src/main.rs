@@ -7,6 +7,9 @@
 //! in it. `--coverage` prints the run's choices and the markers that it reached. `sim markers` lists
 //! those that the observer detects, and `sim pairs` the choices that may run together.
 //!
+//! `--config FILE [--nodes N] [--racks N]` runs the swarm on a user's own cluster. `sim describe`
+//! takes the same flags, and prints what becomes of each key and which guarantees remain.
+//!
 //! A failure writes its schedule and its timeline into the directory `OTTLA_SIM_REPORTS`, if that
 //! is set. `sim replay FILE` runs a schedule, and `sim shrink FILE` reduces it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
@@ -16,7 +19,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 #[cfg(madsim)]
-use sim::run::Recording;
+use sim::{run::Recording, user_config::ClusterFlags};
 
 /// Allocation dominates the CPU time of a run.
 #[cfg(madsim)]
@@ -25,12 +28,18 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str =
     "usage: sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind] [--coverage]
+       sim --seed N --config FILE [--nodes N] [--racks N]
+       sim describe --config FILE [--nodes N] [--racks N]
        sim replay FILE
        sim shrink FILE [--seconds N]
        sim list
        sim bugs
        sim markers
        sim pairs";
+
+/// The scenario that can run on a user's cluster.
+#[cfg(madsim)]
+const SWARM: &str = "swarm";
 
 /// How long `sim shrink` searches by default.
 #[cfg(madsim)]
@@ -76,6 +85,7 @@ fn main() -> ExitCode {
             sim::observer::coverage::ALL.iter().for_each(|marker| println!("{marker}"));
             ExitCode::SUCCESS
         }
+        ["describe", options @ ..] => describe(options).unwrap_or_else(refuse),
         ["replay", file] => replay(file.as_ref()).unwrap_or_else(refuse),
         ["shrink", file] => shrink(file.as_ref(), SHRINK_SECONDS).unwrap_or_else(refuse),
         ["shrink", file, "--seconds", seconds] => {
@@ -89,6 +99,21 @@ fn main() -> ExitCode {
 fn refuse(error: impl std::fmt::Display) -> ExitCode {
     eprintln!("{error:#}");
     ExitCode::from(2)
+}
+
+/// Prints how the swarm would run a user's cluster.
+#[cfg(madsim)]
+fn describe(options: &[&str]) -> anyhow::Result<ExitCode> {
+    use anyhow::Context;
+
+    let mut flags = ClusterFlags::default();
+    for pair in options.chunks(2) {
+        let [flag, value] = pair else { anyhow::bail!("{USAGE}") };
+        flags.set(flag, value)?;
+    }
+
+    println!("{}", flags.load()?.context(USAGE)?);
+    Ok(ExitCode::SUCCESS)
 }
 
 #[cfg(madsim)]
@@ -198,6 +223,9 @@ fn print_bug(bug: &sim::planted_bugs::PlantedBug, name: &str, properties: &[&str
 #[cfg(madsim)]
 struct Options {
     plan: sim::run::Plan,
+    /// The user's own cluster, and the flags that name it.
+    cluster: Option<sim::schedule::UserCluster>,
+    cluster_flags: ClusterFlags,
     /// The output file for the client history.
     history: Option<std::path::PathBuf>,
     prints_coverage: bool,
@@ -209,6 +237,7 @@ impl Options {
     fn parse(options: &[&str]) -> Result<Self, String> {
         let (mut seed, mut name, mut bug, mut history) = (None, None, None, None);
         let (mut is_blind, mut prints_coverage) = (false, false);
+        let mut cluster_flags = ClusterFlags::default();
         let mut options = options.iter();
         while let Some(option) = options.next() {
             if matches!(*option, "--blind" | "--coverage") {
@@ -231,22 +260,34 @@ impl Options {
                     bug = Some(planted);
                 }
                 "--history" => history = Some(value.into()),
+                flag if ClusterFlags::NAMES.contains(&flag) => {
+                    cluster_flags.set(flag, value).map_err(|error| error.to_string())?;
+                }
                 _ => return Err(USAGE.to_owned()),
             }
         }
         let seed = seed.ok_or(USAGE)?;
+
+        let config = cluster_flags.load().map_err(|error| format!("{error:#}"))?;
+        let cluster = config.map(sim::user_config::UserConfig::into_cluster);
+        if cluster.is_some() && *name.get_or_insert(SWARM) != SWARM {
+            return Err(format!("--config runs only the scenario {SWARM}"));
+        }
+
         let name = name.or_else(|| bug.map(sim::planted_bugs::PlantedBug::scenario));
         let bug = bug.map(|planted| planted.bug);
         let scenario = sim::scenario::pick(name, seed).map_err(|error| error.to_string())?;
         Ok(Self {
             plan: sim::run::Plan { scenario, seed, bug, is_blind },
+            cluster,
+            cluster_flags,
             history,
             prints_coverage,
         })
     }
 
     fn run(&self) -> ExitCode {
-        let recording = sim::run::record(self.plan);
+        let recording = sim::run::record_on(self.plan, self.cluster.clone());
         print_result(&recording);
         for marker in recording.reached.keys().filter(|_| self.prints_coverage) {
             println!("seed {} reached {marker}", self.plan.seed);
@@ -297,6 +338,7 @@ impl Options {
     fn reproduce_command(&self) -> String {
         let sim::run::Plan { scenario, seed, bug, is_blind } = self.plan;
         let mut command = format!("cargo xtask sim --scenario {} --seed {seed}", scenario.name);
+        command += &self.cluster_flags.to_string();
         if let Some(bug) = bug {
             command = format!("{command} --bug {bug:?}");
         }

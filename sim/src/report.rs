@@ -30,6 +30,11 @@ pub struct Report {
     pub timeline: PathBuf,
 }
 
+/// Quotes a word of the command that repeats a run.
+pub(crate) fn shell_word(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 /// Writes `STEM.json` and `STEM.html`. The page gives `command` as the way to repeat the run.
 ///
 /// # Errors

@@ -26,7 +26,7 @@ use crate::{
     logs, markers,
     observer::{Observer, Reached},
     property::Violation,
-    schedule::{Schedule, Scheduler},
+    schedule::{Schedule, Scheduler, UserCluster},
     trace::{Trace, now},
     world::World,
 };
@@ -121,12 +121,19 @@ pub struct Recording {
 /// Like [`run`], but also returns the run's schedule and coverage.
 #[must_use]
 pub fn record(plan: Plan) -> Recording {
+    record_on(plan, None)
+}
+
+/// Like [`record`], on a user's own cluster if there is one. The scenario must then be the swarm.
+#[must_use]
+pub fn record_on(plan: Plan, cluster: Option<UserCluster>) -> Recording {
     let header = Schedule {
         scenario: plan.scenario.name.to_owned(),
         seed: plan.seed,
         task_order: plan.seed,
         bug: plan.bug.map(|bug| format!("{bug:?}")),
         blind: plan.is_blind,
+        cluster,
         ..Schedule::default()
     };
     record_scenario(plan.scenario, plan.bug, Scheduler::drawing(header))

@@ -4,6 +4,7 @@
 //! have been shrunk or edited. All else, such as the cluster and its latencies, comes from the seed.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, MutexGuard},
     time::Duration,
 };
@@ -31,6 +32,9 @@ pub struct Schedule {
     /// Whether only the client history is checked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub blind: bool,
+    /// The user's own cluster, in place of one that the seed draws.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<UserCluster>,
     /// The optional clients that run.
     pub clients: Vec<String>,
     /// A swarm's drawn features, settings, limits and rare paths.
@@ -38,6 +42,25 @@ pub struct Schedule {
     pub choices: Vec<String>,
     /// The scenario's periods of random faults, in order. A directed scenario has none.
     pub periods: Vec<Period>,
+}
+
+/// The nodes and settings that a user's `server.properties` stands for. A schedule holds them, so
+/// that a replay needs no file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserCluster {
+    pub(crate) brokers: u8,
+    pub(crate) controllers: u8,
+    /// Otherwise the first brokers are the controllers.
+    pub(crate) has_dedicated_controllers: bool,
+    /// Whether `controller.quorum.voters` lists the controllers.
+    pub(crate) has_static_voters: bool,
+    /// 0 if the nodes have no `broker.rack`.
+    pub(crate) racks: u8,
+    /// The features of the swarm that the file turns on.
+    pub(crate) features: Vec<String>,
+    /// The fixed keys, with their values.
+    pub(crate) settings: BTreeMap<String, String>,
 }
 
 /// A period of random faults.

@@ -66,6 +66,7 @@ const CRATES: &[Layering] = &[
             &["invariant"],
             &["run"],
             &["report", "shrink"],
+            &["user_config"],
             &["nemesis"],
             &["harness", "scenario"],
             &["planted_bugs"],

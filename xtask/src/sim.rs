@@ -13,6 +13,7 @@ pub(crate) mod regressions;
 mod rules;
 mod seed_run;
 mod shrink;
+mod user_cluster;
 
 use crate::project::Project;
 use crate::step::{Level, Outcome, StepContext};
@@ -47,7 +48,8 @@ pub(crate) struct Options {
     #[command(subcommand)]
     subcommand: Option<Subcommand>,
     /// Run one simulation, and show its output.
-    #[arg(long, value_name = "N", required_unless_present = "seeds", conflicts_with = "seeds")]
+    #[arg(long, value_name = "N", conflicts_with = "seeds")]
+    #[arg(required_unless_present_any = ["seeds", "config"])]
     seed: Option<u64>,
     /// Run the seeds A to B, inclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_range)]
@@ -121,7 +123,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         Some(Subcommand::Mutants(options)) => mutants::run(project, &options),
         None => {
             let seeds = options.seed.map(|seed| seed..=seed).or(options.seeds);
-            run_seeds(project, seeds.expect("clap requires one of the two"), options.run)
+            run_seeds(project, seeds.unwrap_or(user_cluster::SEEDS), options.run)
         }
     }
 }
@@ -134,6 +136,10 @@ fn run_seeds(
     let (seed, is_single) = (*seeds.start(), seeds.start() == seeds.end());
     ensure!(is_single || options.history.is_none(), "--history needs a single seed");
     let program = built_program(project)?;
+    if !options.cluster.describe(&program)? {
+        return Ok(ExitCode::from(2));
+    }
+
     if is_single {
         let mut command = options.command(&program, seed);
         command.env("RUST_BACKTRACE", "1").env(REPORTS_VARIABLE, reports(project));
@@ -306,6 +312,18 @@ mod tests {
     }
 
     #[test]
+    fn user_cluster_needs_no_seed_and_is_in_the_reproduce_line() {
+        let options = parse("--config my$.properties --nodes 6 --racks 3").unwrap().run;
+        assert_eq!(
+            options.reproduce(4),
+            "reproduce: cargo xtask sim --seed 4 --config 'my$.properties' --nodes 6 --racks 3"
+        );
+        for invalid in ["--seed 1 --nodes 3", "--config a --scenario b", "--config a --racks x"] {
+            assert!(parse(invalid).is_none(), "{invalid}");
+        }
+    }
+
+    #[test]
     fn parses_one_seed_or_an_inclusive_range() {
         assert_eq!(parse("--seeds 1..500").unwrap().seeds, Some(1..=500));
         let options = RunOptions {
@@ -313,6 +331,7 @@ mod tests {
             bug: Some("VoteBeforeSync".to_owned()),
             history: Some("h.edn".to_owned()),
             is_blind: true,
+            ..RunOptions::default()
         };
         let parsed =
             parse("--scenario crash --bug VoteBeforeSync --seed 7 --blind --history h.edn");

@@ -7,6 +7,7 @@ use super::ClusterSpec;
 use crate::{
     choices,
     entity::{Rng, seq::IteratorRandom, task_rng},
+    schedule::UserCluster,
 };
 
 fn lines() -> impl Iterator<Item = &'static str> {
@@ -17,6 +18,25 @@ fn lines() -> impl Iterator<Item = &'static str> {
 fn ranges() -> impl Iterator<Item = (&'static str, &'static str, bool)> {
     let rows = lines().filter(|line| !line.contains(": ")).map(str::split_whitespace);
     rows.filter_map(|mut row| Some((row.next()?, row.next()?, row.next() == Some("always"))))
+}
+
+/// The range of a key, and whether every run draws it.
+pub(crate) fn range_of(key: &str) -> Option<(&'static str, bool)> {
+    ranges().find(|(name, ..)| *name == key).map(|(_, range, is_always)| (range, is_always))
+}
+
+/// Why a key is not drawn.
+pub(crate) fn reason_of(key: &str) -> Option<&'static str> {
+    let mut with_reason = lines().filter_map(|line| line.split_once(": "));
+    let found = with_reason.find(|(keys, _)| keys.split(' ').any(|pattern| matches(pattern, key)));
+    found.map(|(_, reason)| reason)
+}
+
+/// Whether a key matches a pattern, in which `*` stands for any text.
+pub(crate) fn matches(pattern: &str, key: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == key };
+    let Some(tail) = key.strip_prefix(start) else { return false };
+    (0..=tail.len()).filter_map(|index| tail.get(index..)).any(|end| matches(rest, end))
 }
 
 fn draw(range: &str, rng: &mut impl Rng) -> String {
@@ -43,17 +63,33 @@ pub(crate) fn topic_key_of(key: &str) -> Option<&'static str> {
 
 impl ClusterSpec {
     /// Adds the seed's settings. `prefix` tells the choices of several clusters apart.
+    /// A user's cluster gets only the keys that every run needs, and then its own.
     pub(crate) fn with_drawn_settings(mut self, prefix: &str) -> Self {
+        let user_cluster = choices::user_cluster();
         for (key, range, is_always) in ranges().filter(|(key, ..)| broker_key(key).is_some()) {
             let setting =
                 format!("{key}={}", draw(range, &mut choices::stream(&format!("{prefix}{key}"))));
-            if is_always || choices::has_one_of("settings", format!("{prefix}{setting}")) {
+            if is_always
+                || user_cluster.is_none()
+                    && choices::has_one_of("settings", format!("{prefix}{setting}"))
+            {
                 self.settings.push(setting);
             }
         }
+        self.settings.extend(user_cluster.iter().flat_map(UserCluster::assignments));
+
         // Each write with acks=all then takes the whole wait, and a transaction has many within its timeout.
         if self.number("replica.fetch.min.bytes") > 1 {
             self.settings.push("replica.fetch.wait.max.ms=80".to_owned());
+        }
+        self
+    }
+
+    /// Adds the least value of each key that every run draws.
+    pub(crate) fn with_least_settings(mut self) -> Self {
+        for (key, range, is_always) in ranges().filter(|(key, ..)| broker_key(key).is_some()) {
+            let least = range.split(['.', '|']).next().filter(|_| is_always);
+            self.settings.extend(least.map(|value| format!("{key}={value}")));
         }
         self
     }
@@ -81,11 +117,6 @@ mod tests {
     fn patterns() -> impl Iterator<Item = &'static str> {
         let with_reason = lines().filter_map(|line| line.split_once(": "));
         with_reason.flat_map(|(keys, _)| keys.split(' ')).chain(ranges().map(|(key, ..)| key))
-    }
-
-    fn matches(pattern: &str, name: &str) -> bool {
-        let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
-        name.strip_prefix(start).is_some_and(|it| (0..=it.len()).any(|at| matches(rest, &it[at..])))
     }
 
     #[test]

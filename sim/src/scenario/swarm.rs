@@ -20,6 +20,7 @@ mod security;
 mod site;
 mod transactions;
 mod trash;
+mod user_cluster;
 
 use std::{cell::Cell, ops::Deref, time::Duration};
 
@@ -71,6 +72,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("Monitoring", |part| Box::pin(monitoring::run(part))),
     ("InvalidRequests", |part| Box::pin(invalid_requests::run(part))),
     ("HealthProbe", |part| Box::pin(health::watch(part))),
+    (user_cluster::USER_CLUSTER, |part| Box::pin(user_cluster::write_with_defaults(part))),
 ];
 
 /// The stages of a run. One begins when every part waits for it or for a later one.

@@ -4,6 +4,7 @@
 mod history_checker;
 mod schedules;
 mod timers;
+mod user_cluster;
 
 use std::{
     iter,

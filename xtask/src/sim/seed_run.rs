@@ -7,6 +7,7 @@
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
 //! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
 
+use super::user_cluster::UserCluster;
 use crate::watchdog::{self, Limit};
 use anyhow::{Context, Result};
 use std::fmt;
@@ -37,6 +38,8 @@ pub(crate) struct RunOptions {
     /// Check only the clients' history, not the nodes' internal state.
     #[arg(long = "blind")]
     pub(crate) is_blind: bool,
+    #[command(flatten)]
+    pub(crate) cluster: UserCluster,
 }
 
 impl RunOptions {
@@ -50,14 +53,15 @@ impl RunOptions {
     /// The command line that reproduces a seed.
     pub(crate) fn reproduce(&self, seed: u64) -> String {
         let mut words = vec!["reproduce: cargo xtask sim --seed".to_owned(), seed.to_string()];
-        words.extend(self.arguments());
+        words.extend(self.arguments().into_iter().map(shell_word));
         words.join(" ")
     }
 
     /// The name of the log directory.
     pub(crate) fn name(&self) -> String {
         let blind = self.is_blind.then_some("blind");
-        let parts = [self.bug.as_deref(), self.scenario.as_deref(), blind];
+        let config = self.cluster.config.as_ref().map(|_| "config");
+        let parts = [self.bug.as_deref(), self.scenario.as_deref(), config, blind];
         parts.into_iter().flatten().collect::<Vec<_>>().join("-")
     }
 
@@ -66,8 +70,15 @@ impl RunOptions {
             [("--scenario", &self.scenario), ("--bug", &self.bug), ("--history", &self.history)];
         let given = named.into_iter().filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
         let given = given.flat_map(|(flag, value)| [flag.to_owned(), value.clone()]);
+        let given = given.chain(self.cluster.arguments());
         given.chain(self.is_blind.then(|| "--blind".to_owned())).collect()
     }
+}
+
+/// Quotes a word, unless a shell takes it as it is.
+fn shell_word(word: String) -> String {
+    let is_plain = word.chars().all(|letter| letter.is_alphanumeric() || "-_./".contains(letter));
+    if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// The result of one seed.

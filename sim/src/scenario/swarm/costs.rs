@@ -8,7 +8,7 @@ use client::{Admin, Offsets, Producer, ProducerOptions, ProducerRecord};
 use protocol::{Offset, TopicPartition};
 use tokio::time::{Instant, sleep};
 
-use super::Site;
+use super::{Site, user_cluster::USER_CLUSTER};
 use crate::{
     choices,
     cluster_spec::{BROKER_PORT, CONTROLLER_PORT},
@@ -41,6 +41,11 @@ const FETCH_BYTES: u64 = 300;
 const MEASURING_TIME_MAX: Duration = Duration::from_secs(20);
 
 pub(super) async fn check(site: &Site) -> Result<()> {
+    // The bounds hold only within the swarm's own ranges of settings.
+    if site.plan.has_any(USER_CLUSTER) {
+        return Ok(());
+    }
+
     let world = &site.world;
     eventually(CLUSTER_SETTLES, SETTLE_TIME_MAX, async || expect_idle(world).await).await?;
     let cluster = world.client().await?;

@@ -4,7 +4,9 @@ use std::{fmt::Debug, time::Duration};
 
 use protocol::BrokerId;
 
-use super::{super::strangers::with_any_bootstrap, monitoring, presets::Preset};
+use super::{
+    super::strangers::with_any_bootstrap, monitoring, presets::Preset, user_cluster::Limits,
+};
 use crate::{
     choices,
     cluster_spec::{ClusterSpec, NodeSpec},
@@ -163,12 +165,17 @@ impl Plan {
         let stream = |name: &str| choices::stream(&format!("{prefix}{name}"));
         let seconds = preset.seconds[stream("period").gen_range(0..preset.seconds.len())];
         let mut plan = Self { prefix, choices: Vec::new(), period: Duration::from_secs(seconds) };
+        let limits = Limits::of_run();
+        for name in limits.required() {
+            plan = Some(plan.with(name)).filter(Self::is_allowed).unwrap_or(plan);
+        }
         let fault_percent = [5, 15, 30, 30, 50, 50][stream("faults").gen_range(0..6)];
         for (name, percent) in candidates(fault_percent) {
             let extended = plan.with(&name);
             let is_drawn = stream(&name).gen_ratio(preset.percent(&name, percent), 100);
             if extended.is_allowed()
                 && !extended.is_excluded()
+                && limits.permit(&extended)
                 && choices::has(format!("{prefix}{name}"), is_drawn)
             {
                 plan = extended;
@@ -180,7 +187,7 @@ impl Plan {
         if lacks_records || is_idle { plan.with("Records") } else { plan }
     }
 
-    fn with(&self, name: &str) -> Self {
+    pub(super) fn with(&self, name: &str) -> Self {
         let implied = IMPLIED.iter().filter(|(by, _)| by.split(' ').any(|it| it == name));
         let mut plan = self.clone();
         plan.choices.extend(implied.map(|(_, it)| *it).chain([name]).map(String::from));
@@ -204,6 +211,10 @@ impl Plan {
 
     pub(super) fn has_any(&self, names: &str) -> bool {
         names.split(' ').any(|name| self.choices.iter().any(|it| it == name))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.choices.iter().map(String::as_str)
     }
 
     pub(super) fn has_mirror(&self) -> bool {
@@ -252,6 +263,9 @@ impl Plan {
     }
 
     fn shape(&self) -> ClusterSpec {
+        if let Some(cluster) = choices::user_cluster() {
+            return cluster.shape();
+        }
         if self.has(Feature::SingleNode) {
             return ClusterSpec::single();
         }
@@ -295,7 +309,7 @@ mod tests {
         for name in pairs
             .chain(presets)
             .chain(excluded())
-            .chain([NEED_DURABILITY])
+            .chain([NEED_DURABILITY, super::super::user_cluster::FOR_ANY_CLUSTER])
             .flat_map(|it| it.split(' '))
         {
             let is_known = candidates(0).any(|(it, _)| it == name.trim_end_matches('?'));
