@@ -4,8 +4,9 @@
 //!
 //! `--history` writes the client history in the format of Jepsen's `history.edn`, or as JSON lines
 //! if the file name ends in `.json`. `--blind` checks only that history, and prints the anomalies
-//! in it. `--coverage` prints the run's choices and the markers that it reached. `sim markers` lists
-//! those that the observer detects, and `sim pairs` the choices that may run together.
+//! in it. `--coverage` prints the run's choices, and the markers and the planted bugs' switches that
+//! it reached. `sim markers` lists the markers that the observer detects, and `sim pairs` the choices
+//! that may run together.
 //!
 //! A failure writes its schedule and its timeline into the directory `OTTLA_SIM_REPORTS`, if that
 //! is set. `sim replay FILE` runs a schedule, and `sim shrink FILE` reduces it.
@@ -253,6 +254,10 @@ impl Options {
         }
         for choice in recording.schedule.choices.iter().filter(|_| self.prints_coverage) {
             println!("seed {} chose {choice}", self.plan.seed);
+        }
+        if self.prints_coverage {
+            let names: Vec<_> = recording.switches.iter().map(|bug| format!("{bug:?}")).collect();
+            println!("seed {} switches {}", self.plan.seed, names.join(" "));
         }
         let result = &recording.result;
         let report = match result {

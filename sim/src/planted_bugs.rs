@@ -9,6 +9,7 @@ mod groups;
 mod lives;
 mod mirrors;
 mod replication;
+mod reverted_fixes;
 mod schemas;
 mod share_groups;
 mod storage;
@@ -138,6 +139,7 @@ const TABLES: &[&[Definition]] = &[
     schemas::BUGS,
     trash::BUGS,
     lives::BUGS,
+    reverted_fixes::BUGS,
 ];
 
 /// All planted bugs, in the order of [`Bug::ALL`].

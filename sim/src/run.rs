@@ -115,6 +115,8 @@ pub struct Recording {
     pub schedule: Schedule,
     /// How often each coverage marker was reached.
     pub reached: Reached,
+    /// The planted bugs whose switches were reached. No other bug can change this run.
+    pub switches: Vec<Bug>,
     pub(crate) journal: Vec<journal::Entry>,
 }
 
@@ -174,12 +176,14 @@ impl Setup<'_> {
         let result = catch_unwind(AssertUnwindSafe(|| self.simulate(&header, &state)));
         let result = result.unwrap_or_else(|panic| Err(state.cause_of(&*panic)));
         let times_met = Bug::times_met();
+        let switches = Bug::reached();
         Bug::arm(None);
         let failure = |(error, testimony)| Failure { error, times_met, testimony };
         Recording {
             result: state.finish(header.blind, result).map_err(failure),
             schedule: self.scheduler.recorded(),
             reached: markers::end_run(),
+            switches,
             journal: journal::take(),
         }
     }

@@ -21,6 +21,7 @@ mod failover;
 mod failure_detection;
 mod fair_budgets;
 mod follower_reads;
+mod freeing_space;
 mod full_disk;
 mod group_fixture;
 mod group_members;
@@ -206,6 +207,7 @@ scenarios! {
         quorum::healing_cancels_pending_store_failure,
         quorum::restarted_voter_respects_leader_lease,
         recreation::recreated_topic_has_no_old_records,
+        recreation::log_without_an_id_joins_no_recreated_topic,
         deleted_records::delete_records_survives_failover,
         deleted_records::follower_ending_at_log_start_offset_rejoins,
         deleted_records::follower_ending_at_first_batch_discards_its_log,
@@ -224,6 +226,7 @@ scenarios! {
         unclean::wiped_follower_restarts_log_after_unclean_election,
         unclean::follower_without_segments_restarts_log_after_unclean_election,
         unclean::emptied_log_forgets_its_truncated_epochs,
+        unclean::consumer_detects_the_loss_of_a_whole_epoch,
         new_topics::log_creation_is_retried_after_full_disk,
         new_topics::new_log_keeps_first_segment_after_power_loss,
         new_topics::late_leader_keeps_first_batches_in_order,
@@ -266,6 +269,11 @@ scenarios! {
     }
     LOST_RESPONSES on (owners::with_long_sessions) {
         owners::lost_heartbeat_responses_fence_no_member,
+    }
+    FREEING_SPACE on (freeing_space::three_brokers_with_small_reserve) {
+        freeing_space::tail_larger_than_the_free_space_is_set_aside,
+        freeing_space::deleted_topic_yields_to_a_full_disk,
+        freeing_space::delete_records_frees_the_active_segment,
     }
     FAIR_BUDGETS on (fair_budgets::small_node) {
         fair_budgets::slow_consumers_take_turns_and_delay_no_small_batch,
@@ -430,6 +438,7 @@ scenarios! {
         tiered_snapshots::lost_producer_snapshots_come_from_the_bucket,
         tiered_storage::leader_loses_power_after_each_step_of_an_upload,
         tiered_storage::leaders_outlast_a_foreign_full_or_narrow_store,
+        tiered_storage::delete_records_waits_for_a_full_store,
         tiered_storage::page_in_a_foreign_store_is_written_again,
         tiered_storage::only_replica_waits_for_the_store_only_after_a_loss,
         tiered_storage::backfill_and_slow_replay_have_bounded_costs,

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use metadata::record::MirrorTopicRecord;
-use protocol::{BrokerId, LeaderEpoch, Offset};
+use protocol::{BrokerId, LeaderEpoch, Offset, bug};
 
 /// How long a fetch may be delayed. A follower without a fetch session cannot prove that its fetch
 /// is recent.
@@ -98,7 +98,10 @@ impl Mirror {
     ) -> bool {
         let Some(truncation) = self.truncated.get(&follower) else { return false };
         let is_certainly_later = sent_after >= Some(truncation.diverged_at);
-        truncation.offsets.contains(&offset) && !is_certainly_later && truncation.is_recent(now)
+        truncation.offsets.contains(&offset)
+            && !is_certainly_later
+            && truncation.is_recent(now)
+            && !bug!(MirrorCountsFetchBeforeTruncation)
     }
 }
 

@@ -184,6 +184,9 @@ impl Tier {
             }
             // `confirmed_start` stays, because a restore would still find the expired records.
             TierUpdate::Expired(manifest) => {
+                if leadership.is_confirmed && bug!(DeleteRecordsTrustsRecordedStart) {
+                    leadership.confirmed_start = Some(manifest.start_offset);
+                }
                 leadership.manifest = Some(manifest);
                 leadership.is_confirmed = leadership.confirmed_start.is_some();
             }

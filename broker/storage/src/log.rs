@@ -44,7 +44,7 @@ use std::{
     sync::{Arc, atomic::AtomicU64},
 };
 
-use protocol::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
+use protocol::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition, bug};
 
 use self::{checksum_backlog::ChecksumBacklog, segments::Segments};
 use crate::{
@@ -354,7 +354,7 @@ impl Log {
 
         // If two epochs started at the log end offset, the older one wrote the records and is
         // already checkpointed. While records are unsynced, the checkpoint may predate a truncation.
-        if self.recovery_point == end
+        if (self.recovery_point == end || bug!(EmptiedLogKeepsTruncatedEpoch))
             && self.epochs.has_epoch_starting_at(end)
             && let Some(checkpointed) = &self.checkpointed_epochs
             && checkpointed.has_epoch_starting_at(end)

@@ -69,7 +69,8 @@ impl<E: IndexEntry> SparseIndex<E> {
     pub(crate) fn reopen(&self, file: Arc<SegmentFile>) -> Result<Self, Error> {
         let count = file.len()? / E::SIZE as u64;
         let closed = Self::closed(file, self.base_offset);
-        let mut index = Self { stored: Some(count), is_written: self.is_written, ..closed };
+        let is_written = self.is_written && !bug!(ReopenedIndexNotSynced);
+        let mut index = Self { stored: Some(count), is_written, ..closed };
         index.last = index.view().reader.last()?;
         Ok(index)
     }

@@ -350,6 +350,40 @@ bugs! {
     RolledBackLogYieldsToBucket,
     /// A disaster recovery does not look for the remote logs that its metadata lacks.
     RecoverySkipsRemoteLogs,
+    /// An emptied log takes a truncated leader epoch from its checkpoint.
+    EmptiedLogKeepsTruncatedEpoch,
+    /// No sync covers the indexes of a segment that a truncation makes active again.
+    ReopenedIndexNotSynced,
+    /// A repair gives a corrected marker the cached leader epoch instead of its own.
+    CorrectedMarkerGetsPreviousEpoch,
+    /// DeleteRecords is acknowledged once the controller has the log start offset of a full store.
+    DeleteRecordsTrustsRecordedStart,
+    /// A removed classic member rejoins a consumer group under its old id, with its partitions.
+    RemovedMemberRejoinsWithPartitions,
+    /// An election trusts the leader epoch of a log's last batch, which nothing confirms.
+    ElectionTrustsLastBatchEpoch,
+    /// A mirror's leader counts a fetch that its follower sent before a truncation.
+    MirrorCountsFetchBeforeTruncation,
+    /// A move back to the original replicas drops an adding replica that has a needed copy.
+    ReversedMoveDropsCopy,
+    /// A producer snapshot has only each producer's last batch.
+    SnapshotKeepsOnlyLastBatch,
+    /// A consumer keeps its position although the leader lacks its whole leader epoch.
+    ConsumerMissesLostEpoch,
+    /// A truncation into the trash waits for the space to copy all of its records.
+    TrashNeedsSpaceForWholeTail,
+    /// The trash keeps its entries although the disk is full.
+    TrashNeverYields,
+    /// A leader keeps an active segment whose records DeleteRecords has removed.
+    DeleteRecordsKeepsActiveSegment,
+    /// A log without a topic id passes for the current topic of its name.
+    LogWithoutIdAdoptedByName,
+    /// A follower closes its connection to add a partition, and each new one needs a lookup.
+    FetcherReconnectsByFreshLookup,
+    /// Elections ignore that the followers cannot connect to a broker.
+    UnreachableBrokerLeads,
+    /// Large requests and responses may hold a whole memory budget.
+    BudgetIgnoresSizeClasses,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.
@@ -373,12 +407,15 @@ mod armed {
     thread_local! {
         static ARMED: Cell<Option<Bug>> = const { Cell::new(None) };
         static HITS: Cell<u64> = const { Cell::new(0) };
+        static REACHED: [Cell<bool>; Bug::ALL.len()] =
+            const { [const { Cell::new(false) }; Bug::ALL.len()] };
     }
 
     impl Bug {
         /// Whether the bug is armed on this thread. Counts a hit if it is.
         #[must_use]
         pub fn is_armed(self) -> bool {
+            REACHED.with(|reached| reached[self as usize].set(true));
             let is_armed = ARMED.get() == Some(self);
             if is_armed {
                 HITS.set(HITS.get() + 1);
@@ -386,10 +423,20 @@ mod armed {
             is_armed
         }
 
-        /// Arms a bug on this thread, or disarms with `None`. Resets the hit count.
+        /// Arms a bug on this thread, or disarms with `None`. Resets the hit count, and the
+        /// switches that were reached.
         pub fn arm(bug: Option<Self>) {
             ARMED.set(bug);
             HITS.set(0);
+            REACHED.with(|reached| reached.iter().for_each(|switch| switch.set(false)));
+        }
+
+        /// The bugs whose switches this thread has reached, armed or not. Arming any other bug would
+        /// not have changed the run.
+        #[must_use]
+        pub fn reached() -> Vec<Self> {
+            let is_reached = |bug: &Self| REACHED.with(|reached| reached[*bug as usize].get());
+            Self::ALL.iter().copied().filter(is_reached).collect()
         }
 
         /// How often the armed bug's switch was reached. A run with no hits cannot detect the bug.

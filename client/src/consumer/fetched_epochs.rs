@@ -3,7 +3,7 @@
 //! After two unclean elections, the leader may lack the position's epoch and still have records of an earlier one
 //! beyond the position. Like a follower (KIP-279), the consumer then needs its own end of that earlier epoch.
 
-use protocol::{LeaderEpoch, Offset};
+use protocol::{LeaderEpoch, Offset, bug};
 
 /// Beyond this, the oldest epoch is forgotten.
 const EPOCHS_MAX: usize = 32;
@@ -31,6 +31,7 @@ impl FetchedEpochs {
         (epoch, end): (LeaderEpoch, Offset),
     ) -> (LeaderEpoch, Offset) {
         let lost = self.0.iter().find(|(fetched, start)| *fetched > epoch && *start < position);
+        let lost = lost.filter(|_| !bug!(ConsumerMissesLostEpoch));
         let Some(end) = lost.map(|(_, start)| end.min(*start)) else { return (epoch, end) };
         let last = self.0.iter().rfind(|(_, start)| *start < end);
         (last.map_or(epoch, |(fetched, _)| *fetched), end)

@@ -16,7 +16,7 @@ use futures_util::{
     FutureExt as _,
     future::{BoxFuture, Either, Shared},
 };
-use protocol::sync::Mutex;
+use protocol::{bug, sync::Mutex};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
@@ -134,6 +134,10 @@ impl Resolver {
 
     /// The address that worked last, and those of the last successful lookup.
     fn known_addresses(&self, host: &str) -> Vec<SocketAddr> {
+        if bug!(FetcherReconnectsByFreshLookup) {
+            return Vec::new();
+        }
+
         let names = self.names.lock();
         let Some(Name { resolved, connected, .. }) = names.get(host) else { return Vec::new() };
 

@@ -142,7 +142,7 @@ impl ReplicaLog<'_> {
 
     /// Whether the leader epoch of the record at `offset` is known to be undamaged.
     fn confirms_epoch_at(&self, offset: Offset) -> bool {
-        self.unconfirmed_from.is_none_or(|from| offset < from)
+        self.unconfirmed_from.is_none_or(|from| offset < from) || bug!(ElectionTrustsLastBatchEpoch)
     }
 }
 

@@ -83,7 +83,9 @@ impl Reassignment<'_> {
             && in_sync(&target) >= in_sync(&original).min(target.len())
             && complete(&target) >= complete(&original).min(target.len())
             && (in_sync(&target) >= min_isr || !has_min_isr)
-            && (adds_replica || complete(&target) >= complete(&before.replicas).min(min_isr))
+            && (adds_replica
+                || complete(&target) >= complete(&before.replicas).min(min_isr)
+                || bug!(ReversedMoveDropsCopy))
             && (target.len() >= original.len() || in_sync(&target) == target.len())
             && (before.removing_replicas.is_empty()
                 || !before.is_protected()

@@ -11,8 +11,11 @@ use futures_util::future::{try_join, try_join_all};
 use protocol::TopicPartition;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::zero_copy::{fetch, receive, request};
-use crate::{cluster_spec::ClusterSpec, workload::create, world::World};
+use super::{
+    group_fixture::require,
+    zero_copy::{fetch, receive, request},
+};
+use crate::{cluster_spec::ClusterSpec, property::TIMELY_RESPONSE, workload::create, world::World};
 
 /// More than a connection's windows. Ten such batches fill their part of the response memory.
 const LARGE_BYTES: usize = 350_000;
@@ -57,8 +60,10 @@ pub(super) async fn slow_consumers_take_turns_and_delay_no_small_batch(world: Wo
     let bystander = async {
         sleep(STALL_TIME / 4).await;
         let records = fetch(world, machine, &small, 1).await?.records.unwrap_or_default();
-        ensure!(records.len() > SMALL_BYTES, "the bystander got {} bytes", records.len());
-        ensure!(Instant::now() < stall_end, "the bystander waited for the slow consumers");
+        let details = format!("the bystander got {} bytes", records.len());
+        require(records.len() > SMALL_BYTES, TIMELY_RESPONSE, &details)?;
+        let details = "the bystander waited for the slow consumers";
+        require(Instant::now() < stall_end, TIMELY_RESPONSE, details)?;
 
         let responses = responses.load(Ordering::Relaxed);
         ensure!(responses < SLOW_CONSUMERS, "{responses} large batches exceed the budget");

@@ -3,14 +3,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use client::{NewTopic, Producer, ProducerOptions, ProducerRecord};
 use tokio::time::{sleep, timeout};
 
-use super::partition_fixture::PartitionFixture;
+use super::{group_fixture::require, partition_fixture::PartitionFixture};
 use crate::{
     cluster_spec::ClusterSpec,
     machine::Machine,
+    property::{NO_FALSE_FAILOVER, RETRIES_SUCCEED},
     stranger::Stranger,
     workload::{Flush, create},
     world::World,
@@ -40,8 +41,8 @@ fn hide(world: &World, target: &Machine) {
 
 async fn expect_writes(fixture: &mut PartitionFixture) -> Result<()> {
     let acknowledged = fixture.try_to_write(3, WRITE_TIME_MAX).await;
-    ensure!(acknowledged == 3, "only {acknowledged} of 3 records were acknowledged");
-    Ok(())
+    let details = format!("only {acknowledged} of 3 records were acknowledged");
+    require(acknowledged == 3, RETRIES_SUCCEED, &details)
 }
 
 /// The followers add a partition while they cannot open a connection. They keep the one that they have.
@@ -81,7 +82,8 @@ pub(super) async fn unreachable_preferred_replica_does_not_lead(world: World) ->
     preferred.start();
     world.wait_for_isr_size(&at, 3).await?;
     sleep(FAULT_TIME).await;
-    ensure!(world.cast.leader_epoch_of(&at) == leader_epoch, "leadership has moved");
+    let is_same_leader = world.cast.leader_epoch_of(&at) == leader_epoch;
+    require(is_same_leader, NO_FALSE_FAILOVER, "leadership has moved")?;
     expect_writes(&mut fixture).await?;
 
     world.network.heal();

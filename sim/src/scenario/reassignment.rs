@@ -11,7 +11,7 @@ use metadata::Partition;
 use protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
 
 use super::{
-    group_fixture::GroupFixture,
+    group_fixture::{GroupFixture, require},
     partition_fixture::{PartitionFixture, SHORT_TIMEOUT, sleep_up_to, topic},
 };
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     convergence,
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
-    property::{DELETION_COMPLETES, Violation},
+    property::{ACKED_DURABLE, DELETION_COMPLETES, Violation},
     workload::Flush,
     world::World,
 };
@@ -121,7 +121,8 @@ pub(super) async fn return_to_the_original_replicas_keeps_two_copies(world: Worl
 
     reassign(&world, &at, Some(&original)).await??;
     let eligible = state(&world, &at).context("no such partition")?.elr;
-    ensure!(eligible == [added.id()], "the eligible replicas are {eligible:?}");
+    let details = format!("the eligible replicas are {eligible:?}");
+    require(eligible == [added.id()], ACKED_DURABLE, &details)?;
     world.machine(original[1]).start();
     wait_until_on(&world, &at, &original).await?;
     added.start();

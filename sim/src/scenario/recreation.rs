@@ -4,14 +4,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::{ConsumerOptions, ConsumerRecord, GroupConsumer, GroupOptions, OffsetReset};
-use tokio::time::{Instant, timeout};
+use storage::formats::PARTITION_METADATA;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
+    damage::files,
     group_members::REBALANCE_TIMEOUT,
     partition_fixture::{PartitionFixture, number_of, sleep_up_to},
 };
 use crate::{
     entity::{Rng, task_rng},
+    nemesis::{
+        TEARDOWN_DELAY,
+        file_damage::{self, Damage},
+    },
     workload::{Flush, consume::read_log, members::RebalanceProtocol},
     world::World,
 };
@@ -55,6 +61,29 @@ pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<(
     fixture.write(10).await?;
     expect_none_before(first, &fixture.final_log().await?)?;
     fixture.expect_acked_records().await
+}
+
+/// A broker misses the recreation, and its old log has lost the file with the topic id. The observer
+/// compares the log that it opens with the new topic's.
+pub(super) async fn log_without_an_id_joins_no_recreated_topic(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(30).await?;
+    let offline = world.followers(&fixture.partition).await?.remove(0);
+    offline.kill();
+    sleep(TEARDOWN_DELAY).await;
+    for path in files(&offline, &fixture.partition, PARTITION_METADATA)? {
+        file_damage::apply(&world, &offline, &path, &Damage::Deleted)?;
+    }
+
+    fixture.recreate(Flush::Sometime).await?;
+    world.wait_for_new_leader(&fixture.partition, offline.id()).await?;
+    fixture.write(40).await?;
+
+    offline.start();
+    offline.wait_until_serving().await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(10).await?;
+    world.wait_until_committed_on(&offline, &fixture.partition).await
 }
 
 /// A member consumes the old topic to its end and commits that offset on revocation. The offset

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use client::{Admin, Consumer, ConsumerOptions, NewTopic, OffsetSpec, cluster::Pool};
 use protocol::{ErrorCode, Offset};
 use tiering::Kind;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     checks::as_violation,
@@ -26,7 +26,8 @@ use crate::{
     object_store::{Effect, Fault, Verb},
     observer::answers::Answer,
     property::{
-        REMOTE_LOG_COMMITTED, REPLICAS_CONVERGE, STORE_OFF_PRODUCE_PATH, TIERED_READS_MATCH,
+        REMOTE_LOG_COMMITTED, REPLICAS_CONVERGE, SAFE_RETENTION, STORE_OFF_PRODUCE_PATH,
+        TIERED_READS_MATCH,
     },
     workload::{
         Flush,
@@ -374,6 +375,24 @@ pub(super) async fn damaged_segment_is_repaired_from_the_bucket(world: World) ->
         fixture.expect_acked_records().await
     };
     probed(&world, scenario).await
+}
+
+/// Only the controller can record the log start offset while the store is full. A restore would not find it there, so
+/// DeleteRecords is not acknowledged.
+pub(super) async fn delete_records_waits_for_a_full_store(world: World) -> Result<()> {
+    let mut fixture = start(&world, tiered_topic(&world)).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    let admin = Admin::new(fixture.cluster.clone());
+    let before = BTreeMap::from([(fixture.partition.clone(), tiered_offset(&fixture))]);
+
+    let fault = world.bucket()?.inject(Fault::new(Effect::Full));
+    let deletion = timeout(3 * TASK_TIME, delete_records(&world, &admin, &before)).await;
+    let is_acknowledged = matches!(deletion, Ok(Ok(errors)) if errors.is_empty());
+    let details = "DeleteRecords is acknowledged, but no manifest has its offset";
+    require(!is_acknowledged, SAFE_RETENTION, details)?;
+
+    drop(fault);
+    write_and_tier(&mut fixture).await
 }
 
 /// The store is a foreign, a full or a narrow one, first for a running leader and then for a new one. Retention goes on

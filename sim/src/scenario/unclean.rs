@@ -5,19 +5,23 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{
-    Admin, ConfigResource, Isolation, NewTopic, OffsetSpec,
+    Admin, ConfigResource, Consumer, ConsumerOptions, Isolation, NewTopic, OffsetReset, OffsetSpec,
     admin::{ConfigChange, Election},
 };
 use protocol::{Offset, TopicPartition};
 use storage::{disk::Disk, formats::PARTITION_METADATA};
 use tokio::time::{Instant, sleep};
 
-use super::partition_fixture::{PartitionFixture, sleep_up_to, topic};
+use super::{
+    group_fixture::require,
+    partition_fixture::{PartitionFixture, sleep_up_to, topic},
+};
 use crate::{
     entity::{Rng, task_rng},
     history::DurabilityGuarantee,
     logs,
     machine::Machine,
+    property::READS_MATCH_LOG,
     workload::Flush,
     world::World,
 };
@@ -330,6 +334,34 @@ pub(super) async fn emptied_log_forgets_its_truncated_epochs(world: World) -> Re
     // The observer compares the checkpoint with the batches.
     replica.start();
     world.wait_for_isr_size(&fixture.partition, 2).await
+}
+
+/// A consumer reads an interim leader's records. The next leader lacks their epoch, but its log is
+/// longer than the consumer's position. The consumer must return to the divergence point.
+pub(super) async fn consumer_detects_the_loss_of_a_whole_epoch(world: World) -> Result<()> {
+    let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
+    let divergence = fixture.end();
+    let [interim, leader, other] = make_one_replica_lag(&mut fixture).await?;
+    leader.kill();
+    other.kill();
+    start_and_elect_uncleanly(&fixture, &interim).await?;
+    fixture.write(10).await?;
+
+    let options =
+        ConsumerOptions { offset_reset: OffsetReset::Earliest, ..ConsumerOptions::default() };
+    let mut consumer = Consumer::new(fixture.cluster.clone(), options);
+    consumer.assign([fixture.partition.clone()]);
+    let interim_end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);
+    while consumer.position(&fixture.partition).await? < interim_end {
+        ensure!(!consumer.poll(TIMEOUT).await?.is_empty(), "the consumer gets no records");
+    }
+
+    interim.kill();
+    start_and_elect_uncleanly(&fixture, &leader).await?;
+    let records = consumer.poll(TIMEOUT).await?;
+    let resumed = records.first().context("the consumer gets no records from the next leader")?;
+    let details = format!("the consumer resumes at {}, not at {divergence}", resumed.offset);
+    require(resumed.offset == divergence, READS_MATCH_LOG, &details)
 }
 
 /// Starts a fixture with a few records and `min.insync.replicas=1`, so no record is guaranteed to

@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use protocol::bug;
+
 /// The largest small holder. It covers the batches of producers that do not linger.
 const SMALL_BYTES_MAX: usize = 128 << 10;
 
@@ -25,7 +27,7 @@ impl SizeClass {
     pub(super) const ASCENDING: [Self; 3] = [Self::Small, Self::Medium, Self::Large];
 
     pub fn of(bytes: usize) -> Self {
-        if bytes <= SMALL_BYTES_MAX {
+        if bytes <= SMALL_BYTES_MAX || bug!(BudgetIgnoresSizeClasses) {
             Self::Small
         } else if bytes <= MEDIUM_BYTES_MAX {
             Self::Medium

@@ -15,6 +15,7 @@ use protocol::{
         leave_group::{MemberIdentity, MemberResponse},
         sync_group::{SyncGroupRequest, SyncGroupResponse},
     },
+    bug,
     consumer_protocol::{self, ConsumerProtocolAssignment, ConsumerProtocolSubscription},
     group_record::{
         ClassicMemberMetadata, ClassicProtocol, ConsumerGroupMemberMetadataValue, CoordinatorRecord,
@@ -62,7 +63,8 @@ impl ConsumerGroup {
         let subscription = subscription.map_err(|code| error(code, &request.member_id))?;
         let is_new = request.member_id.as_str().is_empty();
         let claims_partitions =
-            subscription.owned_partitions.iter().any(|topic| !topic.partitions.is_empty());
+            subscription.owned_partitions.iter().any(|topic| !topic.partitions.is_empty())
+                && !bug!(RemovedMemberRejoinsWithPartitions);
         // A new member that claims partitions joins at once, or the next check would refuse its id.
         if is_new && instance.is_none() && context.api_version >= 4 && !claims_partitions {
             return Err(error(ErrorCode::MemberIdRequired, &context.new_member_id()));

@@ -168,14 +168,21 @@ impl Producer {
         let entry_without_batch = self.batches.is_empty().then_some(template);
 
         let last = self.batches.len().checked_sub(1);
+        let skipped = if bug!(SnapshotKeepsOnlyLastBatch) { last.unwrap_or(0) } else { 0 };
         let entries =
-            self.batches.into_iter().enumerate().map(move |(index, batch)| ProducerStateEntry {
-                last_sequence: batch.last_sequence,
-                last_offset: batch.last_offset,
-                offset_delta: batch.offset_delta,
-                // A marker may have followed the last batch; expiry counts from the marker.
-                timestamp: if Some(index) == last { template.timestamp } else { batch.timestamp },
-                ..template
+            self.batches.into_iter().enumerate().skip(skipped).map(move |(index, batch)| {
+                ProducerStateEntry {
+                    last_sequence: batch.last_sequence,
+                    last_offset: batch.last_offset,
+                    offset_delta: batch.offset_delta,
+                    // A marker may have followed the last batch; expiry counts from the marker.
+                    timestamp: if Some(index) == last {
+                        template.timestamp
+                    } else {
+                        batch.timestamp
+                    },
+                    ..template
+                }
             });
         entry_without_batch.into_iter().chain(entries)
     }

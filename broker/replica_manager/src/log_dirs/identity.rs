@@ -47,6 +47,14 @@ impl LogManager {
             return Ok(Identity::Topic(expected));
         }
 
+        if let Some(expected) = expected
+            && recorded.is_none()
+            && bug!(LogWithoutIdAdoptedByName)
+            && self.has_segments(&handle.log_path(name))?
+        {
+            return Ok(Identity::Topic(expected));
+        }
+
         // The file has no checksum, so an unexpected id may be a damaged one.
         for candidate in expected.into_iter().chain(former) {
             if recorded == Some(candidate) {

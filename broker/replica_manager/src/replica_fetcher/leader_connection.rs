@@ -10,6 +10,7 @@ use client::{Connection, ConnectionOptions};
 use protocol::{
     BrokerId, Message as _,
     api::fetch::{FetchRequest, FetchResponse},
+    bug,
 };
 use tokio::task::JoinHandle;
 
@@ -46,6 +47,16 @@ impl LeaderConnection {
         let (context, leader) = (&*context, *leader);
         // An unused replacement may have died silently by the time that it is needed.
         drop(opening.take_if(|task| task.is_finished()));
+
+        if bug!(FetcherReconnectsByFreshLookup) {
+            tokio::select! {
+                biased;
+                result = exchange(context, leader, open, request) => return Some(result),
+                () = is_outdated => {}
+            }
+            *open = None;
+            return None;
+        }
 
         let replace = async {
             is_outdated.await;

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use protocol::{
-    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp,
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, bug,
     records::{
         BatchHeader, BatchOptions, ControlRecord, EndTransactionMarker, set_base_offset,
         set_partition_leader_epoch, validate,
@@ -100,7 +100,10 @@ pub(super) fn corrected_marker(
         // The CRC covers neither the base offset nor the leader epoch. If the bytes are valid as
         // they were, with the right base offset, only the epoch is left.
         let is_epoch_damaged = batch == damaged;
-        if is_epoch_damaged || !epochs.contains(&header.partition_leader_epoch) {
+        if is_epoch_damaged
+            || !epochs.contains(&header.partition_leader_epoch)
+            || bug!(CorrectedMarkerGetsPreviousEpoch)
+        {
             set_partition_leader_epoch(&mut batch, *epochs.start());
         }
         return Some(batch.into());

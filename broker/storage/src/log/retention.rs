@@ -311,7 +311,9 @@ impl Log {
             let is_expired = self.is_expired(segment, now)?;
             let is_excess = segment.size > 0 && segment.size <= excess_bytes;
             // Unlike in Kafka, this includes the active segment, so that DeleteRecords frees a full disk.
-            let is_before_start = end <= self.log_start_offset;
+            let is_local_start = !self.config.is_tiered && !self.follows_start;
+            let is_before_start = end <= self.log_start_offset
+                && !(is_active && is_local_start && bug!(DeleteRecordsKeepsActiveSegment));
             if !(is_expired || is_excess || is_before_start) {
                 break;
             }

@@ -9,7 +9,7 @@
 //! the tail's first batch and a high watermark above it, so its owner comes to the same decision
 //! again, and a second entry gets the remaining records.
 
-use protocol::{Offset, Timestamp, limit, variation::Limit};
+use protocol::{Offset, Timestamp, bug, limit, variation::Limit};
 
 use super::Log;
 use crate::{
@@ -41,6 +41,10 @@ impl Log {
             return self.truncate_at(tail.from, tail.restart_at, now).map(|()| None);
         }
 
+        if bug!(TrashNeedsSpaceForWholeTail) {
+            self.require_space_for_tail(from)?;
+        }
+
         let first = self.truncation_point(from)?.next_offset;
         let entry = NewEntry::create(
             &self.dir,
@@ -67,6 +71,19 @@ impl Log {
 
         let finished = entry.finish();
         moved.and(finished)
+    }
+
+    /// Fails as a copy of all records from `from` on would. Only a planted bug calls it.
+    fn require_space_for_tail(&self, from: Offset) -> Result<(), Error> {
+        let segments = self.segments.range(self.floor_base_offset(from)..);
+        let bytes: u64 = segments.map(|(_, segment)| segment.size).sum();
+        let tail_bytes = bytes.saturating_sub(self.truncation_point(from)?.position);
+        if tail_bytes <= self.dir.space()?.usable() {
+            return Ok(());
+        }
+
+        let source = std::io::ErrorKind::StorageFull.into();
+        Err(Error::Io { path: self.path.clone(), source })
     }
 
     fn move_tail(

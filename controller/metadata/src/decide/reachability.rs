@@ -3,7 +3,7 @@
 //! Joining the ISR proves only that a broker reaches the leader. Each broker therefore reports the
 //! peers that it cannot connect to, and the controller records that in those peers' registrations.
 
-use protocol::{BrokerId, PartitionIndex, TopicId, api::broker_heartbeat::UnconfirmedPeer};
+use protocol::{BrokerId, PartitionIndex, TopicId, api::broker_heartbeat::UnconfirmedPeer, bug};
 
 use super::{
     Decision,
@@ -136,7 +136,9 @@ impl ClusterImage {
     }
 
     fn unreachable_from(&self, id: BrokerId) -> &[BrokerId] {
-        self.brokers().get(id).map(|broker| broker.unreachable_from.as_slice()).unwrap_or_default()
+        let reporters = self.brokers().get(id).map(|broker| broker.unreachable_from.as_slice());
+        let reporters = reporters.unwrap_or_default();
+        if !reporters.is_empty() && bug!(UnreachableBrokerLeads) { &[] } else { reporters }
     }
 }
 

@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use base::{config::BrokerConfig, runtime::observer::EraseCause};
 use metadata::{ClusterImage, MetadataVersion};
-use protocol::{PartitionIndex, Timestamp, Uuid};
+use protocol::{PartitionIndex, Timestamp, Uuid, bug};
 use storage::{
     disk::Space,
     trash::{TrashClass, TrashEntry},
@@ -163,7 +163,7 @@ impl Standing {
 
     /// Whether the entry gives way to writes.
     pub(super) fn can_yield(self) -> bool {
-        !self.is_awaited && self.class != TrashClass::UntilCommand
+        !self.is_awaited && self.class != TrashClass::UntilCommand && !bug!(TrashNeverYields)
     }
 
     fn due_cause(self, expiry_time: Timestamp) -> Option<EraseCause> {
