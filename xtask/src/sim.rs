@@ -5,6 +5,7 @@ mod campaign;
 mod corpus;
 pub(crate) mod coverage;
 mod fresh;
+mod known_bugs;
 mod mutants;
 pub(crate) mod outside_crate;
 pub(crate) mod parallel;
@@ -63,6 +64,8 @@ enum Subcommand {
     /// Enable each planted bug in turn, and report how soon it is detected.
     #[command(alias = "museum")]
     Bugs,
+    /// Measure the CPU time until the default swarm finds each known bug.
+    KnownBugs(known_bugs::Options),
     /// Run seeds that were never used, and shrink the failures.
     Fresh {
         #[arg(long, value_name = "N", default_value_t = 30)]
@@ -113,6 +116,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         Some(Subcommand::Bugs) => {
             built_program(project).and_then(|_| planted_bugs::check_all(project))
         }
+        Some(Subcommand::KnownBugs(options)) => known_bugs::run(project, &options),
         Some(Subcommand::Fresh { minutes }) => fresh::run(project, minutes),
         Some(Subcommand::Replay(passed)) => pass_on("replay", passed),
         Some(Subcommand::Shrink(passed)) => pass_on("shrink", passed),

@@ -47,6 +47,9 @@ pub(crate) const QUICK_BUGS: [&str; 29] = [
     "TruncationKeepsJournalEntries",
 ];
 
+/// The reverted fixes that a unit test pins, and no scenario. Only `cargo xtask sim known-bugs` plants them.
+const WITHOUT_SCENARIO: [&str; 1] = ["ReopenedIndexNotSynced"];
+
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PlantedBug {
@@ -108,7 +111,7 @@ impl fmt::Display for HistoryAnomalies {
     }
 }
 
-/// Lists the simulator's planted bugs.
+/// Lists the planted bugs that a scenario must detect.
 pub(crate) fn list(project: &Project) -> Result<Vec<PlantedBug>> {
     let listed =
         Command::new(super::program(project)).arg("bugs").output().context("running `sim bugs`")?;
@@ -119,7 +122,9 @@ pub(crate) fn list(project: &Project) -> Result<Vec<PlantedBug>> {
     let parse = |line| {
         PlantedBug::parse(line).with_context(|| format!("malformed line from `sim bugs`: {line}"))
     };
-    text.lines().map(parse).collect()
+    let mut bugs = text.lines().map(parse).collect::<Result<Vec<_>>>()?;
+    bugs.retain(|bug| !WITHOUT_SCENARIO.contains(&bug.name.as_str()));
+    Ok(bugs)
 }
 
 /// Runs seeds with the bug enabled, up to its seed limit, until an expected property is violated.

@@ -17,7 +17,7 @@ use std::time::Duration;
 use testkit::Process;
 
 /// A run that computes longer is considered hung: waiting in simulated time costs almost nothing.
-const CPU_TIME_MAX: Duration = Duration::from_secs(300);
+pub(super) const CPU_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// The number of output lines shown for a failed run.
 const TAIL: usize = 12;
@@ -146,7 +146,7 @@ impl SeedRun {
 }
 
 /// The rest of the last line that starts with `seed {seed} {what}`.
-fn line_suffix<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
+pub(super) fn line_suffix<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
     let prefix = format!("seed {seed} {what}");
     text.lines().rev().find_map(|line| line.strip_prefix(&prefix)).map(str::trim)
 }
