@@ -5,6 +5,7 @@
 
 mod buffers;
 mod resolver;
+mod resolving;
 mod secure;
 #[cfg(target_os = "linux")]
 mod sendfile;
@@ -25,6 +26,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use buffers::{BufferUsage, SocketBuffers};
 pub use resolver::Resolver;
+#[doc(hidden)]
+pub use resolving::ResolvingNet;
 pub use secure::Login;
 pub(crate) use secure::{CredentialError, NoTls, SecureNet, connect_for};
 pub use tcp::{Tcp, TcpWithFallback};

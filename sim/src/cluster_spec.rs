@@ -1,5 +1,6 @@
 //! The specification of a cluster: its nodes, their roles and their settings.
 
+mod host_names;
 mod security;
 pub(crate) mod settings;
 mod tiered_storage;
@@ -11,6 +12,7 @@ use protocol::{BrokerId, DirectoryId, Uuid};
 
 use crate::entity::{Rng, task_rng};
 
+pub(crate) use host_names::address_of_name;
 pub use security::{SUPER_USER, USERS, password_of};
 pub(crate) use tiered_storage::{LONG_ORPHAN_GRACE, SHORT_ORPHAN_GRACE};
 
@@ -228,7 +230,7 @@ impl ClusterSpec {
         }
         let introduced = self.initial_voters().map(|node| InitialController {
             id: node.id,
-            address: Address::new(&node.address().to_string(), CONTROLLER_PORT),
+            address: Address::new(&self.host_of(node), CONTROLLER_PORT),
             directory_id: node.controllers_directory(),
         });
         InitialControllers::Known(introduced.collect())
@@ -249,12 +251,12 @@ impl ClusterSpec {
     /// All settings of a node, as `key=value` strings.
     #[must_use]
     pub fn settings_of(&self, node: &NodeSpec) -> Vec<String> {
-        let address = node.address();
+        let host = self.host_of(node);
         let mut settings = vec![format!("node.id={}", node.id)];
         let name = if self.is_secured() { security::BROKER_LISTENER } else { "PLAINTEXT" };
         let listeners = [
-            (node.is_broker, format!("{name}://{address}:{BROKER_PORT}")),
-            (node.is_controller, format!("CONTROLLER://{address}:{CONTROLLER_PORT}")),
+            (node.is_broker, format!("{name}://{host}:{BROKER_PORT}")),
+            (node.is_controller, format!("CONTROLLER://{host}:{CONTROLLER_PORT}")),
         ];
         let listeners = listeners.into_iter().filter(|(is_enabled, _)| *is_enabled);
         let listeners: Vec<String> = listeners.map(|(_, listener)| listener).collect();
@@ -264,7 +266,7 @@ impl ClusterSpec {
         if !self.is_single() {
             settings.extend(self.cluster_settings(node));
         }
-        settings.extend(self.settings.iter().cloned());
+        settings.extend(self.settings.iter().filter(|it| *it != host_names::MARKER).cloned());
         settings
     }
 
@@ -275,7 +277,7 @@ impl ClusterSpec {
             _ => "controller",
         };
         let voters = self.initial_voters();
-        let server = |node: &NodeSpec| format!("{}:{CONTROLLER_PORT}", node.address());
+        let server = |node: &NodeSpec| format!("{}:{CONTROLLER_PORT}", self.host_of(node));
         let (key, voters): (_, Vec<_>) = match self.introduces_controllers || node.is_spare() {
             true => ("bootstrap.servers", voters.map(server).collect()),
             false => {

@@ -21,7 +21,7 @@ use broker::{
     Env, Error, InitialControllers, Node,
     config::{BrokerConfig, Sources},
 };
-use client::env::Entropy;
+use client::{env::Entropy, net::Net};
 use madsim::{
     rand::RngCore,
     runtime::{Handle, NodeHandle},
@@ -79,6 +79,8 @@ pub struct Machine {
 struct Shared {
     spec: NodeSpec,
     address: IpAddr,
+    /// Whether it knows the other nodes by name.
+    has_host_names: bool,
     node: NodeId,
     /// Whether it must be formatted before its first start. A single node formats itself.
     needs_format: bool,
@@ -169,6 +171,7 @@ impl Machine {
         let shared = Shared {
             spec: *node_spec,
             address,
+            has_host_names: spec.has_host_names(),
             node: node.id(),
             needs_format: !spec.is_single(),
             initial: spec.initial_controllers(node_spec),
@@ -734,8 +737,9 @@ impl Machine {
         clock.process_started();
         let disk = WatchedDisk::new(disk, self.id(), observer);
         let open_files_max = [1, 4, 16, usize::MAX][self.state().stream.gen_range(0..4)];
+        let net: Arc<dyn Net> = Delayed::<dyn Net>::new(network.for_machine(*address), latency);
         Env {
-            net: Delayed::new(network.for_machine(*address), latency),
+            net: if self.shared.has_host_names { network.with_lookups(*address, net) } else { net },
             connections_max: usize::MAX,
             disk: Delayed::new(Arc::new(CachedDisk::new(Arc::new(disk), open_files_max)), latency),
             stores: Delayed::new(Arc::clone(stores), latency),

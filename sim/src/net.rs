@@ -13,6 +13,7 @@ mod api_faults;
 mod connection;
 mod end_txn;
 mod file_sender;
+mod names;
 mod partition;
 mod requests;
 
@@ -38,6 +39,8 @@ use crate::entity::{self, Rng, seq::SliceRandom};
 use api_faults::ApiFaults;
 use connection::Connection;
 pub(crate) use end_txn::EndTxnDelivery;
+pub(crate) use names::LookupFailure;
+use names::resolve;
 pub use partition::NetworkPartition;
 use requests::Recent;
 pub use requests::Request;
@@ -76,6 +79,10 @@ struct State {
     unreachable: BTreeSet<IpAddr>,
     /// The machines that new connections reach instead, by the source and the address that it asks for.
     misdirected: BTreeMap<Link, Vec<IpAddr>>,
+    /// Machines whose new connections fail.
+    without_new_connections: BTreeSet<IpAddr>,
+    /// Set while the name server is down.
+    lookup_failure: Option<LookupFailure>,
     /// The extra delay of each slow link.
     slowness: BTreeMap<Link, Duration>,
     without_power: BTreeSet<IpAddr>,
@@ -180,6 +187,8 @@ impl Network {
         state.blocked_ports.clear();
         state.unreachable.clear();
         state.misdirected.clear();
+        state.without_new_connections.clear();
+        state.lookup_failure = None;
         state.slowness.clear();
         state.api_faults = ApiFaults::default();
         state.heal_count += 1;
@@ -395,11 +404,6 @@ struct MachineNet {
     address: IpAddr,
 }
 
-/// The simulation has no host names, only IP addresses.
-fn resolve(host: &str) -> io::Result<IpAddr> {
-    host.parse().map_err(|_| io::Error::other(format!("{host} is not an IP address")))
-}
-
 impl Net for MachineNet {
     fn listen(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
         let listener = resolve(host).and_then(|address| {
@@ -418,6 +422,7 @@ impl Net for MachineNet {
         Box::pin(async move {
             let to = to?;
             sleep(network.delay((from, to.ip()))).await;
+            network.admit_connection(from, to.ip())?;
             let service = (from, to);
             network.wait_until_unblocked((from, to.ip()), service).await;
             network.wait_until_unblocked((to.ip(), from), service).await;

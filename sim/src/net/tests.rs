@@ -246,3 +246,38 @@ fn a_lost_response_resets_the_connection_after_the_request_arrived() {
         assert_eq!(network.responses_lost(), 1);
     });
 }
+
+#[test]
+fn only_a_known_address_survives_an_outage_of_the_name_server() {
+    for failure in [LookupFailure::Error, LookupFailure::Timeout] {
+        simulate(1, async |network| {
+            let _listener = listen(&network).await;
+            let new_process =
+                || network.with_lookups(address(NEAR), network.for_machine(address(NEAR)));
+            let (net, name) = (new_process(), "node-1.test");
+            net.connect(name, PORT).await.unwrap();
+
+            network.fail_lookups(failure);
+            assert!(net.connect_with_fallback(name, PORT).await.is_ok());
+            assert!(net.connect(name, PORT).await.is_err());
+            assert!(new_process().connect_with_fallback(name, PORT).await.is_err());
+
+            network.heal();
+            assert!(net.connect(name, PORT).await.is_ok());
+        });
+    }
+}
+
+#[test]
+fn open_connection_works_while_new_ones_fail() {
+    simulate(1, async |network| {
+        let (mut far, mut near) = connected(&network).await;
+        network.fail_new_connections(address(NEAR));
+
+        let error = dial(&network).await.map(drop).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::HostUnreachable);
+
+        near.write_all(&[7]).await.unwrap();
+        assert_eq!(far.read_u8().await.unwrap(), 7);
+    });
+}

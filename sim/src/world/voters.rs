@@ -41,7 +41,7 @@ impl World {
             let directory = observer.map(|it| it.replica_directory_id).unwrap_or_default();
             let listener = AddRaftVoterListener {
                 name: "CONTROLLER".to_owned(),
-                host: self.machine(id).address().to_string(),
+                host: self.spec.host_of(self.machine(id).spec()),
                 port: CONTROLLER_PORT,
             };
             Ok(admin.add_raft_voter(id, directory, vec![listener]).await?)
