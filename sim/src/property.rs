@@ -229,6 +229,8 @@ properties! {
     BOUNDED_COSTS: "bounded-costs" = "bounded-costs",
     /// A cluster in which a partition has long refused writes or reads is not reported as healthy.
     NO_FALSE_HEALTH: "no-false-health" = "no-false-health",
+    /// While a tolerable fault lasts, every partition that could work acknowledges and serves records.
+    PROGRESS_UNDER_FAULT: "progress-under-fault" = "progress-under-fault",
     /// In a quiet cluster every node is ready, and the descriptions of its replicas and transactions are true.
     REPORTS_MATCH: "reports-match" = "reports-match",
     /// An id names one schema for ever, every broker has each acknowledged version, and neighbouring versions are compatible.

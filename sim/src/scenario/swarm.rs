@@ -8,6 +8,7 @@ mod divergence;
 mod groups;
 mod health;
 mod invalid_requests;
+mod lasting;
 mod mirror;
 pub(super) mod monitoring;
 pub(super) mod plan;
@@ -127,6 +128,9 @@ async fn run(world: World, plan: Plan) -> Result<()> {
         let _result = timeout(SCRUB_TIME_MAX, scrub(&world, broker)).await;
     }
     Entity::named("costs").run(costs::check(site)).await?;
+    if site.plan.has(Feature::LastingFault) {
+        Entity::named("lasting fault").run(lasting::run(site)).await?;
+    }
     if site.plan.has(Feature::Restore) {
         Entity::named("restore").run(restore::run(site)).await?;
     }

@@ -30,6 +30,8 @@ features! {
     NoBudget = 10,
     SeveralDisks = 20,
     Security = 15,
+    /// The nodes know each other by name.
+    HostNames = 30,
     Tiering = 25,
     /// `flush.messages=1`.
     Journal = 25,
@@ -73,6 +75,8 @@ features! {
     Divergence = 8,
     /// The quorum is lost for good.
     Recovery = 8,
+    /// A tolerable fault never ends, and operations go on.
+    LastingFault = 35,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
     /// All brokers of a tiered cluster lose their disks, and the metadata survives.
@@ -115,6 +119,8 @@ const CONFLICTS: &[(&str, &str)] = &[
     ("SingleNode", "Wipe BitRot FileDamage IoError UnregisterLiveBroker"),
     ("SingleNode", "FileSlip DecayEverywhere ForgottenDisk"),
     ("MirrorPromotion", "MirrorFailover"),
+    // Each is the end of the cluster.
+    ("LastingFault", "Restore"),
     // An id that has expired fences no zombie.
     ("ExpiringIds", "Transactions"),
     // A node with an empty disk or store cannot tell two quorums of one cluster id apart.
@@ -231,6 +237,9 @@ impl Plan {
         }
         if self.has(Feature::Security) {
             spec = spec.with_security();
+        }
+        if self.has(Feature::HostNames) {
+            spec = spec.with_host_names();
         }
         if self.has(Feature::SeveralDisks) {
             spec = spec.with_two_log_dirs();
