@@ -290,6 +290,8 @@ impl Options {
     fn run(&self) -> ExitCode {
         let recording = sim::run::record_on(self.plan, self.cluster.clone());
         print_result(&recording);
+        // The CPU time varies, and stdout is the same in every run of a seed.
+        eprintln!("seed {} density {}", self.plan.seed, sim::density::Density::of(&recording));
         for marker in recording.reached.keys().filter(|_| self.prints_coverage) {
             println!("seed {} reached {marker}", self.plan.seed);
         }

@@ -4,6 +4,7 @@
 mod campaign;
 mod corpus;
 pub(crate) mod coverage;
+mod density;
 mod fresh;
 mod known_bugs;
 mod mutants;
@@ -172,6 +173,7 @@ fn print_report(campaign: &Campaign, report: &Report) {
         report.simulated,
         report.speed()
     );
+    println!("{}", report.density);
     if report.late_end_txn_anomalies > 0 {
         let count = report.late_end_txn_anomalies;
         println!("{count} anomalies in transaction protocol 1 were traced to a late EndTxn");

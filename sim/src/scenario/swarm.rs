@@ -3,6 +3,7 @@
 
 mod changing_queues;
 mod costs;
+mod dense;
 mod disasters;
 mod divergence;
 mod groups;
@@ -124,7 +125,7 @@ async fn run(world: World, plan: Plan) -> Result<()> {
         Entity::named("trash").run(trash::wait_until_empty(&world)).await
     };
     probed(&world, workloads).await?;
-    if world.is_blind {
+    if world.is_blind || site.plan.has(Feature::Dense) {
         return Ok(());
     }
     for broker in world.brokers() {

@@ -6,7 +6,9 @@
 //! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
 //! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
+//! `seed N density ..` counts the faults and elections.
 
+use super::density::Density;
 use super::user_cluster::UserCluster;
 use crate::watchdog::{self, Limit};
 use anyhow::{Context, Result};
@@ -90,6 +92,7 @@ pub(crate) struct SeedRun {
     pub(crate) simulated: f64,
     /// The number of anomalies that were traced to a late EndTxn of transaction protocol 1.
     pub(crate) late_end_txn_anomalies: usize,
+    pub(crate) density: Density,
     /// The failure, if any.
     pub(crate) violation: Option<Violation>,
 }
@@ -151,6 +154,7 @@ impl SeedRun {
             late_end_txn_anomalies: counted.unwrap_or(0),
             trace: if violation.is_none() { trace } else { None },
             simulated: simulated.unwrap_or(0.0),
+            density: line("density ").and_then(Density::parse).unwrap_or_default(),
             violation,
         }
     }

@@ -5,7 +5,7 @@ use std::{fmt::Debug, time::Duration};
 use protocol::BrokerId;
 
 use super::{
-    super::strangers::with_any_bootstrap, monitoring, presets::Preset, user_cluster::Limits,
+    super::strangers::with_any_bootstrap, dense, monitoring, presets::Preset, user_cluster::Limits,
 };
 use crate::{
     choices,
@@ -96,6 +96,10 @@ features! {
     LastingFault = 35,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
+    /// Single messages, tasks, disk calls and uploads are held.
+    Holds = 45,
+    /// A short run with short timeouts and many faults. It is last, so it displaces no other choice.
+    Dense = 75,
 }
 
 const OPERATION_PERCENT: u32 = 15;
@@ -120,6 +124,8 @@ const IMPLIED: &[(&str, &str)] = &[
     ("NoBudget", "UnregisterMovingBroker"),
     ("NoBudget", "RemoveLostReplica"),
     ("NoBudget", "ClockJump"),
+    ("Dense", "Kill"),
+    ("Dense", "Pause"),
 ];
 
 /// The pairs for which the product promises nothing: any choice on the left with any on the right.
@@ -127,13 +133,15 @@ const CONFLICTS: &[(&str, &str)] = &[
     // These need peers.
     ("SingleNode", "FollowerReads Balancer UncleanTopic Divergence Recovery Election Elect"),
     ("SingleNode", "Reassign Decommission ChangeVoters Misdirect QuorumLoss DoubleFailover"),
-    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss"),
+    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss Holds Dense"),
     // These destroy the only copy.
     ("SingleNode", "Wipe BitRot FileDamage IoError UnregisterLiveBroker"),
     ("SingleNode", "FileSlip DecayEverywhere ForgottenDisk"),
     ("MirrorPromotion", "MirrorFailover"),
     // Each is the end of the cluster.
     ("LastingFault", "Restore"),
+    // These take long, which a dense seed must not.
+    ("Dense", "MirrorPromotion MirrorFailover Divergence Recovery LastingFault Restore"),
     // An id that has expired fences no zombie.
     ("ExpiringIds", "Transactions"),
     // A node with an empty disk or store cannot tell two quorums of one cluster id apart.
@@ -202,6 +210,8 @@ impl Plan {
 
         if plan.has_any(DISASTERS) {
             plan.period = Duration::ZERO;
+        } else if plan.has(Feature::Dense) {
+            plan.period = dense::PERIOD;
         }
         let lacks_records = plan.has(Feature::ShareGroup) && !plan.has(Feature::Transactions);
         let is_idle =
@@ -298,8 +308,10 @@ impl Plan {
             (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
         ];
         spec.settings.extend(settings.iter().filter(|it| self.has(it.0)).map(|it| it.1.to_owned()));
-        spec.with(format!("group.streams.session.timeout.ms={}", streams::TIMEOUT.as_millis()))
-            .with_drawn_settings(self.prefix)
+        let spec = spec
+            .with(format!("group.streams.session.timeout.ms={}", streams::TIMEOUT.as_millis()))
+            .with_drawn_settings(self.prefix);
+        if self.has(Feature::Dense) { dense::with_short_timeouts(spec) } else { spec }
     }
 
     fn shape(&self) -> ClusterSpec {
