@@ -19,6 +19,7 @@
 //! | `trash` | the entries of the trash, and deleted topics that may come back |
 //! | `compaction` | the records that a compacted log must keep |
 //! | `shadow` | the recovery of forked disks |
+//! | `snapshots` | the replicas of a broker whose disks are rolled back |
 //! | `disk` | reading a replica's files |
 //! | `watched_disk` | reporting a process's syncs, and the records that it removes from its disk |
 //! | `coverage` | counters of rare situations that a run has reached |
@@ -40,6 +41,7 @@ pub(crate) mod partition;
 pub(crate) mod quorum;
 pub(crate) mod replica;
 pub(crate) mod shadow;
+mod snapshots;
 mod tiered_storage;
 pub(crate) mod transactions;
 pub(crate) mod trash;
@@ -63,6 +65,8 @@ use tokio::sync::Notify;
 
 pub use coverage::Reached;
 pub use disk::{DiskFiles, LogFiles};
+pub(crate) use invariant::last_copy::COORDINATOR_TOPICS;
+pub(crate) use snapshots::SavedReplicas;
 pub(crate) use watched_disk::WatchedDisk;
 
 use crate::{

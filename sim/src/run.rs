@@ -26,7 +26,7 @@ use crate::{
     logs, markers,
     observer::{Observer, Reached},
     property::Violation,
-    schedule::{Schedule, Scheduler},
+    schedule::{Schedule, Scheduler, UserCluster},
     trace::{Trace, now},
     world::World,
 };
@@ -115,18 +115,27 @@ pub struct Recording {
     pub schedule: Schedule,
     /// How often each coverage marker was reached.
     pub reached: Reached,
+    /// The planted bugs whose switches were reached. No other bug can change this run.
+    pub switches: Vec<Bug>,
     pub(crate) journal: Vec<journal::Entry>,
 }
 
 /// Like [`run`], but also returns the run's schedule and coverage.
 #[must_use]
 pub fn record(plan: Plan) -> Recording {
+    record_on(plan, None)
+}
+
+/// Like [`record`], on a user's own cluster if there is one. The scenario must then be the swarm.
+#[must_use]
+pub fn record_on(plan: Plan, cluster: Option<UserCluster>) -> Recording {
     let header = Schedule {
         scenario: plan.scenario.name.to_owned(),
         seed: plan.seed,
         task_order: plan.seed,
         bug: plan.bug.map(|bug| format!("{bug:?}")),
         blind: plan.is_blind,
+        cluster,
         ..Schedule::default()
     };
     record_scenario(plan.scenario, plan.bug, Scheduler::drawing(header))
@@ -174,12 +183,14 @@ impl Setup<'_> {
         let result = catch_unwind(AssertUnwindSafe(|| self.simulate(&header, &state)));
         let result = result.unwrap_or_else(|panic| Err(state.cause_of(&*panic)));
         let times_met = Bug::times_met();
+        let switches = Bug::reached();
         Bug::arm(None);
         let failure = |(error, testimony)| Failure { error, times_met, testimony };
         Recording {
             result: state.finish(header.blind, result).map_err(failure),
             schedule: self.scheduler.recorded(),
             reached: markers::end_run(),
+            switches,
             journal: journal::take(),
         }
     }

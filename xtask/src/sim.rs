@@ -4,7 +4,9 @@
 mod campaign;
 mod corpus;
 pub(crate) mod coverage;
+mod density;
 mod fresh;
+mod known_bugs;
 mod mutants;
 pub(crate) mod outside_crate;
 pub(crate) mod parallel;
@@ -13,6 +15,7 @@ pub(crate) mod regressions;
 mod rules;
 mod seed_run;
 mod shrink;
+mod user_cluster;
 
 use crate::project::Project;
 use crate::step::{Level, Outcome, StepContext};
@@ -47,7 +50,8 @@ pub(crate) struct Options {
     #[command(subcommand)]
     subcommand: Option<Subcommand>,
     /// Run one simulation, and show its output.
-    #[arg(long, value_name = "N", required_unless_present = "seeds", conflicts_with = "seeds")]
+    #[arg(long, value_name = "N", conflicts_with = "seeds")]
+    #[arg(required_unless_present_any = ["seeds", "config"])]
     seed: Option<u64>,
     /// Run the seeds A to B, inclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_range)]
@@ -63,6 +67,8 @@ enum Subcommand {
     /// Enable each planted bug in turn, and report how soon it is detected.
     #[command(alias = "museum")]
     Bugs,
+    /// Measure the CPU time until the default swarm finds each known bug.
+    KnownBugs(known_bugs::Options),
     /// Run seeds that were never used, and shrink the failures.
     Fresh {
         #[arg(long, value_name = "N", default_value_t = 30)]
@@ -113,6 +119,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         Some(Subcommand::Bugs) => {
             built_program(project).and_then(|_| planted_bugs::check_all(project))
         }
+        Some(Subcommand::KnownBugs(options)) => known_bugs::run(project, &options),
         Some(Subcommand::Fresh { minutes }) => fresh::run(project, minutes),
         Some(Subcommand::Replay(passed)) => pass_on("replay", passed),
         Some(Subcommand::Shrink(passed)) => pass_on("shrink", passed),
@@ -121,7 +128,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         Some(Subcommand::Mutants(options)) => mutants::run(project, &options),
         None => {
             let seeds = options.seed.map(|seed| seed..=seed).or(options.seeds);
-            run_seeds(project, seeds.expect("clap requires one of the two"), options.run)
+            run_seeds(project, seeds.unwrap_or(user_cluster::SEEDS), options.run)
         }
     }
 }
@@ -134,6 +141,10 @@ fn run_seeds(
     let (seed, is_single) = (*seeds.start(), seeds.start() == seeds.end());
     ensure!(is_single || options.history.is_none(), "--history needs a single seed");
     let program = built_program(project)?;
+    if !options.cluster.describe(&program)? {
+        return Ok(ExitCode::from(2));
+    }
+
     if is_single {
         let mut command = options.command(&program, seed);
         command.env("RUST_BACKTRACE", "1").env(REPORTS_VARIABLE, reports(project));
@@ -162,6 +173,7 @@ fn print_report(campaign: &Campaign, report: &Report) {
         report.simulated,
         report.speed()
     );
+    println!("{}", report.density);
     if report.late_end_txn_anomalies > 0 {
         let count = report.late_end_txn_anomalies;
         println!("{count} anomalies in transaction protocol 1 were traced to a late EndTxn");
@@ -306,6 +318,18 @@ mod tests {
     }
 
     #[test]
+    fn user_cluster_needs_no_seed_and_is_in_the_reproduce_line() {
+        let options = parse("--config my$.properties --nodes 6 --racks 3").unwrap().run;
+        assert_eq!(
+            options.reproduce(4),
+            "reproduce: cargo xtask sim --seed 4 --config 'my$.properties' --nodes 6 --racks 3"
+        );
+        for invalid in ["--seed 1 --nodes 3", "--config a --scenario b", "--config a --racks x"] {
+            assert!(parse(invalid).is_none(), "{invalid}");
+        }
+    }
+
+    #[test]
     fn parses_one_seed_or_an_inclusive_range() {
         assert_eq!(parse("--seeds 1..500").unwrap().seeds, Some(1..=500));
         let options = RunOptions {
@@ -313,6 +337,7 @@ mod tests {
             bug: Some("VoteBeforeSync".to_owned()),
             history: Some("h.edn".to_owned()),
             is_blind: true,
+            ..RunOptions::default()
         };
         let parsed =
             parse("--scenario crash --bug VoteBeforeSync --seed 7 --blind --history h.edn");

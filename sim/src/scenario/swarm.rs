@@ -3,13 +3,16 @@
 
 mod changing_queues;
 mod costs;
+mod dense;
 mod disasters;
 mod divergence;
 mod groups;
 mod health;
 mod invalid_requests;
+mod lasting;
 mod mirror;
 pub(super) mod monitoring;
+mod offsets_and_schemas;
 pub(super) mod plan;
 pub(super) mod presets;
 mod reconciliation;
@@ -20,6 +23,7 @@ mod security;
 mod site;
 mod transactions;
 mod trash;
+mod user_cluster;
 
 use std::{cell::Cell, ops::Deref, time::Duration};
 
@@ -56,6 +60,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("Retention", |part| Box::pin(records::delete_records(part))),
     ("UncleanTopic", |part| Box::pin(records::write_unsafely(part))),
     ("NoBudget", |part| Box::pin(records::write_to_few_replicas(part))),
+    ("OffsetsAndSchemas", |part| Box::pin(offsets_and_schemas::run(part))),
     ("TopicChurn", |part| Box::pin(records::recreate_topic(part))),
     ("Undelete", |part| Box::pin(records::undelete_topics(part))),
     ("TopicAdmin", |part| Box::pin(records::change_topics(part))),
@@ -71,6 +76,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("Monitoring", |part| Box::pin(monitoring::run(part))),
     ("InvalidRequests", |part| Box::pin(invalid_requests::run(part))),
     ("HealthProbe", |part| Box::pin(health::watch(part))),
+    (user_cluster::USER_CLUSTER, |part| Box::pin(user_cluster::write_with_defaults(part))),
 ];
 
 /// The stages of a run. One begins when every part waits for it or for a later one.
@@ -119,7 +125,7 @@ async fn run(world: World, plan: Plan) -> Result<()> {
         Entity::named("trash").run(trash::wait_until_empty(&world)).await
     };
     probed(&world, workloads).await?;
-    if world.is_blind {
+    if world.is_blind || site.plan.has(Feature::Dense) {
         return Ok(());
     }
     for broker in world.brokers() {
@@ -127,6 +133,9 @@ async fn run(world: World, plan: Plan) -> Result<()> {
         let _result = timeout(SCRUB_TIME_MAX, scrub(&world, broker)).await;
     }
     Entity::named("costs").run(costs::check(site)).await?;
+    if site.plan.has(Feature::LastingFault) {
+        Entity::named("lasting fault").run(lasting::run(site)).await?;
+    }
     if site.plan.has(Feature::Restore) {
         Entity::named("restore").run(restore::run(site)).await?;
     }

@@ -6,7 +6,10 @@
 //! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
 //! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
+//! `seed N density ..` counts the faults and elections.
 
+use super::density::Density;
+use super::user_cluster::UserCluster;
 use crate::watchdog::{self, Limit};
 use anyhow::{Context, Result};
 use std::fmt;
@@ -17,7 +20,7 @@ use std::time::Duration;
 use testkit::Process;
 
 /// A run that computes longer is considered hung: waiting in simulated time costs almost nothing.
-const CPU_TIME_MAX: Duration = Duration::from_secs(300);
+pub(super) const CPU_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// The number of output lines shown for a failed run.
 const TAIL: usize = 12;
@@ -37,6 +40,8 @@ pub(crate) struct RunOptions {
     /// Check only the clients' history, not the nodes' internal state.
     #[arg(long = "blind")]
     pub(crate) is_blind: bool,
+    #[command(flatten)]
+    pub(crate) cluster: UserCluster,
 }
 
 impl RunOptions {
@@ -50,14 +55,15 @@ impl RunOptions {
     /// The command line that reproduces a seed.
     pub(crate) fn reproduce(&self, seed: u64) -> String {
         let mut words = vec!["reproduce: cargo xtask sim --seed".to_owned(), seed.to_string()];
-        words.extend(self.arguments());
+        words.extend(self.arguments().into_iter().map(shell_word));
         words.join(" ")
     }
 
     /// The name of the log directory.
     pub(crate) fn name(&self) -> String {
         let blind = self.is_blind.then_some("blind");
-        let parts = [self.bug.as_deref(), self.scenario.as_deref(), blind];
+        let config = self.cluster.config.as_ref().map(|_| "config");
+        let parts = [self.bug.as_deref(), self.scenario.as_deref(), config, blind];
         parts.into_iter().flatten().collect::<Vec<_>>().join("-")
     }
 
@@ -66,8 +72,15 @@ impl RunOptions {
             [("--scenario", &self.scenario), ("--bug", &self.bug), ("--history", &self.history)];
         let given = named.into_iter().filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
         let given = given.flat_map(|(flag, value)| [flag.to_owned(), value.clone()]);
+        let given = given.chain(self.cluster.arguments());
         given.chain(self.is_blind.then(|| "--blind".to_owned())).collect()
     }
+}
+
+/// Quotes a word, unless a shell takes it as it is.
+fn shell_word(word: String) -> String {
+    let is_plain = word.chars().all(|letter| letter.is_alphanumeric() || "-_./".contains(letter));
+    if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// The result of one seed.
@@ -79,6 +92,7 @@ pub(crate) struct SeedRun {
     pub(crate) simulated: f64,
     /// The number of anomalies that were traced to a late EndTxn of transaction protocol 1.
     pub(crate) late_end_txn_anomalies: usize,
+    pub(crate) density: Density,
     /// The failure, if any.
     pub(crate) violation: Option<Violation>,
 }
@@ -140,13 +154,14 @@ impl SeedRun {
             late_end_txn_anomalies: counted.unwrap_or(0),
             trace: if violation.is_none() { trace } else { None },
             simulated: simulated.unwrap_or(0.0),
+            density: line("density ").and_then(Density::parse).unwrap_or_default(),
             violation,
         }
     }
 }
 
 /// The rest of the last line that starts with `seed {seed} {what}`.
-fn line_suffix<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
+pub(super) fn line_suffix<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
     let prefix = format!("seed {seed} {what}");
     text.lines().rev().find_map(|line| line.strip_prefix(&prefix)).map(str::trim)
 }
