@@ -149,7 +149,8 @@ properties! {
     TRANSACTIONS_COMPLETE: "transactions-complete" = "X8",
 
     // Storage
-    /// Recovery yields a prefix of the written log in which every batch is intact.
+    /// Recovery yields a prefix of the written log in which every batch is intact, with the leader epochs,
+    /// producers and aborted transactions of those batches.
     RECOVERED_LOG_VALID: "recovered-log-valid" = "S1",
     /// Data reported as synced survives a power loss.
     SYNCED_DATA_DURABLE: "synced-data-durable" = "S2",
@@ -167,7 +168,7 @@ properties! {
     /// user's deletion, or the expiry or eviction of an entry of the trash. Nor does it delete the last upload
     /// of a schema or of a group's offset.
     LAST_COPY_KEPT: "last-copy-kept" = "last-copy-kept",
-    /// Compaction keeps the latest committed value of every key.
+    /// Compaction keeps the latest committed value of every key, and revives no deleted one.
     COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",
 
     // Tiered storage

@@ -266,6 +266,7 @@ impl Model {
         comparison::check_synced(&recovered, written, synced_end, is_compacted)?;
         comparison::check_written(&recovered, written, known_end, is_compacted)?;
         comparison::check_epochs(&recovered)?;
+        comparison::check_ages(&recovered)?;
 
         // A mirror keeps no producers, and a gap may hide its markers.
         if self.topics.get(&id.topic).is_some_and(|topic| topic.mirror.is_none()) {

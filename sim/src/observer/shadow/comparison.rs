@@ -1,5 +1,5 @@
-//! Compares a recovered log with the batches that its replica has written, and its leader epochs, producers
-//! and aborted transactions with its own batches.
+//! Compares a recovered log with the batches that its replica has written, and its leader epochs, segment
+//! ages, producers and aborted transactions with its own batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use replica::NUM_BATCHES_TO_RETAIN;
 use super::fork::Recovered;
 use crate::{
     observer::log::{BatchInfo, Log},
-    property::{RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE, Verdict, demand},
+    property::{INDEX_MATCHES_LOG, RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE, Verdict, demand},
 };
 
 /// The log has the batches before `synced_end`, except those that compaction may have removed.
@@ -65,6 +65,23 @@ pub(super) fn check_epochs(recovered: &Recovered) -> Verdict {
             cached == Some(epoch) || epoch < LeaderEpoch(0),
             RECOVERED_LOG_VALID,
             "offset {offset} has leader epoch {epoch}, but the recovered cache has {cached:?}"
+        );
+    }
+    Ok(())
+}
+
+/// No segment counts as older than one of its records, which retention would then delete early.
+pub(super) fn check_ages(recovered: &Recovered) -> Verdict {
+    let Recovered { batches, segments, .. } = recovered;
+    for (header, _) in batches.iter().filter(|(header, _)| header.record_count > 0) {
+        let index = segments.partition_point(|segment| segment.offsets.end <= header.base_offset);
+        let age = segments.get(index).map(|segment| segment.retention_timestamp);
+        demand!(
+            age.is_none_or(|age| age >= header.max_timestamp),
+            INDEX_MATCHES_LOG,
+            "{} has timestamp {}, but its recovered segment ages from {age:?}",
+            BatchInfo::from(header),
+            header.max_timestamp
         );
     }
     Ok(())
@@ -199,7 +216,7 @@ mod tests {
         records::{BatchBuilder, BatchOptions, ControlRecord, EndTransactionMarker, validate},
     };
     use replica::ProducerStates;
-    use storage::AbortedTxn;
+    use storage::{AbortedTxn, SegmentSummary};
 
     use super::*;
 
@@ -278,6 +295,23 @@ mod tests {
 
         log.epochs.assign(LeaderEpoch(0), Offset(0));
         assert!(check_epochs(&log).is_ok());
+    }
+
+    #[test]
+    fn segment_may_not_be_older_than_its_records() {
+        let passes = |timestamp| {
+            let segment = SegmentSummary {
+                offsets: Offset(0)..Offset(2),
+                size: 1,
+                retention_timestamp: Timestamp(timestamp),
+                created: Timestamp(0),
+                is_active: false,
+                is_durable: true,
+            };
+            check_ages(&Recovered { segments: vec![segment], ..recovered(2) }).is_ok()
+        };
+
+        assert!(passes(10) && !passes(9));
     }
 
     #[test]

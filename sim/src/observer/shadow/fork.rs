@@ -10,7 +10,7 @@ use protocol::{
 use replica_manager::log_dirs::ProducerStateReplay;
 use storage::{
     AbortedTxn, Fetched, FirstBatch, FoundLogs, Hole, LeaderEpochCache, Log, LogConfig, LogDir,
-    disk::Disk,
+    SegmentSummary, disk::Disk,
 };
 
 use crate::{
@@ -36,6 +36,7 @@ pub(super) struct Recovered {
     pub(super) offsets: Range<Offset>,
     pub(super) batches: Vec<(BatchHeader, Bytes)>,
     pub(super) epochs: LeaderEpochCache,
+    pub(super) segments: Vec<SegmentSummary>,
     /// `None` if the broker would replay them again first.
     pub(super) producers: Option<Vec<ProducerStateEntry>>,
     /// `None` if the broker would verify the transaction indexes first.
@@ -75,10 +76,15 @@ impl Fork {
         }
 
         let mut replay = ProducerStateReplay::new(&config);
-        let log = self.dirs[*dir]
+        let mut log = self.dirs[*dir]
             .open_log_unsynced(name, Some(id.topic), config, true_time(), &mut replay)
             .map_err(failed)?;
         check_damage(&log, was_full)?;
+
+        if let Some(lookup) = log.age_lookup_for_tiering() {
+            lookup.run().map_err(failed)?;
+            log.finish_age_lookup(&lookup);
+        }
 
         let first_segment = log.segment_base_offsets().next().unwrap_or(from);
         let start = from.max(log.log_start_offset()).max(first_segment);
@@ -88,6 +94,7 @@ impl Fork {
         Ok(Some(Recovered {
             batches: read(&log, &offsets).map_err(failed)?,
             epochs: log.epochs().clone(),
+            segments: log.segment_summaries(),
             producers: is_whole.then(|| replay.states.entries().collect()),
             aborted: if is_whole { find_aborted(&log, &offsets).map_err(failed)? } else { None },
             offsets,
