@@ -23,7 +23,7 @@ pub(super) const USER_CLUSTER: &str = "UserCluster";
 /// The features and operations that need no other nodes or settings than the cluster has.
 pub(super) const FOR_ANY_CLUSTER: &str = "Records Transactions Pipeline ClassicGroup ConsumerGroup \
     ShareGroup ChangingQueues StreamsGroup Offsets Compaction Retention UncleanTopic TopicChurn Undelete \
-    TopicAdmin HealthProbe Monitoring InvalidRequests ShortFaults LostResponses Duplicates NoBudget \
+    TopicAdmin HealthProbe Monitoring InvalidRequests ShadowRecovery ShortFaults LostResponses Duplicates NoBudget \
     Reassign Throttle MoveLogDir Decommission Misdirect Elect SlowDown UnregisterMovingBroker \
     RemoveLostReplica Holds";
 
