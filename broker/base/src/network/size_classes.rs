@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use protocol::bug;
+
 /// The largest small holder. It covers the batches of producers that do not linger.
 const SMALL_BYTES_MAX: usize = 128 << 10;
 
@@ -33,7 +35,7 @@ impl SizeClass {
         [Self::Small, Self::Medium, Self::Large, Self::Huge];
 
     pub fn of(bytes: usize) -> Self {
-        if bytes <= SMALL_BYTES_MAX {
+        if bytes <= SMALL_BYTES_MAX || bug!(BudgetIgnoresSizeClasses) {
             Self::Small
         } else if bytes <= MEDIUM_BYTES_MAX {
             Self::Medium

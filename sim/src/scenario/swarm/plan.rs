@@ -4,7 +4,9 @@ use std::{fmt::Debug, time::Duration};
 
 use protocol::BrokerId;
 
-use super::{super::strangers::with_any_bootstrap, monitoring, presets::Preset};
+use super::{
+    super::strangers::with_any_bootstrap, dense, monitoring, presets::Preset, user_cluster::Limits,
+};
 use crate::{
     choices,
     cluster_spec::{ClusterSpec, NodeSpec},
@@ -24,12 +26,29 @@ macro_rules! features {
     };
 }
 
+// Of two choices that conflict, the earlier wins.
 features! {
+    /// All brokers of a tiered cluster lose their disks, and the metadata survives.
+    LostDisks = 6,
+    /// The disks of a tiered cluster are put back from snapshots.
+    Rollback = 6,
+    /// A newly formatted cluster with the same id runs on the bucket of a lost one.
+    StrayLife = 6,
+    /// An empty bucket replaces the cluster's.
+    LostStore = 6,
+    /// The metadata is recovered from a backup that lacks a tiered topic.
+    OldBackup = 6,
+    /// A failover and its way back, twice, with producers that survive them.
+    WayBack = 6,
     SingleNode = 8,
     /// Faults may destroy any number of copies. Only the observer checks the records.
-    NoBudget = 10,
+    NoBudget = 22,
+    /// Offset commits and registrations, of which a fault may lose any. See [`UNBUDGETED`].
+    OffsetsAndSchemas = 0,
     SeveralDisks = 20,
     Security = 15,
+    /// The nodes know each other by name.
+    HostNames = 30,
     Tiering = 25,
     /// `flush.messages=1`.
     Journal = 25,
@@ -64,6 +83,8 @@ features! {
     /// An admin lists and describes everything, and the admin port is probed.
     Monitoring = 20,
     InvalidRequests = 12,
+    /// The observer recovers forks of the brokers' disks.
+    ShadowRecovery = 50,
     ShortFaults = 60,
     LostResponses = 30,
     Duplicates = 30,
@@ -73,23 +94,24 @@ features! {
     Divergence = 8,
     /// The quorum is lost for good.
     Recovery = 8,
+    /// A tolerable fault never ends, and operations go on.
+    LastingFault = 35,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
-    /// All brokers of a tiered cluster lose their disks, and the metadata survives.
-    LostDisks = 4,
-    /// The disks of a tiered cluster are put back from snapshots.
-    Rollback = 4,
-    /// A newly formatted cluster with the same id runs on the bucket of a lost one.
-    StrayLife = 4,
-    /// An empty bucket replaces the cluster's.
-    LostStore = 4,
-    /// The metadata is recovered from a backup that lacks a tiered topic.
-    OldBackup = 4,
-    /// A failover and its way back, twice, with producers that survive them.
-    WayBack = 4,
+    /// Single messages, tasks, disk calls and uploads are held.
+    Holds = 45,
+    /// A short run with short timeouts and many faults. It is last, so it displaces no other choice.
+    Dense = 75,
 }
 
 const OPERATION_PERCENT: u32 = 15;
+
+/// Each runs in a cluster of its own. So a seed with one draws nothing else but faults, and is cheap.
+const DISASTERS: &str = "LostDisks Rollback StrayLife LostStore OldBackup WayBack";
+
+/// The choices that only the seeds without the fault budget draw, and the percentage of those that do.
+const UNBUDGETED: &str = "OffsetsAndSchemas SlipSeries FollowAdvice RollBackBroker";
+const UNBUDGETED_PERCENT: u32 = 50;
 
 /// Each choice on the left brings those on the right.
 const IMPLIED: &[(&str, &str)] = &[
@@ -100,9 +122,12 @@ const IMPLIED: &[(&str, &str)] = &[
     ("MoveLogDir", "SeveralDisks"),
     ("SecondQuorum", "Misdirect"),
     ("UnregisterMovingBroker RemoveLostReplica", "NoBudget"),
+    (UNBUDGETED, "NoBudget"),
     ("NoBudget", "UnregisterMovingBroker"),
     ("NoBudget", "RemoveLostReplica"),
     ("NoBudget", "ClockJump"),
+    ("Dense", "Kill"),
+    ("Dense", "Pause"),
 ];
 
 /// The pairs for which the product promises nothing: any choice on the left with any on the right.
@@ -110,11 +135,15 @@ const CONFLICTS: &[(&str, &str)] = &[
     // These need peers.
     ("SingleNode", "FollowerReads Balancer UncleanTopic Divergence Recovery Election Elect"),
     ("SingleNode", "Reassign Decommission ChangeVoters Misdirect QuorumLoss DoubleFailover"),
-    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss"),
+    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss Holds Dense"),
     // These destroy the only copy.
     ("SingleNode", "Wipe BitRot FileDamage IoError UnregisterLiveBroker"),
     ("SingleNode", "FileSlip DecayEverywhere ForgottenDisk"),
     ("MirrorPromotion", "MirrorFailover"),
+    // Each is the end of the cluster.
+    ("LastingFault", "Restore"),
+    // These take long, which a dense seed must not.
+    ("Dense", "MirrorPromotion MirrorFailover Divergence Recovery LastingFault Restore"),
     // An id that has expired fences no zombie.
     ("ExpiringIds", "Transactions"),
     // A node with an empty disk or store cannot tell two quorums of one cluster id apart.
@@ -163,16 +192,28 @@ impl Plan {
         let stream = |name: &str| choices::stream(&format!("{prefix}{name}"));
         let seconds = preset.seconds[stream("period").gen_range(0..preset.seconds.len())];
         let mut plan = Self { prefix, choices: Vec::new(), period: Duration::from_secs(seconds) };
+        let limits = Limits::of_run();
+        for name in limits.required() {
+            plan = Some(plan.with(name)).filter(Self::is_allowed).unwrap_or(plan);
+        }
         let fault_percent = [5, 15, 30, 30, 50, 50][stream("faults").gen_range(0..6)];
         for (name, percent) in candidates(fault_percent) {
             let extended = plan.with(&name);
-            let is_drawn = stream(&name).gen_ratio(preset.percent(&name, percent), 100);
+            let usual = plan.usual_percent(&name, percent);
+            let is_drawn = stream(&name).gen_ratio(preset.percent(&name, usual), 100);
             if extended.is_allowed()
                 && !extended.is_excluded()
+                && limits.permit(&extended)
                 && choices::has(format!("{prefix}{name}"), is_drawn)
             {
                 plan = extended;
             }
+        }
+
+        if plan.has_any(DISASTERS) {
+            plan.period = Duration::ZERO;
+        } else if plan.has(Feature::Dense) {
+            plan.period = dense::PERIOD;
         }
         let lacks_records = plan.has(Feature::ShareGroup) && !plan.has(Feature::Transactions);
         let is_idle =
@@ -180,8 +221,17 @@ impl Plan {
         if lacks_records || is_idle { plan.with("Records") } else { plan }
     }
 
-    fn with(&self, name: &str) -> Self {
-        let implied = IMPLIED.iter().filter(|(by, _)| by.split(' ').any(|it| it == name));
+    /// The percentage of the seeds with these choices so far that draw another.
+    fn usual_percent(&self, name: &str, listed: u32) -> u32 {
+        match is_among(name, UNBUDGETED) {
+            true if self.has(Feature::NoBudget) => UNBUDGETED_PERCENT,
+            true => 0,
+            false => listed,
+        }
+    }
+
+    pub(super) fn with(&self, name: &str) -> Self {
+        let implied = IMPLIED.iter().filter(|(by, _)| is_among(name, by));
         let mut plan = self.clone();
         plan.choices.extend(implied.map(|(_, it)| *it).chain([name]).map(String::from));
         plan
@@ -190,7 +240,12 @@ impl Plan {
     fn is_allowed(&self) -> bool {
         let has_conflict =
             CONFLICTS.iter().any(|(one, other)| self.has_any(one) && self.has_any(other));
-        !(has_conflict || self.may_lose_tail() && self.has_any(NEED_DURABILITY))
+        let suits_disaster = |name: &String| {
+            is_among(name, DISASTERS) || name == "ShortFaults" || Fault::named(name).is_some()
+        };
+        let dilutes_disaster = self.has_any(DISASTERS) && !self.choices.iter().all(suits_disaster);
+
+        !(has_conflict || dilutes_disaster || self.may_lose_tail() && self.has_any(NEED_DURABILITY))
     }
 
     fn is_excluded(&self) -> bool {
@@ -204,6 +259,10 @@ impl Plan {
 
     pub(super) fn has_any(&self, names: &str) -> bool {
         names.split(' ').any(|name| self.choices.iter().any(|it| it == name))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.choices.iter().map(String::as_str)
     }
 
     pub(super) fn has_mirror(&self) -> bool {
@@ -232,6 +291,9 @@ impl Plan {
         if self.has(Feature::Security) {
             spec = spec.with_security();
         }
+        if self.has(Feature::HostNames) {
+            spec = spec.with_host_names();
+        }
         if self.has(Feature::SeveralDisks) {
             spec = spec.with_two_log_dirs();
         }
@@ -243,15 +305,21 @@ impl Plan {
         let settings = [
             (Feature::FollowerReads, selector),
             (Feature::Registry, registry::LISTENER),
+            (Feature::OffsetsAndSchemas, registry::LISTENER),
             (Feature::Balancer, "ottla.balancer.enable=true"),
             (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
         ];
         spec.settings.extend(settings.iter().filter(|it| self.has(it.0)).map(|it| it.1.to_owned()));
-        spec.with(format!("group.streams.session.timeout.ms={}", streams::TIMEOUT.as_millis()))
-            .with_drawn_settings(self.prefix)
+        let spec = spec
+            .with(format!("group.streams.session.timeout.ms={}", streams::TIMEOUT.as_millis()))
+            .with_drawn_settings(self.prefix);
+        if self.has(Feature::Dense) { dense::with_short_timeouts(spec) } else { spec }
     }
 
     fn shape(&self) -> ClusterSpec {
+        if let Some(cluster) = choices::user_cluster() {
+            return cluster.shape();
+        }
         if self.has(Feature::SingleNode) {
             return ClusterSpec::single();
         }
@@ -278,6 +346,10 @@ impl Plan {
     }
 }
 
+fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|listed| listed == name)
+}
+
 fn excluded() -> impl Iterator<Item = &'static str> {
     let lines = include_str!("../../../excluded-combinations.txt").lines();
     lines.filter(|line| !line.starts_with('#')).filter_map(|line| Some(line.split_once(": ")?.0))
@@ -295,11 +367,33 @@ mod tests {
         for name in pairs
             .chain(presets)
             .chain(excluded())
-            .chain([NEED_DURABILITY])
+            .chain([NEED_DURABILITY, DISASTERS, super::super::user_cluster::FOR_ANY_CLUSTER])
             .flat_map(|it| it.split(' '))
         {
             let is_known = candidates(0).any(|(it, _)| it == name.trim_end_matches('?'));
             assert!(is_known || [presets::ANY, presets::FAULTS].contains(&name), "{name}");
+        }
+    }
+
+    #[test]
+    fn disaster_is_combined_only_with_faults_and_other_disasters() {
+        let disaster = Plan::default().with("Rollback");
+        for name in ["WayBack", "ShortFaults", "Kill"] {
+            assert!(disaster.with(name).is_allowed(), "{name}");
+        }
+        for name in ["Transactions", "NoBudget", "Reassign"] {
+            assert!(!disaster.with(name).is_allowed(), "{name}");
+        }
+    }
+
+    #[test]
+    fn unbudgeted_choices_are_drawn_only_without_the_budget() {
+        let (budgeted, unbudgeted) = (Plan::default(), Plan::default().with("NoBudget"));
+        for name in UNBUDGETED.split(' ') {
+            assert_eq!(budgeted.usual_percent(name, OPERATION_PERCENT), 0, "{name}");
+            assert_eq!(unbudgeted.usual_percent(name, 0), UNBUDGETED_PERCENT, "{name}");
+            assert!(unbudgeted.with(name).is_allowed(), "{name}");
+            assert!(!budgeted.with("Records").with(name).is_allowed(), "{name}");
         }
     }
 
