@@ -105,7 +105,7 @@ pub(super) async fn brokers_refuse_a_drill_at_a_controllers_address(world: World
     fixture.expect_acked_records().await
 }
 
-fn expect_running_controllers(world: &World) -> Result<()> {
+pub(super) fn expect_running_controllers(world: &World) -> Result<()> {
     for controller in world.controllers() {
         let error = controller.fatal_error();
         let details = format!("controller {} has stopped: {error:?}", controller.id());

@@ -4,6 +4,7 @@
 
 mod bucket;
 pub(super) mod schema_ids;
+mod spare_quorum;
 mod stray_life;
 mod tiered_cluster;
 mod way_back;
@@ -33,6 +34,7 @@ const DISASTERS: &[(Feature, Disaster)] = &[
     (Feature::LostStore, |site| Box::pin(bucket::lose_store(site))),
     (Feature::OldBackup, |site| Box::pin(bucket::recover_from_old_backup(site))),
     (Feature::WayBack, |site| Box::pin(way_back::run(site))),
+    (Feature::SpareQuorum, |site| Box::pin(spare_quorum::run(site))),
 ];
 
 /// The faults that destroy no data, and suit a cluster of any shape.

@@ -38,6 +38,8 @@ features! {
     OldBackup = 6,
     /// A failover and its way back, twice, with producers that survive them.
     WayBack = 6,
+    /// A spare machine runs a quorum that was recovered from the cluster's backup.
+    SpareQuorum = 4,
     SingleNode = 8,
     /// Faults may destroy any number of copies. Only the observer checks the records.
     NoBudget = 22,
@@ -95,7 +97,7 @@ features! {
 const OPERATION_PERCENT: u32 = 15;
 
 /// Each runs in a cluster of its own. So a seed with one draws nothing else but faults, and is cheap.
-const DISASTERS: &str = "LostDisks Rollback StrayLife LostStore OldBackup WayBack";
+const DISASTERS: &str = "LostDisks Rollback StrayLife LostStore OldBackup WayBack SpareQuorum";
 
 /// The choices that only the seeds without the fault budget draw, and the percentage of those that do.
 const UNBUDGETED: &str = "OffsetsAndSchemas SlipSeries FollowAdvice RollBackBroker";

@@ -138,6 +138,7 @@ presets! {
         lost_store_swarm: [0] ["LostStore", FAULTS]
         old_backup_swarm: [0] ["OldBackup", FAULTS]
         way_back_swarm: [0] ["WayBack", FAULTS]
+        spare_quorum_swarm: [0] ["SpareQuorum", FAULTS]
     }
     SINGLE_SWARMS {
         single_node_swarm_synced: [30] [SINGLE, POWER, "Journal"]
