@@ -18,9 +18,9 @@ use crate::{
     world::World,
 };
 
-/// The waits of the nodes that may follow each other, each with how often it may occur. A silent node costs a connection
-/// attempt and a request, its session and perhaps several rounds of an election. The ISR shrinks after one and a half
-/// times the lag.
+/// The waits of the nodes that may follow each other, each with how often it may occur. A silent node costs a
+/// connection attempt and a request, its session and perhaps several rounds of an election. The ISR shrinks after one
+/// and a half times the lag.
 const WAITS: [(&str, u64); 7] = [
     ("socket.connection.setup.timeout.ms", 1),
     ("request.timeout.ms", 1),
