@@ -149,6 +149,7 @@ scenarios! {
         damage::log_that_was_never_created_is_no_damage,
         damage::log_deleted_before_a_crash_is_no_damage,
         damage::only_replica_leads_without_its_damaged_end,
+        damaged_epochs::flipped_epoch_of_an_unsynced_batch_wins_no_election,
         damaged_epochs::lowered_epoch_of_a_last_batch_is_not_replicated,
         damaged_epochs::only_copy_of_a_batch_gets_its_epoch_back,
         damage::hung_file_system_costs_its_isr_places_within_10_s,

@@ -22,6 +22,7 @@ mod partition_metadata;
 mod producer_snapshot;
 mod range_set;
 mod read_buffer;
+mod recent_epochs;
 mod replay;
 mod scan;
 mod segment;

@@ -15,6 +15,7 @@ mod epoch_check;
 mod given_up;
 mod invariants;
 mod journaling;
+mod last_epoch;
 mod offset_validator;
 mod producer_replay;
 mod read;
@@ -51,6 +52,7 @@ use crate::{
     EpochEnd, Error, LogConfig, LogDir, ProducerState,
     leader_epoch_cache::LeaderEpochCache,
     producer_snapshot,
+    recent_epochs::RecentEpochs,
     segment::{SNAPSHOT, Segment, file_name},
     segment_file::SegmentFile,
 };
@@ -97,6 +99,8 @@ pub struct Log {
     epochs: LeaderEpochCache,
     /// The content of `leader-epoch-checkpoint`; `None` if unknown.
     checkpointed_epochs: Option<LeaderEpochCache>,
+    /// The epochs in the name of the `recent-epochs-*` file, if the log has one.
+    recent_epochs: Option<RecentEpochs>,
     /// The offsets of the producer snapshots.
     snapshots: BTreeSet<Offset>,
     /// A roll has removed the obsolete snapshots below this offset, so the next need not look there.
@@ -169,6 +173,7 @@ impl Log {
             recovery_point: start,
             epochs: LeaderEpochCache::default(),
             checkpointed_epochs: Some(LeaderEpochCache::default()),
+            recent_epochs: None,
             snapshots: BTreeSet::new(),
             snapshots_pruned_before: Offset(0),
             snapshots_unsynced: Vec::new(),
@@ -202,6 +207,7 @@ impl Log {
             segments: self.segments.clone(),
             epochs: self.epochs.clone(),
             checkpointed_epochs: self.checkpointed_epochs.clone(),
+            recent_epochs: self.recent_epochs.clone(),
             snapshots: self.snapshots.clone(),
             snapshots_unsynced: self.snapshots_unsynced.clone(),
             truncation_count: Arc::clone(&self.truncation_count),

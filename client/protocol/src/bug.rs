@@ -384,6 +384,8 @@ bugs! {
     UnreachableBrokerLeads,
     /// Large requests and responses may hold a whole memory budget.
     BudgetIgnoresSizeClasses,
+    /// Recovery accepts the leader epoch of a last batch, although the log has recorded another.
+    RecoveryTrustsLastBatchEpoch,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -113,8 +113,9 @@ faults! { |world, target|
     MistypedRequest: Outside => slips::mistype(world).await?,
     /// An operator deletes, restores or moves a partition's files on one or two stopped brokers.
     FileSlip: SyncedLoss => offline_damage::slip(world, target).await?,
-    /// All replicas of a partition are killed, each with a flipped bit in another batch.
-    DecayEverywhere: SyncedLoss => offline_damage::decay_everywhere(world, target).await?,
+    /// All replicas of a partition are killed, each with a flipped bit in another batch, or one with a flipped
+    /// leader epoch in its last batch.
+    DecayEverywhere: SyncedLoss => offline_damage::decay(world, target).await?,
     /// An operator leaves a disk out of `log.dirs` for one start.
     ForgottenDisk: SyncedLoss => offline_damage::forget_disk(world, target).await,
 }

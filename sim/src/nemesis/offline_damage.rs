@@ -7,9 +7,9 @@ use std::{
 
 use anyhow::Result;
 use futures_util::future::join_all;
-use protocol::{TopicPartition, records::Batches};
+use protocol::{LeaderEpoch, TopicPartition, records::Batches};
 use storage::disk::{Disk, Mode};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{
     TEARDOWN_DELAY,
@@ -25,6 +25,13 @@ use crate::{
 
 /// The bits of a batch's leader epoch, which its CRC does not cover.
 pub(crate) const EPOCH_BITS: std::ops::Range<usize> = 96..128;
+
+/// The least significant bit of the big-endian epoch.
+pub(crate) const LOWEST_EPOCH_BIT: usize = EPOCH_BITS.end - 8;
+
+/// How often, and for how long, a fault looks for the first batch of a new leader epoch.
+const NEW_EPOCH_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const NEW_EPOCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 type Files = Vec<(PathBuf, Vec<u8>)>;
 
@@ -113,6 +120,69 @@ fn slip_once(
         )?;
     }
     Ok(())
+}
+
+/// Kills all replicas of a partition, and flips bits in their batches.
+pub(super) async fn decay(world: &World, target: &Machine) -> Result<()> {
+    if task_rng().gen_bool(0.5) {
+        flip_new_epoch(world, target).await
+    } else {
+        decay_everywhere(world, target).await
+    }
+}
+
+/// Kills a partition's leader, and all other replicas as soon as its successor has appended. Then flips a bit in the
+/// leader epoch of one replica's last batch, which is often the only batch of that epoch.
+async fn flip_new_epoch(world: &World, target: &Machine) -> Result<()> {
+    let Some((partition, peers)) = pick_partition(world, target) else { return Ok(()) };
+    let Some(_holds) = peers.iter().map(|peer| peer.try_reserve()).collect::<Option<Vec<_>>>()
+    else {
+        return Ok(());
+    };
+    let machines: Vec<_> = [target].into_iter().chain(peers).collect();
+    let leader = || {
+        let id = world.cast.leader_of(&partition)?;
+        machines.iter().copied().find(|machine| machine.id() == id)
+    };
+
+    let former_epoch = world.cast.leader_epoch_of(&partition);
+    if let Some(leader) = leader() {
+        leader.kill();
+    }
+    let first_append = async {
+        while leader().and_then(|leader| last_epoch(leader, &partition)) <= former_epoch {
+            sleep(NEW_EPOCH_POLL_INTERVAL).await;
+        }
+    };
+    // An idle partition gets the damage in its old epoch.
+    let _appended = timeout(NEW_EPOCH_WAIT_MAX, first_append).await;
+
+    // The followers may or may not fetch the batch.
+    sleep(log_uniform(Duration::from_micros(100), Duration::from_millis(20))).await;
+    let victim = leader().filter(|_| task_rng().gen_bool(0.7)).unwrap_or(target);
+    machines.iter().for_each(|machine| machine.kill());
+    sleep(TEARDOWN_DELAY).await;
+
+    // A higher bit would exceed the partition's leader epoch, which gives the damage away.
+    let bit = LOWEST_EPOCH_BIT + task_rng().gen_range(0..3);
+    if world.observer.has_intact_copies_without(&[target.id(), victim.id()])
+        && let Some((_, path, bytes)) = batches(victim, &partition).pop()
+    {
+        apply(world, victim, &path, &Damage::FlippedAt(8 * bytes.start + bit))?;
+    }
+
+    restart(world, &machines).await;
+    Ok(())
+}
+
+/// The leader epoch of the last batch in a replica's active segment.
+fn last_epoch(machine: &Machine, partition: &TopicPartition) -> Option<LeaderEpoch> {
+    let log = machine.log_of(partition)?;
+    let segment = files_in(machine, &log, |name| name.ends_with(".log")).pop()?;
+    let bytes = machine.disk().look_at(&segment)?;
+
+    let (header, _) = Batches::new(&bytes).map_while(Result::ok).last()?;
+    Some(header.partition_leader_epoch)
 }
 
 /// Kills all replicas of a partition, and flips a bit in a different batch of each.

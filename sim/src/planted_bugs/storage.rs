@@ -4,10 +4,10 @@ use protocol::Bug;
 
 use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{
-    ACKED_DURABLE, COMPACTION_KEEPS_LATEST, CONTIGUOUS_SEQUENCES, FETCH_RESPONSE_INTACT,
-    INDEX_MATCHES_LOG, LOG_MATCHING, LOG_ORDER, NO_CORRUPTION_REPLICATED, NO_DUPLICATE_BATCHES,
-    NO_UNCOMMITTED_READ, RECOVERED_LOG_VALID, REPLICAS_CONVERGE, RETRIES_SUCCEED, SAFE_RETENTION,
-    SAFE_TRUNCATION, SYNCED_DATA_DURABLE,
+    ACKED_DURABLE, BEST_COPY_LEADS, COMPACTION_KEEPS_LATEST, CONTIGUOUS_SEQUENCES,
+    FETCH_RESPONSE_INTACT, INDEX_MATCHES_LOG, LEADER_COMPLETENESS, LOG_MATCHING, LOG_ORDER,
+    NO_CORRUPTION_REPLICATED, NO_DUPLICATE_BATCHES, NO_UNCOMMITTED_READ, RECOVERED_LOG_VALID,
+    REPLICAS_CONVERGE, RETRIES_SUCCEED, SAFE_RETENTION, SAFE_TRUNCATION, SYNCED_DATA_DURABLE,
 };
 
 pub(super) const BUGS: &[Definition] = &[
@@ -192,5 +192,21 @@ pub(super) const BUGS: &[Definition] = &[
         tier: Tier::Canary,
         scenario: "journal_revives_no_truncated_record",
         properties: &[RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE],
+    },
+    // No CRC covers a batch's leader epoch. A log with a flipped one in its last batch wins the
+    // election after a crash, and its followers replace their intact copies.
+    Definition {
+        bug: Bug::RecoveryTrustsLastBatchEpoch,
+        title: "Recovery trusts the leader epoch of a log's last batch",
+        tier: Tier::A,
+        scenario: "flipped_epoch_of_an_unsynced_batch_wins_no_election",
+        properties: &[
+            LOG_MATCHING,
+            BEST_COPY_LEADS,
+            LEADER_COMPLETENESS,
+            SAFE_TRUNCATION,
+            ACKED_DURABLE,
+            REPLICAS_CONVERGE,
+        ],
     },
 ];

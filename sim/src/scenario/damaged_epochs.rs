@@ -5,9 +5,7 @@ use protocol::{LeaderEpoch, TopicPartition, TransactionProtocol::V2};
 use tokio::time::sleep;
 
 use super::{
-    damage::{files, start_in_any_order},
-    partition_fixture::PartitionFixture,
-    raw_producer::RawProducer,
+    damage::start_in_any_order, partition_fixture::PartitionFixture, raw_producer::RawProducer,
     transaction_fixture::TransactionFixture,
 };
 use crate::{
@@ -16,15 +14,12 @@ use crate::{
     nemesis::{
         TEARDOWN_DELAY,
         file_damage::{self, Damage},
-        offline_damage::{EPOCH_BITS, batches},
+        offline_damage::{EPOCH_BITS, LOWEST_EPOCH_BIT, batches},
     },
     property::TRANSACTION_ATOMICITY,
     workload::Flush,
     world::World,
 };
-
-/// The least significant bit of the big-endian epoch.
-const LOWEST_EPOCH_BIT: usize = EPOCH_BITS.end - 8;
 
 /// Flips a bit in a batch of a stopped replica. The last batch is number 0.
 async fn flip(
@@ -40,30 +35,63 @@ async fn flip(
     file_damage::apply(world, machine, &path, &Damage::FlippedAt(8 * bytes.start + bit))
 }
 
-/// The only batch of epoch 1 seems to be of epoch 0 on the last leader, which has lost its leader epoch checkpoint.
-/// The followers' high watermarks do not protect their copies.
-pub(super) async fn lowered_epoch_of_a_last_batch_is_not_replicated(world: World) -> Result<()> {
+/// Writes one batch in epoch 1, and kills the followers. Their high watermarks do not protect their copies of it.
+async fn end_with_first_batch_of_epoch_1(world: &World) -> Result<PartitionFixture> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let at = fixture.partition.clone();
     fixture.write(10).await?;
     world.leader(&at).await?.stop().await?;
-    start_in_any_order(&world).await?;
+    start_in_any_order(world).await?;
     world.wait_for_isr_size(&at, 3).await?;
     ensure!(world.cast.leader_epoch_of(&at) == Some(LeaderEpoch(1)), "the epoch is not 1");
     fixture.write(1).await?;
 
-    let leader = world.leader(&at).await?;
     world.followers(&at).await?.iter().for_each(Machine::kill);
     world.wait_for_isr_size(&at, 1).await?;
+    Ok(fixture)
+}
+
+/// The only batch of epoch 1 seems to be of epoch 0 on the last leader, which has crashed before it could checkpoint
+/// that epoch.
+pub(super) async fn flipped_epoch_of_an_unsynced_batch_wins_no_election(
+    world: World,
+) -> Result<()> {
+    let mut fixture = end_with_first_batch_of_epoch_1(&world).await?;
+    let at = fixture.partition.clone();
+    let leader = world.leader(&at).await?;
+    leader.kill();
+    flip(&world, &leader, &at, 0, LOWEST_EPOCH_BIT).await?;
+
+    start_in_any_order(&world).await?;
+    fixture.write(20).await?;
+    file_damage::expect_repaired(&world).await?;
+
+    let is_lossy = |(name, state): &(TopicPartition, metadata::Partition)| {
+        *name == at && state.lossy_epoch >= LeaderEpoch(0)
+    };
+    ensure!(!world.cast.partitions().iter().any(is_lossy), "an election is recorded as lossy");
+    fixture.expect_acked_records().await
+}
+
+/// The only batch of epoch 1 seems to be of epoch 0 on the last leader, which has lost both files with its epochs.
+pub(super) async fn lowered_epoch_of_a_last_batch_is_not_replicated(world: World) -> Result<()> {
+    let mut fixture = end_with_first_batch_of_epoch_1(&world).await?;
+    let at = fixture.partition.clone();
+    let leader = world.leader(&at).await?;
     if task_rng().gen_bool(0.5) {
         leader.stop().await?
     } else {
         leader.kill()
     }
     flip(&world, &leader, &at, 0, LOWEST_EPOCH_BIT).await?;
-    for path in files(&leader, &at, "leader-epoch-checkpoint")? {
+
+    let log = leader.log_of(&at).context("no such log")?;
+    let has_epochs =
+        |name: &str| name == "leader-epoch-checkpoint" || name.starts_with("recent-epochs-");
+    for path in file_damage::files_in(&leader, &log, has_epochs) {
         file_damage::apply(&world, &leader, &path, &Damage::Deleted)?;
     }
+
     start_in_any_order(&world).await?;
     fixture.write(20).await?;
     file_damage::expect_repaired(&world).await?;

@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{Offset, TopicPartition, sometimes};
+use protocol::{Offset, TopicPartition, records::Batches, sometimes};
 
 use super::{
     FILE_NAMES,
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     Error, LogDir,
     disk::{Disk, File, Mode},
+    recent_epochs,
     segment::{LOG, file_name},
 };
 
@@ -128,8 +129,11 @@ impl LogDir {
         };
         sometimes!("a log replays the journal");
         self.before_write()?;
+
+        let log_path = self.log_path(partition);
+        let mut last_batches = Vec::new();
         for (base_offset, locations) in &entries.segments {
-            let path = self.log_path(partition).join(file_name(*base_offset, LOG));
+            let path = log_path.join(file_name(*base_offset, LOG));
             let segment = match self.check(&path, self.disk().open_existing(&path)) {
                 // Retention has deleted it. Had it been lost, recovery would notice.
                 Err(error) if error.is_not_found() => continue,
@@ -139,9 +143,18 @@ impl LogDir {
                 let batches =
                     self.check(&entries.files[location.file].0, entries.read(location))?;
                 self.check(&path, segment.write_all_at(&batches, location.position))?;
+                last_batches = batches;
             }
             self.sync_file(&path, &*segment)?;
         }
+
+        // The journal makes batches durable without a sync of their directory, so a power loss may
+        // have undone the update for their epoch. Recovery must not truncate them for that.
+        if let Some((last, _)) = Batches::new(&last_batches).map_while(Result::ok).last() {
+            recent_epochs::remove_if(self, &log_path, |recent| recent.contradicts(&last))?;
+            self.sync_dir(&log_path)?;
+        }
+
         self.journal().release_all(partition);
         Ok(entries.durable_end)
     }

@@ -21,22 +21,22 @@ const UNUSED_POSTPONED_ROLLS: usize = 8;
 /// beside the records. It also bounds the reads after a crash.
 const POSTPONED_BYTES_PER_SEGMENT: u64 = 1024;
 
-/// Closed segments whose entries the file lacks.
+/// Closed segments whose entries the file lacks. Every partition has one, so its fields are small.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ChecksumBacklog {
-    segments: usize,
-    bytes: u64,
+    segments: u32,
+    bytes: u32,
 }
 
 impl ChecksumBacklog {
     /// Adds a segment. Returns whether the backlog may still wait in a log of `log_segments`.
     fn add(&mut self, segment_bytes: u64, log_segments: usize) -> bool {
-        self.segments += 1;
-        self.bytes += segment_bytes;
+        self.segments = self.segments.saturating_add(1);
+        self.bytes = self.bytes.saturating_add(u32::try_from(segment_bytes).unwrap_or(u32::MAX));
 
         let earned = log_segments / SEGMENTS_PER_POSTPONED_ROLL.get();
-        self.segments <= earned.saturating_sub(UNUSED_POSTPONED_ROLLS)
-            && self.bytes <= log_segments as u64 * POSTPONED_BYTES_PER_SEGMENT
+        self.segments as usize <= earned.saturating_sub(UNUSED_POSTPONED_ROLLS)
+            && u64::from(self.bytes) <= log_segments as u64 * POSTPONED_BYTES_PER_SEGMENT
     }
 }
 

@@ -16,6 +16,7 @@ use crate::{
     leader_epoch_cache,
     log_dir::CheckpointedOffsets,
     page_tracker::PageTracker,
+    recent_epochs,
     segment::{ContentId, INDEX, LOG, SNAPSHOT, TIME_INDEX, corrupt, file_name},
     segment_file::{ReadMode, SegmentFile},
     txn_index,
@@ -269,6 +270,12 @@ impl LogCopy {
         }
         self.copy_file(&source, leader_epoch_cache::FILE_NAME)?;
         self.copy_file(&source, checksums::FILE_NAME)?;
+
+        // An earlier attempt may have copied this file under another name.
+        recent_epochs::remove_if(self.future.log_dir(), &self.future.path(), |_| true)?;
+        if let Some(recent) = &frozen.recent_epochs {
+            self.copy_file(&source, &recent.file_name())?;
+        }
 
         if frozen.log_start_offset > Offset(0) {
             let job = StartJob {

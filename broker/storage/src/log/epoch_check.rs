@@ -69,12 +69,16 @@ impl EpochValidator {
 impl Log {
     /// The offsets of the last batch, if its leader epoch may be damaged.
     ///
-    /// No later batch confirms that epoch. So it is in doubt if the checkpoint is lost, or if the
-    /// checkpoint lacks it and one flipped bit would explain it.
+    /// No later batch confirms that epoch. Unless the `recent-epochs-*` file does, it is in doubt
+    /// if the checkpoint is lost, or if the checkpoint lacks it and one flipped bit would explain it.
     pub(super) fn unconfirmed_last_batch(
         &self,
         checksums: Option<&Checksums>,
     ) -> Result<Option<Range<Offset>>, Error> {
+        if self.is_last_epoch_recorded() {
+            return Ok(None);
+        }
+
         let Some(last) = self.epochs.latest() else { return Ok(None) };
         let previous = self.epochs.epoch_for_offset(last.start_offset.plus(-1));
 
@@ -185,13 +189,13 @@ impl Log {
         Ok(true)
     }
 
-    fn is_readable(&self, offset: Offset) -> bool {
+    pub(super) fn is_readable(&self, offset: Offset) -> bool {
         (self.log_start_offset..self.log_end_offset).contains(&offset)
             && self.holes().all(|hole| !hole.offsets.contains(&offset))
     }
 
     /// The first batch that ends at or after `offset`, in its segment.
-    fn header_from(&self, offset: Offset) -> Result<Option<BatchHeader>, Error> {
+    pub(super) fn header_from(&self, offset: Offset) -> Result<Option<BatchHeader>, Error> {
         let mut scan = self.segments[&self.floor_base_offset(offset)].scan_from(offset)?;
         while let Step::Batch(_, header) = scan.next()? {
             if header.last_offset() >= offset {

@@ -278,6 +278,7 @@ impl Log {
         self.drain_journal()?;
 
         // Without a run, all markers are removed. Recovery could otherwise replay truncated records.
+        self.sync_journaled_epochs()?;
         self.end_run();
         let changes = self.begin_marker_changes();
         if !changes.is_empty() && !bug!(TruncationKeepsJournalEntries) {
@@ -288,6 +289,12 @@ impl Log {
 
         self.forget_markers(end);
         Ok(())
+    }
+
+    /// Makes the `recent-epochs-*` file durable before the current run's marker is removed. Without
+    /// the journal, recovery truncates a last batch whose epoch that file lacks. Blocks.
+    pub(super) fn sync_journaled_epochs(&mut self) -> Result<(), Error> {
+        if self.run().is_some() { self.sync_dir_entries() } else { Ok(()) }
     }
 
     /// Records that the partition directory has no marker, and no durable record from `end` on.

@@ -29,6 +29,7 @@ use crate::{
     checksums::Checksums,
     disk::TEMPORARY_SUFFIX,
     offset_index::OffsetEntry,
+    recent_epochs::RecentEpochs,
     scan::Step,
     segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, file_name, parse_file_name},
     segment_file::SegmentFile,
@@ -47,6 +48,8 @@ struct Files {
     snapshots: BTreeSet<Offset>,
     /// The log start offset and its reason, from the name of the `log-start-*` file.
     start: Option<StoredStart>,
+    /// The leader epochs from the name of the `recent-epochs-*` file. There is at most one.
+    recent_epochs: Vec<RecentEpochs>,
     /// Whether the log comes from the trash, and was not opened since.
     is_restored: bool,
 }
@@ -60,9 +63,11 @@ impl Files {
         let mut files = Self { is_restored: names.contains(RESTORED_MARKER), ..Self::default() };
         for name in &names {
             let Some((base_offset, extension)) = parse_file_name(name) else {
-                // The name of the `log-start-*` file also ends like that of a temporary file.
+                // The names of these two files also end like that of a temporary file.
                 if let start @ Some(_) = start::parse_name(name) {
                     files.start = files.start.max(start);
+                } else if let Some(recent) = RecentEpochs::parse(name) {
+                    files.recent_epochs.push(recent);
                 } else if name.ends_with(TEMPORARY_SUFFIX) {
                     Self::remove(dir, &path.join(name))?;
                 }
@@ -88,6 +93,13 @@ impl Files {
                 }
                 _ if name.ends_with(TEMPORARY_SUFFIX) => Self::remove(dir, &path.join(name))?,
                 _ => {}
+            }
+        }
+
+        // If a backup was copied over the log, nothing shows which file belongs to the segments.
+        if files.recent_epochs.len() > 1 {
+            for recent in std::mem::take(&mut files.recent_epochs) {
+                Self::remove(dir, &path.join(recent.file_name()))?;
             }
         }
 
@@ -148,6 +160,7 @@ impl Log {
 
         let mut log = Self::empty(dir, partition, path, topic_id, config, start, now);
         log.stored_start = stored_start;
+        log.recent_epochs = files.recent_epochs.pop();
         log.snapshots = std::mem::take(&mut files.snapshots);
 
         let mut segments = BTreeMap::new();
@@ -197,6 +210,7 @@ impl Log {
             log.find_holes(checksums, expected_start)?;
             if !are_epochs_verified || log.has_outgrown_epochs(checksums, recovery_point)? {
                 log.check_leader_epochs()?;
+                log.correct_rebuilt_last_epoch()?;
             }
         } else if let Some(checksums) = checksums
             && checksums.is_synced_before_acks
@@ -237,12 +251,8 @@ impl Log {
         log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
 
-        // A doubt about the last batch's leader epoch is a doubt about the log's end. That matters
-        // only after a clean shutdown: after a crash, the replicas' logs are compared anyway.
-        log.damage.unconfirmed_batch = log.unconfirmed_last_batch(checksums)?.map(Box::new);
-        log.damage.is_end_unconfirmed |= log.damage.unconfirmed_batch.is_some()
-            && was_closed
-            && log.config.recovery.is_protected;
+        log.note_unconfirmed_last_batch(checksums, was_closed)?;
+        log.refresh_recent_epochs()?;
 
         // Rebuild the producer state. The transaction indexes must be complete before a sync
         // advances the recovery point.
@@ -261,6 +271,21 @@ impl Log {
             log.require_recovery_sync(recovery_point)?;
         }
         Ok(log)
+    }
+
+    /// Records the last batch if nothing confirms its leader epoch.
+    fn note_unconfirmed_last_batch(
+        &mut self,
+        checksums: Option<&Checksums>,
+        was_closed: bool,
+    ) -> Result<(), Error> {
+        // A doubt about the last batch's leader epoch is a doubt about the log's end. That matters
+        // only after a clean shutdown: after a crash, the replicas' logs are compared anyway.
+        self.damage.unconfirmed_batch = self.unconfirmed_last_batch(checksums)?.map(Box::new);
+        self.damage.is_end_unconfirmed |= self.damage.unconfirmed_batch.is_some()
+            && was_closed
+            && self.config.recovery.is_protected;
+        Ok(())
     }
 
     /// Records the files that the next sync of a recovered log has to cover. Runs that sync at once
@@ -514,6 +539,7 @@ impl Log {
         if known_from > self.log_start_offset {
             self.rebuild_leader_epochs(known_from)?;
         }
+        self.truncate_contradicted_batch(durable_end, now)?;
 
         // All scanned segments but the last are closed, so complete their indexes.
         let active = self.active().base_offset;
@@ -553,7 +579,7 @@ impl Log {
     }
 
     /// Removes the segments from `base_offset` on, durably.
-    fn drop_segments_from(&mut self, base_offset: Offset) -> Result<(), Error> {
+    pub(super) fn drop_segments_from(&mut self, base_offset: Offset) -> Result<(), Error> {
         // This decision rests on the directory entries and on the length of the last segment that
         // stays, which may not be durable yet.
         self.dir.sync_dir(&self.path)?;

@@ -1,6 +1,6 @@
 //! Rolling: preparing the active segment for an append, by creating its files, by syncing them after
-//! recovery, or by closing it and starting the next one. Of the three steps, only [`RollJob::run`]
-//! blocks, and it needs no lock.
+//! recovery, by recording a new leader epoch, or by closing it and starting the next one. Of the
+//! three steps, only [`RollJob::run`] blocks, and it needs no lock.
 //!
 //! Nothing may be appended or truncated between the first step and the last: the producer snapshot
 //! and the new segment are named by the log end offset. Reads, syncs, retention and compaction
@@ -14,6 +14,7 @@ use super::{Job, Log, recovery_sync, write_snapshot_file};
 use crate::{
     Error, LogDir, ProducerState,
     offset_index::fits_relative_offset,
+    recent_epochs::{RecentEpochs, RecentEpochsUpdate},
     segment::{SNAPSHOT, Segment, file_name},
     segment_file::SegmentFile,
 };
@@ -28,6 +29,10 @@ pub struct RollJob {
     /// The partition directory of a recovered log that still needs its first sync. The job clears
     /// it after that sync.
     unsynced_path: Option<PathBuf>,
+    /// Set if the batches start a leader epoch.
+    epochs_update: Option<RecentEpochsUpdate>,
+    /// The result of that update, once the job has run it.
+    recent_epochs: Option<RecentEpochs>,
     /// `None` if the active segment stays.
     roll: Option<Roll>,
 }
@@ -53,7 +58,7 @@ struct Roll {
 /// The work that an append has to wait for.
 #[derive(Clone, Copy, Debug)]
 enum AppendPrerequisite {
-    /// The active segment lacks its files, or the sync after recovery.
+    /// The active segment lacks its files or the sync after recovery, or a leader epoch starts.
     PrepareActive,
     /// A new segment must start at this base offset.
     RollTo(Offset),
@@ -65,11 +70,16 @@ impl RollJob {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. The log keeps its records.
     pub fn run(&mut self) -> Result<(), Error> {
-        let Self { dir, active, unsynced_path, roll } = self;
+        let Self { dir, active, unsynced_path, epochs_update, recent_epochs, roll } = self;
         dir.before_write()?;
         if let Some(path) = unsynced_path {
             recovery_sync::run(dir, path, active)?;
             *unsynced_path = None;
+        }
+
+        if let Some(update) = epochs_update.take() {
+            update.run(dir)?;
+            *recent_epochs = Some(update.next);
         }
 
         let Some(roll) = roll else { return active.create_files() };
@@ -136,7 +146,8 @@ impl Log {
                 Some(self.plan_roll(base_offset, now, Box::new(producers())))
             }
         };
-        Some(self.roll_job(roll))
+        let epochs_update = self.recent_epochs_update_for(headers);
+        Some(RollJob { epochs_update, ..self.roll_job(roll) })
     }
 
     /// Starts a roll at the log end offset; `None` if the active segment is empty.
@@ -156,6 +167,9 @@ impl Log {
         self.job = None;
         if job.unsynced_path.is_none() {
             self.needs_recovery_sync = false;
+        }
+        if job.recent_epochs.is_some() {
+            self.recent_epochs = job.recent_epochs;
         }
         self.dir_changes.changed += 1;
         self.active_mut().adopt_files(job.active);
@@ -229,7 +243,7 @@ impl Log {
             }
         }
 
-        if !active.has_files || self.needs_recovery_sync {
+        if !active.has_files || self.needs_recovery_sync || self.lacks_recent_epoch_of(last) {
             return Some(AppendPrerequisite::PrepareActive);
         }
         None
@@ -270,6 +284,13 @@ impl Log {
         self.job = Some(Job::Roll);
 
         let unsynced_path = self.needs_recovery_sync.then(|| self.path.clone());
-        RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), unsynced_path, roll }
+        RollJob {
+            dir: Arc::clone(&self.dir),
+            active: self.active().clone(),
+            unsynced_path,
+            epochs_update: None,
+            recent_epochs: None,
+            roll,
+        }
     }
 }

@@ -276,9 +276,24 @@ impl Log {
             return Ok(RecoveredSegment { end, is_truncated: false });
         };
 
+        let start = BatchEnd { position, next_offset: end };
+        self.truncate_damaged_tail(base_offset, start, durable_end, now)?;
+        Ok(RecoveredSegment { end, is_truncated: true })
+    }
+
+    /// Truncates a recovered segment at `start`. The caller drops the later segments.
+    pub(super) fn truncate_damaged_tail(
+        &mut self,
+        base_offset: Offset,
+        start: BatchEnd,
+        durable_end: Offset,
+        now: Timestamp,
+    ) -> Result<(), Error> {
+        let BatchEnd { position, next_offset: end } = start;
+
         // This may be the only replica with the records that are truncated, so they go to the trash.
-        if end < durable_end || is_protected {
-            match self.trash_torn_tail(base_offset, BatchEnd { position, next_offset: end }, now) {
+        if end < durable_end || self.config.recovery.is_protected {
+            match self.trash_torn_tail(base_offset, start, now) {
                 Ok(()) => {}
                 // Only an open log can free space, so a full disk does without the unsynced bytes.
                 Err(error) if error.is_resource_exhausted() && end >= durable_end => {}
@@ -289,8 +304,7 @@ impl Log {
         // The directory entries may not be durable yet, and this decision rests on them.
         self.dir.sync_dir(&self.path)?;
         let segment = self.segments.get_mut(&base_offset).expect("the base offset is a key");
-        segment.truncate_to(position, end)?;
-        Ok(RecoveredSegment { end, is_truncated: true })
+        segment.truncate_to(position, end)
     }
 }
 

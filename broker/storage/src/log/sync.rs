@@ -236,6 +236,7 @@ impl Log {
     pub fn close(&mut self, producers: &dyn ProducerState) -> Result<(), Error> {
         self.dir.ensure_online()?;
         self.try_store_start()?;
+        self.sync_journaled_epochs()?;
         self.end_run();
         self.schedule_postponed_checksums();
         // Opening the log drops such epochs anyway, so they need no checkpoint write.

@@ -121,6 +121,7 @@ fn closed_log_matches_kafka_layout() {
             "leader-epoch-checkpoint",
             "partition.checksums",
             "partition.metadata",
+            "recent-epochs-0_0-e6ca512d.tmp",
         ]
     );
     // Each entry is a batch's last offset and its position.

@@ -346,6 +346,7 @@ impl Log {
         self.forget_damage(|_| false);
         self.checksum_changes.changed += 1;
 
+        self.refresh_recent_epochs()?;
         self.remove_snapshots(|_, offset| offset > end)?;
         self.sync_dir_entries()?;
         self.is_partially_truncated = false;

@@ -15,7 +15,10 @@ use storage::{
     trash::{TrashReason, Trashing},
 };
 
-use crate::model::{DIR, Model, Replayed, append, partition, sync};
+use crate::{
+    last_epoch::recent_epochs_file,
+    model::{DIR, Model, Replayed, append, partition, sync},
+};
 
 struct Fixture {
     disk: SimDisk,
@@ -116,6 +119,19 @@ fn open_dir(disk: &SimDisk) -> Arc<LogDir> {
 
 fn segment(partition: &TopicPartition) -> PathBuf {
     Path::new(DIR).join(partition.to_string()).join(segment_file_name(Offset(0), "log"))
+}
+
+#[test]
+fn first_batch_of_an_epoch_survives_although_its_directory_was_not_synced() {
+    let mut fixture = Fixture::new(1);
+    let outdated = recent_epochs_file(&fixture.disk);
+    fixture.logs[0].1.epoch.0 = 1;
+    fixture.rounds(1);
+
+    fixture.disk.rename(&recent_epochs_file(&fixture.disk), &outdated).unwrap();
+    fixture.lose_power();
+    fixture.assert_recovers_all();
+    assert_eq!(fixture.logs[0].0.log_end_offset(), fixture.logs[0].1.end());
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod cleaning;
 mod crashes;
 mod faults;
 mod journal;
+mod last_epoch;
 mod model;
 mod moves;
 mod read_committed;

@@ -178,7 +178,11 @@ impl Partition {
         let rolled = self.roll(move |state| {
             // Leadership may have moved during the wait for the roll lock.
             state.replica.leader().ok()?;
-            let header = BatchHeader { base_offset: state.log.log_end_offset(), ..header };
+            let header = BatchHeader {
+                base_offset: state.log.log_end_offset(),
+                partition_leader_epoch: state.replica.leader_epoch(),
+                ..header
+            };
             state.begin_roll_for(&[header], now)
         });
         Ok(rolled.await?)

@@ -1,0 +1,158 @@
+//! The leader epoch of a log's last batch, which no CRC covers and no later batch confirms.
+
+use std::path::{Path, PathBuf};
+
+use protocol::{LeaderEpoch, Offset};
+use simdisk::{Call, Crash, Rng, SimDisk};
+use storage::{Log, LogConfig, RecoveryConfig, disk::Disk as _};
+
+use crate::{
+    bit_flips::log_file,
+    model::{DIR, Model, append, open_log, partition, run_due_checks, sync},
+};
+
+/// The position of the big-endian leader epoch in a batch.
+const EPOCH_POSITION: usize = 12;
+
+/// A log of one segment, in a partition whose leader epoch is far ahead.
+fn config() -> LogConfig {
+    let recovery = RecoveryConfig { is_protected: true, leader_epoch: Some(LeaderEpoch(100)) };
+    LogConfig { recovery, ..LogConfig::default() }
+}
+
+fn directory() -> PathBuf {
+    Path::new(DIR).join(partition().to_string())
+}
+
+/// The path of the `recent-epochs-*` file.
+pub(crate) fn recent_epochs_file(disk: &SimDisk) -> PathBuf {
+    let mut entries = disk.list(&directory()).unwrap();
+    entries.retain(|entry| entry.name.starts_with("recent-epochs-"));
+    assert_eq!(entries.len(), 1, "{entries:?}");
+    directory().join(&entries[0].name)
+}
+
+struct Fixture {
+    disk: SimDisk,
+    log: Log,
+    model: Model,
+    rng: Rng,
+}
+
+impl Fixture {
+    /// A log with one batch in each of these epochs.
+    fn new(epochs: &[i32]) -> Self {
+        let disk = SimDisk::new(1);
+        let (log, _) = open_log(&disk, config()).unwrap();
+        let mut fixture = Self { disk, log, model: Model::default(), rng: Rng::new(7) };
+        fixture.append(epochs);
+        fixture
+    }
+
+    fn append(&mut self, epochs: &[i32]) {
+        for epoch in epochs {
+            self.model.epoch = LeaderEpoch(*epoch);
+            append(&mut self.log, &mut self.model, &mut self.rng).unwrap();
+        }
+    }
+
+    fn last_base_offset(&self) -> Offset {
+        *self.model.batches.keys().next_back().unwrap()
+    }
+
+    /// Flips a bit of the last batch's epoch. The least significant is number 0.
+    fn flip_last_epoch(&self, bit: usize) {
+        let earlier = self.model.batches.range(..self.last_base_offset());
+        let position: usize = earlier.map(|(_, batch)| batch.len()).sum();
+        let byte = position + EPOCH_POSITION + 3 - bit / 8;
+        self.disk.flip_bit(&log_file(Offset(0)), 8 * byte + bit % 8).unwrap();
+    }
+
+    /// Kills the process, and opens the log again.
+    fn restart(&mut self) {
+        self.disk.crash(Crash::Process);
+        self.disk = self.disk.reopen();
+        self.log = open_log(&self.disk, config()).unwrap().0;
+    }
+}
+
+#[test]
+fn unsynced_last_batch_with_a_flipped_epoch_is_truncated() {
+    for epochs in [&[4, 4, 4][..], &[4, 4, 5], &[1, 4, 7]] {
+        for bit in 0..32 {
+            let mut fixture = Fixture::new(epochs);
+            fixture.flip_last_epoch(bit);
+            fixture.restart();
+
+            let found = (fixture.log.log_end_offset(), fixture.log.last_epoch());
+            let expected = (fixture.last_base_offset(), Some(LeaderEpoch(4)));
+            assert_eq!(found, expected, "epochs {epochs:?}, bit {bit}");
+        }
+    }
+}
+
+#[test]
+fn intact_first_batch_of_an_epoch_is_confirmed() {
+    let mut fixture = Fixture::new(&[4, 4, 5]);
+    fixture.restart();
+
+    assert_eq!(fixture.log.log_end_offset(), fixture.model.end());
+    assert_eq!(fixture.log.last_epoch(), Some(LeaderEpoch(5)));
+    assert_eq!(fixture.log.unconfirmed_from(), None);
+}
+
+#[test]
+fn synced_last_batch_keeps_its_epoch_without_the_checkpoint() {
+    for bit in 0..32 {
+        let mut fixture = Fixture::new(&[4, 4, 5]);
+        assert!(sync(&mut fixture.log));
+        fixture.log.log_dir().checkpoint().unwrap();
+        fixture.disk.remove_file(&directory().join("leader-epoch-checkpoint")).unwrap();
+        fixture.flip_last_epoch(bit);
+        fixture.restart();
+        assert_eq!(fixture.log.last_epoch(), Some(LeaderEpoch(5)), "bit {bit}");
+
+        run_due_checks(&mut fixture.log).unwrap();
+        let hole = fixture.log.holes().next().unwrap();
+        assert_eq!(hole.offsets, fixture.last_base_offset()..fixture.model.end(), "bit {bit}");
+    }
+}
+
+#[test]
+fn outdated_file_is_replaced_if_two_batches_contradict_it() {
+    let mut fixture = Fixture::new(&[4]);
+    let outdated = recent_epochs_file(&fixture.disk);
+    fixture.append(&[5, 5]);
+
+    // A power loss may undo the rename, and keep the batches.
+    let current = recent_epochs_file(&fixture.disk);
+    fixture.disk.rename(&current, &outdated).unwrap();
+    fixture.restart();
+
+    assert_eq!(fixture.log.log_end_offset(), fixture.model.end());
+    assert_eq!(recent_epochs_file(&fixture.disk), current);
+}
+
+#[test]
+fn log_of_an_earlier_release_keeps_its_last_batch() {
+    let mut fixture = Fixture::new(&[4, 4, 5]);
+    fixture.disk.remove_file(&recent_epochs_file(&fixture.disk)).unwrap();
+    fixture.restart();
+
+    assert_eq!(fixture.log.log_end_offset(), fixture.model.end());
+    assert_eq!(fixture.log.unconfirmed_from(), Some(fixture.last_base_offset()));
+}
+
+#[test]
+fn new_epoch_costs_one_rename_and_no_sync() {
+    let mut fixture = Fixture::new(&[4]);
+    fixture.disk.fail_after(Call::Sync, 0);
+
+    let [in_same_epoch, in_new_epoch] = [4, 5].map(|epoch| {
+        let before = fixture.disk.changes();
+        fixture.append(&[epoch]);
+        fixture.disk.changes() - before
+    });
+    assert_eq!(in_new_epoch, in_same_epoch + 1);
+    assert!(!fixture.disk.has_failed());
+}
