@@ -88,6 +88,9 @@ impl Log {
         self.recovery_point = self.recovery_point.min(end);
         self.epochs.truncate_from_end(end);
 
+        // The checkpointed recovery point lags, so the batch may have been synced and acknowledged.
+        self.set_synced_before_acks(false);
+
         // A hole right before the batch is truncated with it.
         self.forget_damage(|_| false);
         self.damage.undecided_from.take_if(|from| *from >= end);

@@ -92,6 +92,21 @@ fn unsynced_last_batch_with_a_flipped_epoch_is_truncated() {
 }
 
 #[test]
+fn log_without_its_synced_last_batch_does_not_claim_to_be_complete() {
+    let mut fixture = Fixture::new(&[4]);
+    fixture.log.set_synced_before_acks(true);
+    assert!(sync(&mut fixture.log));
+    fixture.log.log_dir().checkpoint().unwrap();
+    fixture.append(&[5]);
+    assert!(sync(&mut fixture.log) && fixture.log.is_synced_before_acks());
+
+    fixture.flip_last_epoch(0);
+    fixture.restart();
+    assert_eq!(fixture.log.log_end_offset(), fixture.last_base_offset());
+    assert!(!fixture.log.is_synced_before_acks());
+}
+
+#[test]
 fn intact_first_batch_of_an_epoch_is_confirmed() {
     let mut fixture = Fixture::new(&[4, 4, 5]);
     fixture.restart();
