@@ -10,18 +10,20 @@ use crate::{
     Error,
     checksums::{self, Checksums},
     leader_epoch_cache::{self, EpochEntry, LeaderEpochCache, differ_in_one_bit},
+    recent_epochs::RecentEpochs,
     scan::Step,
     walk::{EndGap, Found, Walk},
 };
 
 /// Checks the leader epochs of consecutive batches, which no CRC covers. Damage changes one batch,
 /// so two neighbours with the same epoch confirm each other.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct EpochValidator {
     /// The last accepted epoch.
     previous: LeaderEpoch,
     /// The partition's epoch in the metadata.
     max: LeaderEpoch,
+    recent: Option<RecentEpochs>,
 }
 
 impl EpochValidator {
@@ -32,16 +34,19 @@ impl EpochValidator {
         Self {
             previous: previous.unwrap_or_default(),
             max: log.config.recovery.leader_epoch.unwrap_or(LeaderEpoch(i32::MAX)),
+            recent: log.recent_epochs.clone(),
         }
     }
 
-    /// Whether the next batch's `epoch` is plausible. `successor` reads the epoch of the batch
+    /// Whether the next batch's epoch is plausible. `successor` reads the epoch of the batch
     /// after it.
     pub(super) fn accepts(
         &mut self,
-        epoch: LeaderEpoch,
+        header: &BatchHeader,
         successor: impl FnOnce() -> Result<Option<LeaderEpoch>, Error>,
     ) -> Result<bool, Error> {
+        let epoch = header.partition_leader_epoch;
+
         // A batch without a leader epoch has -1, which is the default.
         if epoch == self.previous || epoch == LeaderEpoch::default() {
             return Ok(true);
@@ -54,9 +59,13 @@ impl EpochValidator {
         // copied here, or the metadata is stale.
         let is_unelected = self.previous <= self.max && self.max < epoch;
 
-        // Epochs never decrease. If both neighbours are in order and below it, this one is wrong.
+        // Epochs never decrease. If both neighbours are in order and below it, this one is wrong,
+        // unless the log has recorded it: the successor is wrong then.
+        let recorded =
+            self.recent.as_ref().and_then(|recent| recent.epoch_for_offset(header.base_offset));
         let skipped_epochs = self.previous.max(LeaderEpoch(0))..epoch;
-        let is_peak = successor.is_some_and(|successor| skipped_epochs.contains(&successor));
+        let is_peak = recorded != Some(epoch)
+            && successor.is_some_and(|successor| skipped_epochs.contains(&successor));
 
         let is_valid = is_confirmed || (epoch > self.previous && !is_unelected && !is_peak);
         if is_valid {
@@ -219,7 +228,7 @@ impl Log {
                     Found::Batch(_, header) if header.base_offset >= end => break,
                     Found::Batch(position, header) => {
                         let epoch = header.partition_leader_epoch;
-                        let is_epoch_valid = validator.accepts(epoch, || walk.peek_epoch())?;
+                        let is_epoch_valid = validator.accepts(&header, || walk.peek_epoch())?;
                         if is_epoch_valid {
                             self.epochs.assign(epoch, header.base_offset);
                         } else {

@@ -647,7 +647,7 @@ impl Log {
             segment.index_batch(position, &header, self.config.index_interval_bytes)?;
             if header.base_offset >= recovery_point {
                 let epoch = header.partition_leader_epoch;
-                let is_epoch_valid = epochs.accepts(epoch, || scan.peek_epoch())?;
+                let is_epoch_valid = epochs.accepts(&header, || scan.peek_epoch())?;
                 if !is_epoch_valid {
                     return Ok(None);
                 }

@@ -219,7 +219,7 @@ impl Log {
 
                     if header.base_offset >= first_assigned {
                         let epoch = header.partition_leader_epoch;
-                        let is_epoch_valid = epochs.accepts(epoch, || walk.peek_epoch())?;
+                        let is_epoch_valid = epochs.accepts(&header, || walk.peek_epoch())?;
                         if is_epoch_valid {
                             self.epochs.assign(epoch, header.base_offset);
                         } else if is_last_batch {
