@@ -35,7 +35,10 @@ use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, limit, variation::Li
 use registration::Registrar;
 use replica::{Term, TierUpdate};
 use tiering::{ObjectId, StoreError, StoreErrorKind};
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
 
 use super::partition::{Partition, TierSignals};
 use crate::alter_partition::AlterPartitionManager;
@@ -146,6 +149,7 @@ impl RemoteLogManager {
                     is_store_full: AtomicBool::new(false),
                     is_behind_bucket: AtomicBool::new(false),
                     has_other_records: AtomicBool::new(false),
+                    first_look_ended: Notify::new(),
                 };
                 tokio::spawn(leader::run(context))
             });
@@ -187,6 +191,8 @@ struct Context {
     /// Whether the log may have other records than the bucket, although `metadata.version` allows no fork. The
     /// leader epochs alone would hide that once the log has grown.
     has_other_records: AtomicBool,
+    /// Notified when a cleanly elected replica takes its role, with or without the manifest.
+    first_look_ended: Notify,
 }
 
 impl Context {

@@ -176,6 +176,18 @@ impl Manifest {
         batch.base_offset < self.end_offset && batch.max_timestamp > limit
     }
 
+    /// Whether a log that is behind has records from `uncompared_from` on, the first leader epoch that has served without
+    /// a comparison. They were acknowledged after the rollback, whatever their timestamps are.
+    #[must_use]
+    pub fn is_behind_with_new_records(
+        &self,
+        log: &LocalLog,
+        uncompared_from: Option<LeaderEpoch>,
+    ) -> bool {
+        log.offsets.end < self.end_offset
+            && uncompared_from.is_some_and(|first| log.last_epoch >= Some(first))
+    }
+
     /// Decides between a log and the remote log. Acknowledged records never yield to older ones.
     #[must_use]
     pub fn reconcile(
@@ -382,6 +394,17 @@ mod tests {
 
         assert_eq!(differs(Unvouched), [false, true, true]);
         assert_eq!(differs(ALONE), [false, false, true]);
+    }
+
+    #[test]
+    fn records_are_new_only_from_the_first_uncompared_epoch_on() {
+        let is_new = |end, first: Option<i32>| {
+            manifest(3).is_behind_with_new_records(&log(10, end), first.map(LeaderEpoch))
+        };
+
+        let firsts = [None, Some(3), Some(4), Some(5)];
+        assert_eq!(firsts.map(|first| is_new(15, first)), [false, true, true, false]);
+        assert!(!is_new(30, Some(4)), "a log that reaches the tiered offset stays anyway");
     }
 
     #[test]

@@ -42,6 +42,7 @@ enum Step {
     Expire,
     FollowOtherHistories,
     RegisterOtherHistory,
+    RegisterCompared,
     Sweep,
 }
 
@@ -88,14 +89,14 @@ pub(super) async fn run(context: Context) {
         .await;
 }
 
-async fn lead(context: Arc<Context>) {
+async fn load_with_retries(context: &Context) -> Loaded {
     let mut backoff = None;
-    let Loaded { manifest, lost_markers } = loop {
+    loop {
         match Box::pin(context.load()).await {
             Ok(loaded) if context.awaits_takeover() => context.serve_until_takeover(loaded).await,
-            Ok(loaded) => break loaded,
+            Ok(loaded) => return loaded,
             Err(failure) => {
-                let next = FailedStep::after(backoff.take(), failure, &context);
+                let next = FailedStep::after(backoff.take(), failure, context);
                 context
                     .partition
                     .update_tier(&context.term, TierUpdate::Problem(next.problem.clone()));
@@ -106,6 +107,14 @@ async fn lead(context: Arc<Context>) {
                 backoff = Some(next);
             }
         }
+    }
+}
+
+async fn lead(context: Arc<Context>) {
+    let Loaded { manifest, lost_markers } = tokio::select! {
+        biased;
+        loaded = Box::pin(load_with_retries(&context)) => loaded,
+        never = Box::pin(context.register_uncompared()) => match never {},
     };
     context.partition.update_tier(&context.term, TierUpdate::LostMarkers(!lost_markers.is_empty()));
     context.partition.update_tier(&context.term, TierUpdate::Loaded(Arc::clone(&manifest)));
@@ -189,6 +198,7 @@ impl Leader {
         }
         if self.is_confirmed {
             self.attempt(Step::RegisterOtherHistory, Self::register_other_history).await;
+            self.attempt(Step::RegisterCompared, Self::register_compared).await;
         }
         if self.context.has_failed_write.swap(false, Ordering::Relaxed) {
             self.sweeper.expect_orphans();
@@ -327,6 +337,11 @@ impl Leader {
     async fn register_other_history(&mut self) -> Result<bool, Failure> {
         let has_other_history = self.published.reported_history().is_some();
         self.context.register_other_history(has_other_history).await?;
+        Ok(false)
+    }
+
+    async fn register_compared(&mut self) -> Result<bool, Failure> {
+        self.context.register_compared().await?;
         Ok(false)
     }
 

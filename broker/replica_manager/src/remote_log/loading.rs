@@ -50,6 +50,7 @@ impl Context {
         if self.partition.is_unvouched(&self.term) && !self.is_behind_bucket.load(Ordering::Relaxed)
         {
             self.take_role(TierUpdate::LogIsIntact);
+            self.first_look_ended.notify_one();
             self.partition.write_boot_checkpoint().await;
         }
     }

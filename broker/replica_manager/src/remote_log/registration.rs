@@ -3,8 +3,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
     iter,
     sync::Arc,
+    time::Duration,
 };
 
 use client::env::Entropy;
@@ -16,24 +18,48 @@ use protocol::{
     variation::Limit,
 };
 use tiering::{StoreErrorKind, StoreIdentity, restore::Survey};
+use tokio::time::sleep;
 
 use super::{Context, Failure, RemoteLogManager, loading::no_store_id};
 use crate::Key;
 
 const REPORTS_PER_REQUEST_MAX: Limit = limit!(1000, 1..=4);
 
+/// The pause before a leader reports again that it serves without a comparison.
+const UNCOMPARED_RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+type PendingReports = Mutex<BTreeMap<Key, ManifestReport>>;
+
 #[derive(Debug)]
 pub(super) struct Registrar {
     entropy: Arc<dyn Entropy>,
-    pending: Mutex<BTreeMap<Key, ManifestReport>>,
+    pending: PendingReports,
     /// The id that this broker proposes for a store without one. It is locked during a request.
     proposed_id: tokio::sync::Mutex<Option<Uuid>>,
+    /// The reports of leaders that serve without a comparison. They cannot queue behind the others, which wait for the store.
+    uncompared: PendingReports,
+    /// Locked during a request with those.
+    uncompared_turn: tokio::sync::Mutex<()>,
 }
 
 impl Registrar {
     pub(super) fn new(entropy: Arc<dyn Entropy>) -> Self {
-        Self { entropy, pending: Mutex::default(), proposed_id: tokio::sync::Mutex::default() }
+        Self {
+            entropy,
+            pending: Mutex::default(),
+            proposed_id: tokio::sync::Mutex::default(),
+            uncompared: Mutex::default(),
+            uncompared_turn: tokio::sync::Mutex::default(),
+        }
     }
+}
+
+/// Takes a partition's report, and others for the same request. `None` if an earlier request has taken it.
+fn take_reports(pending: &PendingReports, key: Key) -> Option<Vec<ManifestReport>> {
+    let mut pending = pending.lock();
+    let own = pending.remove(&key)?;
+    let others = iter::from_fn(|| Some(pending.pop_first()?.1));
+    Some(iter::once(own).chain(others).take(REPORTS_PER_REQUEST_MAX.get()).collect())
 }
 
 impl Context {
@@ -76,6 +102,37 @@ impl Context {
 
     fn recorded_other_history(&self) -> bool {
         self.manager.cluster.metadata.image().has_other_history(self.partition.key())
+    }
+
+    /// See [`metadata::ClusterImage::uncompared_from`].
+    pub(super) fn recorded_uncompared_from(&self) -> Option<LeaderEpoch> {
+        self.manager.cluster.metadata.image().uncompared_from(self.partition.key())
+    }
+
+    /// Has the metadata show that this replica serves without a comparison, once it does. After a restart or a
+    /// failover, nothing else may tell its records from those of the snapshot. Runs until the manifest is loaded.
+    pub(super) async fn register_uncompared(&self) -> Infallible {
+        self.first_look_ended.notified().await;
+        let is_due = || {
+            self.handles_rollbacks()
+                && self.recorded_start().is_some()
+                && self.recorded_uncompared_from().is_none()
+        };
+
+        while is_due() {
+            let report = ManifestReport { is_uncompared: true, ..self.report() };
+            let _retried = self.manager.send_uncompared(self.partition.key(), report).await;
+            sleep(UNCOMPARED_RETRY_PAUSE).await;
+        }
+        std::future::pending().await
+    }
+
+    /// Ends what [`Self::register_uncompared`] has recorded. The leader must have confirmed a manifest.
+    pub(super) async fn register_compared(&self) -> Result<(), Failure> {
+        if self.recorded_uncompared_from().is_some() {
+            self.send(ManifestReport { is_compared: true, ..self.report() }).await?;
+        }
+        self.recorded_uncompared_from().is_none().then_some(()).ok_or(Failure::TRANSIENT)
     }
 
     /// Requests a new leader epoch, above `epoch`. Returns once the metadata shows the result.
@@ -141,14 +198,7 @@ impl RemoteLogManager {
     async fn send_reports(&self, key: Key) -> Result<(), Failure> {
         let Self { cluster, storage, registrar, .. } = self;
         let mut proposed_id = registrar.proposed_id.lock().await;
-        let partitions: Vec<_> = {
-            let mut pending = registrar.pending.lock();
-            let Some(own) = pending.remove(&key) else { return Ok(()) };
-            iter::once(own)
-                .chain(iter::from_fn(|| Some(pending.pop_first()?.1)))
-                .take(REPORTS_PER_REQUEST_MAX.get())
-                .collect()
-        };
+        let Some(partitions) = take_reports(&registrar.pending, key) else { return Ok(()) };
 
         let recorded = cluster.store_identity();
         // Each broker proposes its own id, so that one with another URL does not mark that store as the cluster's.
@@ -175,16 +225,37 @@ impl RemoteLogManager {
         }
 
         storage.check_store(identity).await?;
+        self.call_controller(identity.map_or(Uuid::ZERO, |it| it.store_id), partitions).await?;
+        proposed_id.take_if(|_| cluster.store_identity().is_some());
+        Ok(())
+    }
+
+    /// Like [`Self::send_reports`], for the leaders that cannot reach the store.
+    async fn send_uncompared(&self, key: Key, report: ManifestReport) -> Result<(), Failure> {
+        let Registrar { uncompared, uncompared_turn, .. } = &self.registrar;
+        uncompared.lock().insert(key, report);
+        let _turn = uncompared_turn.lock().await;
+        let Some(partitions) = take_reports(uncompared, key) else { return Ok(()) };
+
+        let store_id = self.cluster.store_identity().map_or(Uuid::ZERO, |store| store.store_id);
+        self.call_controller(store_id, partitions).await
+    }
+
+    /// Returns once the metadata shows the result of the reports.
+    async fn call_controller(
+        &self,
+        store_id: Uuid,
+        partitions: Vec<ManifestReport>,
+    ) -> Result<(), Failure> {
+        let cluster = &self.cluster;
         let request = ReportManifestsRequest {
             broker_id: cluster.node_id,
             broker_epoch: cluster.broker_epoch(),
-            store_id: identity.map_or(Uuid::ZERO, |it| it.store_id),
+            store_id,
             partitions,
         };
         let response = cluster.channel.call(&request, |it| it.error_code).await;
         response.ok().filter(|it| it.error_code.is_none()).ok_or_else(Failure::no_controller)?;
-        self.catch_up_with_controller().await?;
-        proposed_id.take_if(|_| cluster.store_identity().is_some());
-        Ok(())
+        self.catch_up_with_controller().await
     }
 }

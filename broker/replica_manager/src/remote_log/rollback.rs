@@ -7,7 +7,7 @@ use base::{
     remote_storage::RemoteLogReader,
     runtime::log::{error, warn},
 };
-use protocol::{Offset, bug, sometimes};
+use protocol::{LeaderEpoch, Offset, bug, sometimes};
 use storage::FirstBatch;
 use tiering::{
     BatchDigest, BatchLimits, Histories, LocalLog, Manifest, Overlap, Probe, Standing,
@@ -43,17 +43,36 @@ impl Context {
             Probe::Expired(offset) => (offset, None),
         };
         let local = self.partition.batch_header(&self.term, offset).await?;
-        Ok(manifest.overlap(log, standing, local.as_ref(), remote))
+        let overlap = manifest.overlap(log, standing, local.as_ref(), remote);
+
+        let has_new_records = overlap == Overlap::Unknown
+            && manifest.is_behind_with_new_records(log, self.uncompared_from(manifest));
+        Ok(if has_new_records { Overlap::Differs } else { overlap })
+    }
+
+    /// The first leader epoch whose records may have been taken without knowledge of `manifest`.
+    fn uncompared_from(&self, manifest: &Manifest) -> Option<LeaderEpoch> {
+        if !self.is_own(manifest) {
+            return None;
+        }
+
+        // Metadata from before the topic's tiering knows no manifest, so none of its leaders has compared.
+        let is_before_tiering = self.recorded_start().is_none() && !self.term.log.is_since_creation;
+        if is_before_tiering { Some(LeaderEpoch(0)) } else { self.recorded_uncompared_from() }
+    }
+
+    /// Whether this life has written the manifest, for this remote log.
+    fn is_own(&self, manifest: &Manifest) -> bool {
+        self.handles_rollbacks()
+            && manifest.life == self.manager.cluster.metadata.image().life_id()
+            && manifest.stored_in() == Some(manifest.directory())
     }
 
     /// Fails until the topic's retention is at least the manifest's. Rolled-back metadata may have a shorter one,
     /// which would delete the bucket's records at once.
     pub(super) async fn keep_retention_of(&self, manifest: &Manifest) -> Result<(), Failure> {
         // After a restore or a disaster recovery, the operator chooses the retention.
-        let is_own = self.handles_rollbacks()
-            && manifest.life == self.manager.cluster.metadata.image().life_id()
-            && manifest.stored_in() == Some(manifest.directory());
-        if !is_own {
+        if !self.is_own(manifest) {
             return Ok(());
         }
 

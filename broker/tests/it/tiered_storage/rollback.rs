@@ -24,10 +24,25 @@ fn snapshot(host: &Host) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
     found
 }
 
+fn put_back(host: &Host, snapshot: BTreeMap<PathBuf, Option<Vec<u8>>>) {
+    host.wipe();
+    for (path, content) in snapshot {
+        match content {
+            Some(content) => fs::write(path, content).unwrap(),
+            None => fs::create_dir_all(path).unwrap(),
+        }
+    }
+}
+
 /// A stopped node with the offsets up to 15, whose bucket has those up to 40. The restart between
 /// the two states has taken the leader epoch that the next start takes again. Its retention
 /// would delete the first records, had it not been raised since.
 async fn rolled_back() -> (Host, Topic, Arc<MemoryStore>) {
+    rolled_back_with_start(0).await
+}
+
+/// Like [`rolled_back`], and the bucket's records start at `log_start`.
+async fn rolled_back_with_start(log_start: i64) -> (Host, Topic, Arc<MemoryStore>) {
     let (node, mut client, store) = start().await;
     let topic = create_offloaded(&mut client, "t", 15).await;
     set(&mut client, &topic, "retention.bytes", "2000").await;
@@ -40,15 +55,12 @@ async fn rolled_back() -> (Host, Topic, Arc<MemoryStore>) {
     set(&mut client, &topic, "retention.bytes", "-1").await;
     fill_at(&mut client, &topic, 15..45, Timestamp(now().0 - 1000)).await;
     wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 40).await;
+    if log_start > 0 {
+        assert_eq!(delete_records(&mut client, &topic, log_start, 30_000).await, Ok(log_start));
+    }
     let host = node.stop().await;
 
-    host.wipe();
-    for (path, content) in earlier {
-        match content {
-            Some(content) => fs::write(path, content).unwrap(),
-            None => fs::create_dir_all(path).unwrap(),
-        }
-    }
+    put_back(&host, earlier);
     (host, topic, store)
 }
 
@@ -99,5 +111,30 @@ async fn records_acknowledged_during_an_outage_stay_and_so_do_the_buckets() {
         let_tasks_run().await;
         let segments = store.objects(&topic, "/data/");
         assert!(old_segments.iter().all(|(key, content)| segments.get(key) == Some(content)));
+    }
+}
+
+#[tokio::test]
+async fn only_records_acknowledged_during_an_outage_outlast_a_restart_below_the_buckets_start() {
+    for (written_end, served_end) in [(15, 40), (25, 25)] {
+        let (host, topic, store) = rolled_back_with_start(30).await;
+        store.set_fault(Some(Fault::Fail));
+        let node = host.start().await;
+        let mut client = node.connect().await;
+        wait_for_offset(&mut client, &topic, LATEST, 15).await;
+
+        // They are older than the bucket's, so their timestamps prove nothing.
+        fill_at(&mut client, &topic, 15..written_end, Timestamp(now().0 - 600_000)).await;
+        let_tasks_run().await;
+        let host = node.stop().await;
+
+        store.set_fault(None);
+        let node = host.start().await;
+        let mut client = node.connect().await;
+        wait_for_offset(&mut client, &topic, LATEST, served_end).await;
+        if written_end == served_end {
+            wait_for_metrics(&[admin_port(&node)], &[(DIVERGED, 1)]).await;
+            assert_eq!(offset(&mut client, &topic, LATEST).await, written_end);
+        }
     }
 }

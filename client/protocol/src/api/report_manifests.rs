@@ -39,5 +39,10 @@ crate::api! {
         retention_ms_min: i64 { 0.., tag 2 },
         /// The same for `retention.bytes`.
         retention_bytes_min: i64 { 0.., tag 3 },
+        /// Whether the leader serves without having compared its log with the bucket. Such a report says nothing else,
+        /// and needs no access to the store. From `metadata.version` 7.
+        is_uncompared: bool { 0.., tag 4 },
+        /// Whether the leader has confirmed a manifest, which ends that state.
+        is_compared: bool { 0.., tag 5 },
     }
 }

@@ -279,8 +279,11 @@ impl Partition {
             partition.protected_from = self.leader_epoch;
         }
         partition.manifest.take_if(|_| level < MetadataVersion::STORE_IDENTITY);
-        if let Some(manifest) = &mut partition.manifest {
-            manifest.has_other_history &= level >= MetadataVersion::LIVES;
+        if level < MetadataVersion::LIVES
+            && let Some(manifest) = &mut partition.manifest
+        {
+            manifest.has_other_history = false;
+            manifest.uncompared_from = LeaderEpoch::default();
         }
         if level < MetadataVersion::REPLICA_REPAIR {
             partition.former_elr.clear();

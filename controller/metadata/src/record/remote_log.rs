@@ -45,6 +45,9 @@ protocol::wire_struct! {
         log_start_offset: Offset { 0.. },
         /// Whether the bucket keeps another history that the operator has not settled. From `metadata.version` 7.
         has_other_history: bool { 0.., tag 0 },
+        /// The first leader epoch that has served without comparing its log with the bucket, since the last one that
+        /// has; -1 if none. From `metadata.version` 7.
+        uncompared_from: LeaderEpoch { 0.., tag 1 },
     }
 }
 

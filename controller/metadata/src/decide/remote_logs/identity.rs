@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use protocol::{
-    Offset, PartitionIndex, TopicId, Uuid,
+    LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid,
     api::report_manifests::{ManifestReport, ReportManifestsRequest, ReportManifestsResponse},
 };
 
@@ -33,6 +33,33 @@ impl ClusterImage {
     #[must_use]
     pub fn has_other_history(&self, key: (TopicId, PartitionIndex)) -> bool {
         self.recorded_manifest(key).is_some_and(|recorded| recorded.has_other_history)
+    }
+
+    /// The first leader epoch whose records were taken without a comparison with the bucket, if none has followed.
+    #[must_use]
+    pub fn uncompared_from(&self, key: (TopicId, PartitionIndex)) -> Option<LeaderEpoch> {
+        Some(self.recorded_manifest(key)?.uncompared_from).filter(|epoch| epoch.0 >= 0)
+    }
+
+    /// The partition's record after a report of its leader.
+    fn reported_manifest(&self, report: &ManifestReport) -> Option<RecordedManifest> {
+        let key = (report.topic_id, report.partition_index);
+        let (recorded, uncompared_from) = (self.recorded_manifest(key), self.uncompared_from(key));
+        let has_lives = self.metadata_version() >= MetadataVersion::LIVES;
+
+        if report.is_uncompared {
+            let first = uncompared_from.or(has_lives.then_some(report.leader_epoch));
+            let uncompared_from = first.unwrap_or_default();
+            return recorded.map(|known| RecordedManifest { uncompared_from, ..known });
+        }
+
+        let start = report.log_start_offset;
+        Some(RecordedManifest {
+            generation: report.generation,
+            log_start_offset: recorded.map_or(start, |known| known.log_start_offset.max(start)),
+            has_other_history: report.has_other_history && has_lives,
+            uncompared_from: uncompared_from.filter(|_| !report.is_compared).unwrap_or_default(),
+        })
     }
 
     fn recorded_manifest(
@@ -68,19 +95,12 @@ impl ClusterImage {
                 .active(topic_id)
                 .filter(|it| leads && it.generation == report.generation);
             let Some(log) = log else { continue };
-            if log.store_id != store_id {
+            if log.store_id != store_id && !report.is_uncompared {
                 identified.insert(topic_id, log);
             }
 
-            let recorded = self.recorded_manifest((topic_id, partition));
-            let start = report.log_start_offset;
-            let manifest = Some(RecordedManifest {
-                generation: log.generation,
-                log_start_offset: recorded.map_or(start, |known| known.log_start_offset.max(start)),
-                has_other_history: report.has_other_history
-                    && self.metadata_version() >= MetadataVersion::LIVES,
-            });
-            if manifest != recorded {
+            let manifest = self.reported_manifest(report);
+            if manifest != self.recorded_manifest((topic_id, partition)) {
                 decision.records.push(
                     PartitionChangeRecord { topic_id, partition, manifest, ..Default::default() }
                         .into(),

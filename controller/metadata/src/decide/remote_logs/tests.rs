@@ -631,3 +631,52 @@ fn downgrade_is_unsafe_until_another_history_is_settled() {
     report_history(&mut cluster, true);
     assert!(!cluster.image.has_other_history(key), "level 6 does not record it");
 }
+
+/// Sends a report of broker 1.
+fn send_report(cluster: &mut TestCluster, report: ManifestReport) {
+    let request = ReportManifestsRequest {
+        broker_id: BrokerId(1),
+        broker_epoch: cluster.epoch(1),
+        store_id: Uuid([1; 16]),
+        partitions: vec![report],
+    };
+    cluster.decide(|image, _| image.report_manifests(&request));
+}
+
+/// A report of partition 0 in its first leader epoch.
+fn first_report(topic_id: TopicId) -> ManifestReport {
+    ManifestReport {
+        topic_id,
+        partition_index: protocol::PartitionIndex(0),
+        leader_epoch: LeaderEpoch(0),
+        log_start_offset: protocol::Offset(0),
+        ..ManifestReport::default()
+    }
+}
+
+#[test]
+fn first_uncompared_epoch_is_recorded_until_a_leader_has_compared() {
+    let mut cluster = cluster();
+    let key = (create(&mut cluster, "t", ENABLE), protocol::PartitionIndex(0));
+    let plain = |epoch| ManifestReport { leader_epoch: LeaderEpoch(epoch), ..first_report(key.0) };
+    let uncompared = |epoch| ManifestReport { is_uncompared: true, ..plain(epoch) };
+
+    send_report(&mut cluster, uncompared(0));
+    assert_eq!(cluster.image.recorded_log_start(key), None, "it shows no manifest");
+    assert_eq!(cluster.image.remote_logs().store_id(), None, "it shows no store");
+
+    send_report(&mut cluster, plain(0));
+    send_report(&mut cluster, uncompared(0));
+    send_report(&mut cluster, ManifestReport { leader_epoch_min: LeaderEpoch(5), ..plain(0) });
+    send_report(&mut cluster, uncompared(5));
+    assert_eq!(cluster.image.uncompared_from(key), Some(LeaderEpoch(0)));
+
+    send_report(&mut cluster, ManifestReport { is_compared: true, ..plain(5) });
+    assert_eq!(cluster.image.uncompared_from(key), None);
+    send_report(&mut cluster, uncompared(5));
+    assert_eq!(cluster.image.uncompared_from(key), Some(LeaderEpoch(5)));
+
+    cluster.set_level(MetadataVersion::STORE_IDENTITY);
+    send_report(&mut cluster, uncompared(5));
+    assert_eq!(cluster.image.uncompared_from(key), None, "level 6 does not record it");
+}
