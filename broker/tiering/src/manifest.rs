@@ -50,6 +50,10 @@ protocol::stored! {
         other_histories: Vec<OtherHistory> { 0.., tag 3 },
         /// The tiered offset at which a leader last restarted its log; 0 if none has, or below `metadata.version` 7.
         restarted_at: Offset { 0.., tag 4 },
+        /// With the next two fields, the writer's position in the metadata log; zero below `metadata.version` 7.
+        metadata_index: i64 { 0.., tag 5 },
+        history_epoch: Uuid { 0.., tag 6 },
+        history_length: i64 { 0.., tag 7 },
     }
 
     /// Segments that have left the manifest. The first ones may have expired since.

@@ -504,6 +504,9 @@ impl Leader {
             context.in_store(context.put(&key, vec![seal(&page)])).await?;
             manifest.add_page(&page);
         }
+
+        // It precedes the id, which shows that this broker still leads: each later leader has that metadata.
+        context.stamp_metadata_position(manifest);
         (manifest.id, manifest.written_at) = (context.next_id()?, storage.clock.now());
         manifest.life = context.manager.cluster.metadata.image().life_id();
         Ok(context

@@ -134,7 +134,10 @@ impl Context {
 
         // With its own id, the manifest is from before a rollback, or from an earlier task of this term.
         let (last_writer, writer) = (manifest.id.writer(), self.writer()?);
-        if step != Reconciliation::Continue || last_writer >= writer {
+        if step != Reconciliation::Continue
+            || last_writer >= writer
+            || self.has_lost_metadata_of(manifest).await?
+        {
             self.keep_retention_of(manifest).await?;
         }
         let needs_own_epoch = self.handles_rollbacks() || step != Reconciliation::Continue;

@@ -7,7 +7,8 @@ use base::{
     remote_storage::RemoteLogReader,
     runtime::log::{error, warn},
 };
-use protocol::{LeaderEpoch, Offset, bug, sometimes};
+use metadata::HistoryPosition;
+use protocol::{LeaderEpoch, Offset, Uuid, bug, sometimes};
 use storage::FirstBatch;
 use tiering::{
     BatchDigest, BatchLimits, Histories, LocalLog, Manifest, Overlap, Probe, Standing,
@@ -66,6 +67,40 @@ impl Context {
         self.handles_rollbacks()
             && manifest.life == self.manager.cluster.metadata.image().life_id()
             && manifest.stored_in() == Some(manifest.directory())
+    }
+
+    /// Records the metadata by which a manifest is written, for [`Self::has_lost_metadata_of`].
+    pub(super) fn stamp_metadata_position(&self, manifest: &mut Manifest) {
+        let cache = &self.manager.cluster.metadata;
+        let index = cache.index();
+        let position = if self.handles_rollbacks() {
+            cache.image().position(index)
+        } else {
+            HistoryPosition { index: 0, epoch: Uuid::ZERO, length: 0 }
+        };
+
+        manifest.metadata_index = position.index;
+        manifest.history_epoch = position.epoch;
+        manifest.history_length = position.length;
+    }
+
+    /// Whether the metadata was rolled back to before the manifest. That shows also where the records and the leader
+    /// epochs agree, since a change of the topic's configs writes a manifest.
+    pub(super) async fn has_lost_metadata_of(&self, manifest: &Manifest) -> Result<bool, Failure> {
+        let cache = &self.manager.cluster.metadata;
+        let position = HistoryPosition {
+            index: manifest.metadata_index,
+            epoch: manifest.history_epoch,
+            length: manifest.history_length,
+        };
+        let is_included = || cache.image().includes(cache.index(), &position);
+        if !self.is_own(manifest) || is_included() {
+            return Ok(false);
+        }
+
+        // This broker may only be late in applying it.
+        self.manager.catch_up_with_controller().await?;
+        Ok(!is_included())
     }
 
     /// Fails until the topic's retention is at least the manifest's. Rolled-back metadata may have a shorter one,

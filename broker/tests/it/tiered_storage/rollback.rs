@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 use protocol::api::list_offsets::LATEST;
 
 use super::{store::Fault, *};
-use crate::operators::wait_for_metrics;
+use crate::{dynamic_keys::eventually, operators::wait_for_metrics};
 
 const DIVERGED: &str = "ottla_remote_diverged_partitions";
 
@@ -137,4 +137,40 @@ async fn only_records_acknowledged_during_an_outage_outlast_a_restart_below_the_
             assert_eq!(offset(&mut client, &topic, LATEST).await, written_end);
         }
     }
+}
+
+#[tokio::test]
+async fn raised_retention_returns_although_the_records_and_the_epochs_agree() {
+    let (node, mut client, store) = start().await;
+    let topic = create_offloaded(&mut client, "t", 15).await;
+    set(&mut client, &topic, "retention.bytes", "2000").await;
+    let host = node.stop().await;
+    let earlier = snapshot(&host);
+
+    let node = host.start().await;
+    let mut client = node.connect().await;
+    wait_for_offset(&mut client, &topic, LATEST, 15).await;
+    set(&mut client, &topic, "retention.bytes", "987654321").await;
+    eventually("a manifest has the raised retention", async || {
+        let manifests = store.objects(&topic, "/manifest/");
+        manifests.values().any(|bytes| bytes.windows(9).any(|text| text == b"987654321"))
+    })
+    .await;
+    let host = node.stop().await;
+    put_back(&host, earlier);
+
+    // A start without the store uses up the leader epoch of that manifest.
+    store.set_fault(Some(Fault::Fail));
+    let node = host.start().await;
+    wait_for_offset(&mut node.connect().await, &topic, LATEST, 15).await;
+    let host = node.stop().await;
+
+    store.set_fault(None);
+    let node = host.start().await;
+    let mut client = node.connect().await;
+    wait_for_offset(&mut client, &topic, LATEST, 15).await;
+    fill(&mut client, &topic, 15..45).await;
+    wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 40).await;
+    let_tasks_run().await;
+    assert_eq!(offset(&mut client, &topic, EARLIEST).await, 0);
 }
