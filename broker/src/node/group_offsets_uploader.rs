@@ -89,7 +89,14 @@ async fn run(broker: Arc<Broker>, remote: Arc<RemoteStorage>) {
                 directory,
                 leader_epoch: term.leader_epoch,
             };
-            if let Err(error) = Box::pin(state.upload(&to, upload, digest, position)).await {
+            let uploaded = Box::pin(state.upload(&to, upload, digest, position)).await;
+
+            // After a failure, the lost offsets may only be unread.
+            let has_lost = state.lost.groups().len() > 0;
+            if has_lost || uploaded.is_ok() {
+                to.report_kept(has_lost).await;
+            }
+            if let Err(error) = uploaded {
                 warn!(%partition, %error, "upload of group offsets failed; retrying at the next interval");
             }
         }

@@ -146,6 +146,12 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
             Err(error) => Err(error),
         };
 
+        // After a failure, a kept snapshot may only be unread. Those of lost topics are in directories that no release sweeps.
+        let has_kept = uploaded.kept_count() > 0;
+        if has_kept || result.is_ok() {
+            to.report_kept(has_kept).await;
+        }
+
         sleep((started_at.elapsed() * PAUSE_PER_DURATION).min(interval).max(PAUSE_MIN)).await;
         match result {
             Ok(offset) => {

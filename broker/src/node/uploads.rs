@@ -8,7 +8,12 @@ use std::collections::BTreeSet;
 use base::remote_storage::RemoteStorage;
 use bytes::Bytes;
 use metadata::HistoryPosition;
-use protocol::{LeaderEpoch, Offset, Uuid, bug, records::BatchHeader};
+use protocol::{
+    LeaderEpoch, Offset, Uuid,
+    api::report_manifests::{ManifestReport, ReportManifestsRequest},
+    bug,
+    records::BatchHeader,
+};
 use replica_manager::partition::FetchIsolation;
 use tiering::{
     Ancestry, Descent, ObjectId, StoreError, StoreErrorKind, Upload, UploadDirectory, UploadKind,
@@ -251,6 +256,35 @@ impl Destination<'_> {
     pub(super) fn metadata_position(&self) -> HistoryPosition {
         let index = self.broker.cluster.metadata.index();
         self.broker.image().position(index)
+    }
+
+    /// Has the metadata show whether the directory has content that the cluster has lost, which refuses a safe
+    /// downgrade. The caller repeats this after each upload, so a failure needs no handling.
+    pub(super) async fn report_kept(&self, has_kept: bool) {
+        let cluster = &self.broker.cluster;
+        let (topic_id, partition_index) = (self.directory.topic_id, self.directory.shard);
+        let is_due = {
+            let image = self.broker.image();
+            image.life().is_some() && image.has_kept_upload(topic_id, partition_index) != has_kept
+        };
+        if !is_due {
+            return;
+        }
+
+        let report = ManifestReport {
+            topic_id,
+            partition_index,
+            leader_epoch: self.leader_epoch,
+            has_other_history: has_kept,
+            ..ManifestReport::default()
+        };
+        let request = ReportManifestsRequest {
+            broker_id: cluster.node_id,
+            broker_epoch: cluster.broker_epoch(),
+            store_id: cluster.store_identity().map_or(Uuid::ZERO, |store| store.store_id),
+            partitions: vec![report],
+        };
+        let _repeated = Box::pin(cluster.channel.call(&request, |answer| answer.error_code)).await;
     }
 
     /// The ids of the directory's uploads, ascending.

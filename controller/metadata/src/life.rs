@@ -40,7 +40,13 @@ impl ClusterImage {
         } else {
             (LifeOrigin::Upgraded, vec![Uuid::ZERO])
         };
-        Some(LifeRecord { id: new_id(), origin, began_at: now, ancestors })
+        Some(LifeRecord {
+            id: new_id(),
+            origin,
+            began_at: now,
+            ancestors,
+            kept_uploads: Vec::new(),
+        })
     }
 
     /// The life that a disaster recovery from this image starts, if `metadata.version` has lives.
@@ -48,7 +54,13 @@ impl ClusterImage {
         let known = self.life().map(|life| life.ancestors.clone()).unwrap_or_default();
         let ancestors = with_ancestors(known, [self.life_id()]);
 
-        let life = LifeRecord { id, origin: LifeOrigin::Recovered, began_at: now, ancestors };
+        let life = LifeRecord {
+            id,
+            origin: LifeOrigin::Recovered,
+            began_at: now,
+            ancestors,
+            kept_uploads: Vec::new(),
+        };
         (self.metadata_version() >= MetadataVersion::LIVES).then_some(life)
     }
 

@@ -43,7 +43,7 @@ pub use damage::{DamageKind, ReplicaDamage};
 pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use history::{HistoryEpoch, HistoryRecord};
-pub use life::{LifeOrigin, LifeRecord};
+pub use life::{LifeOrigin, LifeRecord, UploadShard};
 pub use mirror::{
     MirrorAclRecord, MirrorConfigEntry, MirrorDifferencesRecord, MirrorPartitionRecord,
     MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord,

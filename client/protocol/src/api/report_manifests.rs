@@ -31,7 +31,8 @@ crate::api! {
         /// Requests a new leader epoch of at least this one, because the disks were rolled back and the bucket has
         /// later records or epochs; -1 = none. From `metadata.version` 7.
         leader_epoch_min: LeaderEpoch { 0.., tag 0 },
-        /// Whether the bucket keeps another history of the partition that the operator has not settled. From
+        /// Whether the bucket keeps another history of the partition that the operator has not settled. For a
+        /// partition of `_schemas` or `__consumer_offsets`: whether its uploads have content that it has lost. From
         /// `metadata.version` 7.
         has_other_history: bool { 0.., tag 1 },
         /// Raises the topic's `retention.ms` to this, because the disks were rolled back and the bucket has a longer

@@ -189,6 +189,7 @@ impl ClusterImage {
                 .or_else(|| self.restore_downgrade_risk(*level))
                 .or_else(|| self.trash_downgrade_risk(*level))
                 .or_else(|| self.other_history_downgrade_risk(*level))
+                .or_else(|| self.kept_upload_downgrade_risk(*level))
         {
             return invalid(&format!("The downgrade is unsafe. {reason}"));
         }

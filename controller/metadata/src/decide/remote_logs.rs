@@ -3,6 +3,7 @@
 //! broker reports its purge.
 
 mod identity;
+mod kept_uploads;
 mod prefixes;
 mod restore;
 

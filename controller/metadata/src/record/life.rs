@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use protocol::{Context, DecodeError, Reader, Sink, Timestamp, Uuid, Wire};
+use protocol::{
+    Context, DecodeError, PartitionIndex, Reader, Sink, Timestamp, TopicId, Uuid, Wire,
+};
 
 protocol::stored! {
     /// The life that this metadata belongs to. It replaces the previous record.
@@ -15,6 +17,17 @@ protocol::stored! {
         began_at: Timestamp { 0.. },
         /// The latest lives that it descends from, oldest first.
         ancestors: Vec<Uuid> { 0.. },
+        /// The partitions whose uploads have schemas or offsets that the cluster has lost.
+        kept_uploads: Vec<UploadShard> { 0.., tag 0 },
+    }
+}
+
+protocol::wire_struct! {
+    /// A partition of `_schemas` or `__consumer_offsets`.
+    #[derive(Copy, Eq)]
+    UploadShard {
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
     }
 }
 

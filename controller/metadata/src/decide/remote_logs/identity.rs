@@ -83,6 +83,8 @@ impl ClusterImage {
         if !error_code.is_none() || !is_own_store || !self.records_manifests() {
             return decision;
         }
+        decision.records.extend(self.kept_uploads_change(request).map(MetadataRecord::from));
+
         let mut identified = BTreeMap::new();
         let mut retentions = BTreeMap::new();
         for report in &request.partitions {

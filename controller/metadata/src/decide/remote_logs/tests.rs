@@ -680,3 +680,32 @@ fn first_uncompared_epoch_is_recorded_until_a_leader_has_compared() {
     send_report(&mut cluster, uncompared(5));
     assert_eq!(cluster.image.uncompared_from(key), None, "level 6 does not record it");
 }
+
+#[test]
+fn downgrade_is_unsafe_while_an_upload_has_lost_content() {
+    for (name, advice) in [("__consumer_offsets", "reset-offsets"), ("_schemas", "--unsafe")] {
+        let mut cluster = cluster();
+        if let Some(life) = cluster.image.start_life(true, protocol::Timestamp(0), || Uuid([7; 16]))
+        {
+            cluster.commit(vec![life.into()]);
+        }
+        let settled = first_report(create(&mut cluster, name, "cleanup.policy=compact"));
+        let kept = ManifestReport { has_other_history: true, ..settled.clone() };
+        let lower = |cluster: &TestCluster, upgrade_type| {
+            let update =
+                FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
+            cluster.image.finalise_features(&[update], true).response.map_err(|error| error.message)
+        };
+
+        send_report(&mut cluster, ManifestReport { leader_epoch: LeaderEpoch(9), ..kept.clone() });
+        assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()), "only the leader counts");
+
+        send_report(&mut cluster, kept);
+        let refusal = lower(&cluster, UpgradeType::SafeDowngrade).unwrap_err();
+        assert!(refusal.contains(advice), "{refusal}");
+        assert_eq!(lower(&cluster, UpgradeType::UnsafeDowngrade), Ok(()));
+
+        send_report(&mut cluster, settled);
+        assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()));
+    }
+}
