@@ -142,6 +142,7 @@ impl KeptLogs {
             directory: dir.id(),
             is_kept: true,
             position: log.extent.filter(|_| !dir.is_offline()).map(position),
+            is_undecided: log.extent.is_some_and(|extent| extent.is_undecided),
             ..ReportedLog::default()
         })
     }

@@ -190,6 +190,8 @@ protocol::wire_struct! {
         last_epoch: LeaderEpoch { 0.. },
         /// The first offset of that epoch in the log.
         last_epoch_start: Offset { 0.. },
+        /// Whether the log ends at a torn write, and has intact batches after it.
+        is_undecided: bool { 0.., tag 0 },
     }
 }
 

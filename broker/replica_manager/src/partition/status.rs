@@ -228,6 +228,7 @@ pub(crate) fn log_extent(log: &Log, high_watermark: Offset) -> LogExtent {
         high_watermark: high_watermark.max(start).min(end),
         last_epoch: last_epoch.unwrap_or_default(),
         last_epoch_start: previous.map_or(start, |previous| previous.end_offset.max(start)),
+        is_undecided: end < log.log_end_offset(),
     }
 }
 

@@ -213,6 +213,7 @@ impl Log {
             high_watermark: high_watermark.max(first).min(end),
             last_epoch,
             last_epoch_start: previous.map_or(first, |previous| previous.end_offset.max(first)),
+            is_undecided: false,
         }
     }
 

@@ -143,6 +143,7 @@ impl LogDir {
                 high_watermark: described.high_watermark,
                 last_epoch: content.last_epoch,
                 last_epoch_start: content.last_epoch_start.max(log_start_offset),
+                is_undecided: described.is_undecided,
             });
             entry.open_transactions = content.open.into_values().collect();
             entry.certainty = Certainty::Scanned;

@@ -98,6 +98,7 @@ impl Description {
                 high_watermark: offset("high.watermark")?,
                 last_epoch: LeaderEpoch(value("last.epoch")?.parse().ok()?),
                 last_epoch_start: offset("last.epoch.start")?,
+                is_undecided: value("undecided") == Some("true"),
             })
         };
         let extent = parse_extent();
@@ -136,8 +137,13 @@ pub(super) fn write_kept(
         )
     });
 
-    let text =
-        format!("version=1\ntopic={topic}\npartition={index}\ntopic.id={topic_id}\n{offsets}");
+    // Release 0.3.0 ignores this key.
+    let is_undecided = extent.is_some_and(|extent| extent.is_undecided);
+    let undecided = if is_undecided { "undecided=true\n" } else { "" };
+
+    let text = format!(
+        "version=1\ntopic={topic}\npartition={index}\ntopic.id={topic_id}\n{offsets}{undecided}"
+    );
     let path = path.join(KEPT_FILE_NAME);
     dir.check(&path, replace_file(dir.disk(), &path, text.as_bytes()))
 }

@@ -384,6 +384,17 @@ fn logs_that_share_a_sync_keep_their_checkpoint_entries_until_it() {
 }
 
 #[test]
+fn kept_log_remembers_its_torn_write() {
+    let disk = SimDisk::new(1);
+    let (log, _) = filled_log(&disk, 3000);
+    let dir = Arc::clone(log.log_dir());
+    drop(log);
+
+    let extent = Some(LogExtent { is_undecided: true, ..LogExtent::default() });
+    assert_eq!(dir.keep_log_for_rollback(&partition(), ID, extent).unwrap().extent, extent);
+}
+
+#[test]
 fn log_that_is_kept_for_a_rollback_has_the_former_layout() {
     let disk = SimDisk::new(1);
     let (log, model) = filled_log(&disk, 3000);

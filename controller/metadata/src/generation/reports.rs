@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, Partition, Settings,
-    record::{PartitionChangeRecord, RecoveryRecord},
+    record::{LogComparison, PartitionChangeRecord, RecoveryRecord},
 };
 
 /// The limit on the elections of one decision. The next report continues with the rest.
@@ -246,13 +246,12 @@ impl ClusterImage {
             };
 
             // The bucket may have records that no log has: an empty log may replace the one from
-            // which they were copied. Without reporters the election is unclean, so the leader
-            // starts in the recovering state.
+            // which they were copied.
             let needs_bucket = self.remote_logs().active(*topic_id).is_some()
                 && (partition.leader_recovery_state == LeaderRecoveryState::Recovering
                     || holders.iter().filter_map(|(_, log)| log.position).any(is_empty));
-            let reporters = if needs_bucket { &[] } else { &survey.reporters[..] };
-            let mut changes = election(change, partition, holders, &best, reporters);
+            let mut changes =
+                election(change, partition, holders, &best, &survey.reporters, needs_bucket);
 
             let config = self.topic_config(topic, settings);
             let elected = changes.iter_mut().find(|change| change.leader.is_some())?;
@@ -289,12 +288,14 @@ impl ClusterImage {
 
         // An undecided log may still grow beyond its reported end. Its broker decides once all
         // replicas have answered it, or else once there is a leader, so it is awaited only if all
-        // can answer.
+        // can answer. A kept log outside the replicas is not open, and is never decided.
         let can_all_answer =
             partition.replicas.iter().all(|id| readable.iter().any(|(holder, _)| holder == id));
-        let undecided = holders
-            .iter()
-            .find(|(id, log)| log.is_undecided && !self.recovery().lost_brokers.contains(id));
+        let undecided = holders.iter().find(|(id, log)| {
+            log.is_undecided
+                && partition.replicas.contains(id)
+                && !self.recovery().lost_brokers.contains(id)
+        });
         if can_all_answer && let Some((id, _)) = undecided {
             return Err(Obstacle::Undecided(*id));
         }
@@ -317,13 +318,15 @@ fn is_empty(log: LogPosition) -> bool {
 }
 
 /// The changes that make one of `best` the leader. `change` only names the partition. The election
-/// is clean only if all replicas are among `reporters`.
+/// is clean only if all replicas are among `reporters`. With `needs_bucket`, the leader starts in
+/// the recovering state all the same, and compares its log with the bucket.
 fn election(
     change: PartitionChangeRecord,
     partition: &Partition,
     holders: &Holders<'_>,
     best: &[BrokerId],
     reporters: &[BrokerId],
+    needs_bucket: bool,
 ) -> Vec<PartitionChangeRecord> {
     let log_of =
         |id: BrokerId| holders.iter().find(|(holder, _)| *holder == id).map(|(_, log)| *log);
@@ -367,13 +370,16 @@ fn election(
         reporters.contains(id)
             && log_of(*id).is_none_or(|log| log.position.is_some() && !log.is_undecided)
     };
-    let mut changes = if replicas.iter().all(is_known) {
+    let has_all_logs = replicas.iter().all(is_known);
+    let mut changes = if has_all_logs && !needs_bucket {
         // The ISR comes first, so that the election counts as a clean one.
         let isr = PartitionChangeRecord { isr: Some(isr), ..assignment };
         vec![isr, PartitionChangeRecord { leader, ..change }]
     } else {
-        // A lost replica may have had more records, so this is an unclean election.
+        // A lost replica may have had more records, which makes this an unclean election.
+        let comparison = if has_all_logs { LogComparison::Complete } else { LogComparison::None };
         vec![PartitionChangeRecord {
+            comparison,
             isr: Some(leader.into_iter().collect()),
             leader,
             leader_recovery_state: Some(LeaderRecoveryState::Recovering),

@@ -369,9 +369,13 @@ fn tiered_partition_recovers_from_the_bucket_if_no_log_was_compared_with_it() {
         (false, [(0, 5); 2], Recovered, &[1, 2]),
     ] {
         let mut case = recovered_with_tiering(is_restored);
-        case.report_all(&logs.map(Some));
+        let kinds = case.report_all(&logs.map(Some));
         let partition = case.cluster.partition("t", 0);
         assert_eq!((partition.leader_recovery_state, &partition.isr), (state, &brokers(isr)));
+
+        let kind =
+            if state == Recovering { ElectionKind::MostComplete } else { ElectionKind::InSync };
+        assert_eq!(kinds, [kind], "all logs were compared, so the election is not unclean");
     }
 }
 
@@ -456,4 +460,45 @@ fn adopted_partition_of_a_mirror_topic_starts_above_its_first_local_epoch() {
     assert!(
         recovered.cluster.partition("t", 1).leader_epoch.0 > first_local_epoch.0 + EPOCH_MARGIN
     );
+}
+
+/// A kept log of partition 0 on broker `id`, which has a torn write at offset 5.
+fn insert_undecided_kept(case: &mut Recovered, id: i32, (name, topic_id): (&str, TopicId)) {
+    let (last_epoch, log_end_offset) = (LeaderEpoch(0), Offset(5));
+    let log = ReportedLog {
+        topic: name.into(),
+        topic_id,
+        partition: PartitionIndex(0),
+        directory: directory(id, 1),
+        is_kept: true,
+        position: Some(LogPosition { last_epoch, log_end_offset, ..LogPosition::default() }),
+        is_undecided: true,
+        ..ReportedLog::default()
+    };
+    case.reports.insert(BrokerId(id), case.cluster.epoch(id), vec![log]);
+}
+
+#[test]
+fn adopted_log_with_a_torn_write_is_awaited() {
+    let mut case = Recovered::new();
+    insert_undecided_kept(&mut case, 1, ("u", UNKNOWN));
+    case.report(2, &[("u", UNKNOWN, 0, 0, 7)]);
+    case.report(3, &[]);
+    case.report(4, &[]);
+
+    assert_eq!(case.act(&RecoveryAction::Adopt { topic: "u".into(), replace: false }), Ok(()));
+    assert_eq!(case.leader("u", 0), None);
+
+    case.report(1, &[("u", UNKNOWN, 0, 0, 9)]);
+    assert_eq!(case.leader("u", 0), Some(1));
+}
+
+#[test]
+fn kept_log_outside_the_replicas_is_not_awaited() {
+    let mut case = Recovered::new();
+    let topic = case.topic;
+    insert_undecided_kept(&mut case, 4, ("t", topic));
+
+    case.report_all(&[Some((0, 7)); 3]);
+    assert_eq!(case.leader("t", 0), Some(1));
 }

@@ -6,7 +6,7 @@ use metadata::{
     ClusterImage, MetadataRecord, Partition as Decided,
     record::{LeaderRecoveryState, LogComparison},
 };
-use protocol::{BrokerId, Offset};
+use protocol::BrokerId;
 
 use super::Model;
 use crate::observer::{
@@ -93,15 +93,6 @@ impl Model {
             }
             step.ends_recovery =
                 step.election().is_some() && awaiting_reports.remove(&step.partition_id);
-
-            // An operator's unclean election can end the wait too, but it assigns no replicas.
-            let is_from_reports = matches!(
-                &records[step.record],
-                MetadataRecord::PartitionChange(change) if change.replicas.is_some()
-            );
-            if step.ends_recovery && is_from_reports && self.must_compare_with_bucket(step, image) {
-                step.comparison = LogComparison::Complete;
-            }
         }
         steps
     }
@@ -132,28 +123,6 @@ impl Model {
 
         let latest = earlier.iter().rev().find_map(unregisters);
         latest.unwrap_or_else(|| self.quorum.image.brokers().get(broker).is_none())
-    }
-
-    /// Whether a disaster recovery has the logs of all replicas, but the bucket may have more than
-    /// the best of them: a log is empty, or an earlier leader has not finished reading the bucket.
-    ///
-    /// The election is then recorded like an unclean one, so that the leader starts in the
-    /// recovering state. It still has to choose the most complete log.
-    fn must_compare_with_bucket(&self, step: &PartitionTransition, image: &ClusterImage) -> bool {
-        let known = self.partitions.get(&step.partition_id);
-        let (Some(known), Some(before), Some(after)) = (known, &step.before, &step.after) else {
-            return false;
-        };
-
-        let lost_brokers = &image.recovery().lost_brokers;
-        let has_all_logs = after.replicas.iter().all(|broker| !lost_brokers.contains(broker));
-        let has_empty_log = known.replicas.values().any(|replica| replica.log.end() == Offset(0))
-            || before.replicas.iter().any(|broker| !known.replicas.contains_key(broker));
-
-        image.remote_logs().active(step.partition_id.topic).is_some()
-            && has_all_logs
-            && (has_empty_log || before.leader_recovery_state == LeaderRecoveryState::Recovering)
-            && after.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 
     /// Adopts an image whose last entries were never reported as applied, because the first
