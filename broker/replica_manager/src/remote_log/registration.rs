@@ -113,6 +113,11 @@ impl Context {
     /// failover, nothing else may tell its records from those of the snapshot. Runs until the manifest is loaded.
     pub(super) async fn register_uncompared(&self) -> Infallible {
         self.first_look_ended.notified().await;
+
+        // The replica has its term before the image is published.
+        while self.writer().is_err() {
+            sleep(UNCOMPARED_RETRY_PAUSE).await;
+        }
         let is_due = || {
             self.handles_rollbacks()
                 && self.recorded_start().is_some()
