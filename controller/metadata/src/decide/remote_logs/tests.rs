@@ -631,3 +631,81 @@ fn downgrade_is_unsafe_until_another_history_is_settled() {
     report_history(&mut cluster, true);
     assert!(!cluster.image.has_other_history(key), "level 6 does not record it");
 }
+
+/// Sends a report of broker 1.
+fn send_report(cluster: &mut TestCluster, report: ManifestReport) {
+    let request = ReportManifestsRequest {
+        broker_id: BrokerId(1),
+        broker_epoch: cluster.epoch(1),
+        store_id: Uuid([1; 16]),
+        partitions: vec![report],
+    };
+    cluster.decide(|image, _| image.report_manifests(&request));
+}
+
+/// A report of partition 0 in its first leader epoch.
+fn first_report(topic_id: TopicId) -> ManifestReport {
+    ManifestReport {
+        topic_id,
+        partition_index: protocol::PartitionIndex(0),
+        leader_epoch: LeaderEpoch(0),
+        log_start_offset: protocol::Offset(0),
+        ..ManifestReport::default()
+    }
+}
+
+#[test]
+fn first_uncompared_epoch_is_recorded_until_a_leader_has_compared() {
+    let mut cluster = cluster();
+    let key = (create(&mut cluster, "t", ENABLE), protocol::PartitionIndex(0));
+    let plain = |epoch| ManifestReport { leader_epoch: LeaderEpoch(epoch), ..first_report(key.0) };
+    let uncompared = |epoch| ManifestReport { is_uncompared: true, ..plain(epoch) };
+
+    send_report(&mut cluster, uncompared(0));
+    assert_eq!(cluster.image.recorded_log_start(key), None, "it shows no manifest");
+    assert_eq!(cluster.image.remote_logs().store_id(), None, "it shows no store");
+
+    send_report(&mut cluster, plain(0));
+    send_report(&mut cluster, uncompared(0));
+    send_report(&mut cluster, ManifestReport { leader_epoch_min: LeaderEpoch(5), ..plain(0) });
+    send_report(&mut cluster, uncompared(5));
+    assert_eq!(cluster.image.uncompared_from(key), Some(LeaderEpoch(0)));
+
+    send_report(&mut cluster, ManifestReport { is_compared: true, ..plain(5) });
+    assert_eq!(cluster.image.uncompared_from(key), None);
+    send_report(&mut cluster, uncompared(5));
+    assert_eq!(cluster.image.uncompared_from(key), Some(LeaderEpoch(5)));
+
+    cluster.set_level(MetadataVersion::STORE_IDENTITY);
+    send_report(&mut cluster, uncompared(5));
+    assert_eq!(cluster.image.uncompared_from(key), None, "level 6 does not record it");
+}
+
+#[test]
+fn downgrade_is_unsafe_while_an_upload_has_lost_content() {
+    for (name, advice) in [("__consumer_offsets", "reset-offsets"), ("_schemas", "--unsafe")] {
+        let mut cluster = cluster();
+        if let Some(life) = cluster.image.start_life(true, protocol::Timestamp(0), || Uuid([7; 16]))
+        {
+            cluster.commit(vec![life.into()]);
+        }
+        let settled = first_report(create(&mut cluster, name, "cleanup.policy=compact"));
+        let kept = ManifestReport { has_other_history: true, ..settled.clone() };
+        let lower = |cluster: &TestCluster, upgrade_type| {
+            let update =
+                FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
+            cluster.image.finalise_features(&[update], true).response.map_err(|error| error.message)
+        };
+
+        send_report(&mut cluster, ManifestReport { leader_epoch: LeaderEpoch(9), ..kept.clone() });
+        assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()), "only the leader counts");
+
+        send_report(&mut cluster, kept);
+        let refusal = lower(&cluster, UpgradeType::SafeDowngrade).unwrap_err();
+        assert!(refusal.contains(advice), "{refusal}");
+        assert_eq!(lower(&cluster, UpgradeType::UnsafeDowngrade), Ok(()));
+
+        send_report(&mut cluster, settled);
+        assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()));
+    }
+}
