@@ -2,6 +2,7 @@
 //! the Kafka APIs.
 
 mod address_rates;
+mod arrival;
 mod attachments;
 mod connection;
 mod connection_quotas;

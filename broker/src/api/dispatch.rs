@@ -196,6 +196,7 @@ impl Handler for RequestHandler {
         let broker = Arc::clone(&self.broker);
         let state = Arc::clone(&self.state);
         let login = self.state.login.as_deref();
+        self.state.used_since.get_or_init(|| backlog_since);
 
         // After SaslHandshake v0, the SASL tokens arrive bare, without a request header.
         if login.is_some_and(Login::expects_bare_token) {

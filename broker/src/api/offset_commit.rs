@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::shared::{group_access, topic_access};
 use crate::{
     api::{Broker, RequestContext},
-    coordinators::runtime::Work,
+    coordinators::{group::CommitTimes, runtime::Work},
 };
 
 /// The first version that names topics by id.
@@ -132,10 +132,12 @@ async fn commit(
 ) -> Result<OffsetCommitResponse, ErrorCode> {
     let (group, version) = (request.group_id.clone(), context.api_version);
     let arrived_at = context.backlog_since.unwrap_or_else(Instant::now);
+    let connected_at = context.connection_state.used_since.get().copied().unwrap_or(arrived_at);
+    let times = CommitTimes { connected_at, arrived_at };
 
     let coordinator = group_access::coordinator_of(broker, context, &group, Operation::Read)?;
     let result = coordinator.submit_when_settled(&group, Work::Short, |shard, request_id, now| {
-        shard.offset_commit(request_id, version, request, arrived_at, now)
+        shard.offset_commit(request_id, version, request, times, now)
     });
     match result.await? {
         Response::OffsetCommit(response) => Ok(response),

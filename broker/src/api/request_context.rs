@@ -34,6 +34,8 @@ pub(super) struct ConnectionState {
     /// The name and version of the client's library, from its first ApiVersions request with them.
     pub(super) client_software: OnceLock<(String, String)>,
     pub(super) first_client_id: OnceLock<Arc<str>>,
+    /// When the first request arrived.
+    pub(super) used_since: OnceLock<Instant>,
 }
 
 impl ConnectionState {

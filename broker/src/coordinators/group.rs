@@ -28,6 +28,7 @@ use super::{
     runtime::{CoordinatorRuntime, Shard, ShardContext},
     share::ShareCoordinator,
 };
+pub(crate) use commit_order::CommitTimes;
 pub(crate) use committed_offsets::AppendedOffsets;
 use group_configs::KnownGroupConfigs;
 use known_topics::KnownTopics;

@@ -92,8 +92,6 @@ pub(super) struct Connection<H> {
     close_reason: Option<CloseReason>,
     /// When the last request arrived, or the last response was sent.
     idle_since: Instant,
-    /// When the first request was read since the socket was last found empty.
-    backlog_since: Instant,
     /// The deadline for pending requests, set when the client closes its side.
     closes_at: Option<Instant>,
     /// Present until the connection has logged in.
@@ -158,7 +156,6 @@ impl<H: Handler> Connection<H> {
             is_reading: true,
             close_reason: None,
             idle_since: Instant::now(),
-            backlog_since: Instant::now(),
             closes_at: None,
             login_deadline: login.map(|login| login.deadline),
         }
@@ -337,10 +334,7 @@ impl<H: Handler> Connection<H> {
             Err(error) => return Err(CloseReason::Frame(error)),
             Ok(Some(frame)) => {
                 self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
-                if self.frames.take_was_empty() {
-                    self.backlog_since = self.idle_since;
-                }
-                let (received, backlog_since) = (self.idle_since, self.backlog_since);
+                let (received, backlog_since) = (self.idle_since, self.frames.backlog_since());
                 self.read_ahead.push_back(ReceivedFrame { frame, received, backlog_since });
             }
             // The client has closed its side, and may still read the responses.

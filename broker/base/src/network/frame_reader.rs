@@ -4,7 +4,7 @@
 //! its declared length. A frame may arrive slowly, but times out if it stalls. The declared length
 //! decides its [`SizeClass`], so that large, slow frames hold only a part of the budget.
 
-use std::{future::poll_fn, io, pin::pin, time::Duration};
+use std::{io, pin::pin, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use client::frame::ReadAhead;
@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{MemoryBudget, MemoryPermit, SizeClass};
+use super::{MemoryBudget, MemoryPermit, SizeClass, arrival::Arrival};
 
 /// The size of the length prefix.
 const LENGTH_BYTES: usize = 4;
@@ -92,8 +92,7 @@ pub(crate) struct FrameReader<R> {
     pending_permit: Option<BoxFuture<'static, MemoryPermit>>,
     /// Whether large frames stay unread, because the connection cannot start a request now.
     large_frames_paused: bool,
-    /// Whether the stream has been found empty between two frames.
-    was_empty: bool,
+    arrival: Arrival,
 }
 
 /// The part of the length prefix read so far. Usually all of it arrives with the end of the
@@ -130,7 +129,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             waiting_since: None,
             pending_permit: None,
             large_frames_paused: false,
-            was_empty: true,
+            arrival: Arrival::new(),
         }
     }
 
@@ -175,10 +174,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.body.is_none() && self.prefix.filled == 0
     }
 
-    /// Whether the stream was empty before the frame that was just returned. If not, that frame may
-    /// have waited unread since the previous one arrived. Call it once for each frame.
-    pub(crate) fn take_was_empty(&mut self) -> bool {
-        std::mem::take(&mut self.was_empty)
+    /// When the first frame arrived since the stream was last found empty. The frame that was just
+    /// returned may have waited unread since then.
+    pub(crate) fn backlog_since(&self) -> Instant {
+        self.arrival.backlog_since()
     }
 
     /// The next frame; `None` when the stream ends between two frames.
@@ -214,16 +213,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let filled = self.prefix.filled;
             let reading = self.stream.read(&mut self.prefix.bytes[filled..]);
             let read = match filled {
-                0 => {
-                    let mut reading = pin!(reading);
-                    let was_empty = &mut self.was_empty;
-                    let watching = poll_fn(|cx| {
-                        let poll = reading.as_mut().poll(cx);
-                        *was_empty |= poll.is_pending();
-                        poll
-                    });
-                    watching.await?
-                }
+                0 => self.arrival.watch(reading).await?,
                 _ => within(&mut self.waiting_since, STALL_TIMEOUT, reading).await?,
             };
             if read == 0 {
@@ -435,17 +425,23 @@ mod tests {
         assert!(frames.is_between_frames());
     }
 
-    #[tokio::test]
-    async fn backlog_lasts_until_the_stream_is_found_empty() {
+    #[tokio::test(start_paused = true)]
+    async fn backlog_dates_from_its_arrival_however_late_it_is_read() {
+        const DELAY: Duration = Duration::from_secs(1);
+
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
         let frame = [&length_prefix(3)[..], b"abc"].concat();
         for _ in 0..2 {
-            client.write_all(&frame.repeat(3)).await.unwrap();
-            for is_first in [true, false, false] {
-                frames.next().await.unwrap().unwrap();
-                assert_eq!(frames.take_was_empty(), is_first);
-            }
             assert!(frames.next().now_or_never().is_none());
+            sleep(DELAY).await;
+            let arrived_at = Instant::now();
+            client.write_all(&frame.repeat(3)).await.unwrap();
+
+            for _ in 0..3 {
+                sleep(DELAY).await;
+                frames.next().await.unwrap().unwrap();
+                assert_eq!(frames.backlog_since(), arrived_at);
+            }
         }
     }
 

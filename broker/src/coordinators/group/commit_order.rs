@@ -1,7 +1,8 @@
-//! Keeps an offset commit from overwriting one that arrived after it.
+//! Keeps an offset commit from overwriting one on a connection that began after it had arrived.
 //!
 //! A connection starts a commit only after the previous one is replicated, and also after its client has
-//! disconnected. A commit on the client's next connection can overtake those that are still queued.
+//! disconnected. A commit on the client's next connection can overtake those that are still queued. Connections
+//! that were already in use never overtake a commit, so clients that share an offset get no errors.
 //!
 //! The overtaken commit gets a retriable error. It is not skipped, because its time of arrival is only a
 //! lower bound: a client that still waits for the response sends it again, and loses nothing.
@@ -30,7 +31,17 @@ const GENERATION_KEYS_MAX: usize = 1 << 15;
 /// The hash of a group, a topic and a partition. A collision costs at most a retry.
 type Key = u64;
 
-/// When the last commit of each recently committed offset arrived, in two generations.
+/// The times that order a commit among those of other connections.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CommitTimes {
+    /// When the first request of its connection arrived.
+    pub(crate) connected_at: Instant,
+    /// The earliest time at which it may have arrived. It is never before `connected_at`.
+    pub(crate) arrived_at: Instant,
+}
+
+/// For each recently committed offset, when the newest connection that wrote it began. It has two
+/// generations.
 #[derive(Debug, Default)]
 pub(super) struct CommitOrder {
     current: BTreeMap<Key, Instant>,
@@ -39,20 +50,27 @@ pub(super) struct CommitOrder {
 }
 
 impl CommitOrder {
-    /// Whether any of these offsets was written by a commit that arrived later.
+    /// Whether any of these offsets was written on a connection that began after `arrived_at`.
     pub(super) fn is_overtaken(&self, keys: &[Key], arrived_at: Instant) -> bool {
-        let last_arrival = |key: &Key| self.current.get(key).or_else(|| self.previous.get(key));
-        keys.iter().filter_map(last_arrival).any(|last| *last > arrived_at)
+        keys.iter().filter_map(|key| self.newest_connection(*key)).any(|began| began > arrived_at)
     }
 
     /// Records a commit that was not overtaken, and is written.
-    pub(super) fn record(&mut self, keys: &[Key], arrived_at: Instant, now: Duration) {
+    pub(super) fn record(&mut self, keys: &[Key], connected_at: Instant, now: Duration) {
         let is_old = now >= self.current_since + GENERATION_TIME_MAX;
         if is_old || self.current.len() >= GENERATION_KEYS_MAX {
             self.previous = std::mem::take(&mut self.current);
             self.current_since = now;
         }
-        self.current.extend(keys.iter().map(|key| (*key, arrived_at)));
+
+        for &key in keys {
+            let known = self.newest_connection(key).unwrap_or(connected_at);
+            self.current.insert(key, known.max(connected_at));
+        }
+    }
+
+    fn newest_connection(&self, key: Key) -> Option<Instant> {
+        self.current.get(&key).or_else(|| self.previous.get(&key)).copied()
     }
 }
 
@@ -94,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_later_commit_of_the_same_offset_overtakes() {
+    fn only_a_later_connection_that_wrote_the_same_offset_overtakes() {
         let earlier = Instant::now();
         let later = earlier + Duration::from_millis(1);
         let mut order = CommitOrder::default();
@@ -103,6 +121,22 @@ mod tests {
         assert!(order.is_overtaken(&[2, 1], earlier));
         assert!(!order.is_overtaken(&[2], earlier));
         assert!(!order.is_overtaken(&[1], later), "the commits of one backlog share their time");
+    }
+
+    #[test]
+    fn older_connection_neither_overtakes_nor_hides_a_newer_one() {
+        let [older, arrived_at, newer] = {
+            let start = Instant::now();
+            [0, 1, 2].map(|millis| start + Duration::from_millis(millis))
+        };
+        let mut order = CommitOrder::default();
+
+        order.record(&[1], older, Duration::ZERO);
+        assert!(!order.is_overtaken(&[1], arrived_at));
+
+        order.record(&[1], newer, Duration::ZERO);
+        order.record(&[1], older, Duration::ZERO);
+        assert!(order.is_overtaken(&[1], arrived_at));
     }
 
     #[test]

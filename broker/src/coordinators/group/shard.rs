@@ -13,12 +13,11 @@ use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition,
     TransactionProtocol, api::offset_commit::OffsetCommitRequest, group_record::CoordinatorRecord,
 };
-use tokio::time::Instant;
 
 use super::{
     AppendedOffsets, KnownGroupConfigs, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY,
     ShareStateSender,
-    commit_order::{self, CommitOrder},
+    commit_order::{self, CommitOrder, CommitTimes},
     event_log, pending_view,
     uncommitted::UncommittedOffsets,
 };
@@ -98,17 +97,17 @@ impl GroupShard {
         Ok(self.effects(effects, kind))
     }
 
-    /// OffsetCommit. It is refused if one that arrived after `arrived_at` has overtaken it.
+    /// OffsetCommit. It is refused if one on a later connection has overtaken it.
     pub(crate) fn offset_commit(
         &mut self,
         request_id: RequestId,
         api_version: i16,
         request: OffsetCommitRequest,
-        arrived_at: Instant,
+        times: CommitTimes,
         now: Now,
     ) -> Result<Effects<Self>, store::Error> {
         let keys = commit_order::keys(&request);
-        if self.commit_order.is_overtaken(&keys, arrived_at) {
+        if self.commit_order.is_overtaken(&keys, times.arrived_at) {
             let response = Response::OffsetCommit(commit_order::refusal(&request));
             return Ok(Effects { responses: vec![(request_id, response)], write: None });
         }
@@ -117,7 +116,7 @@ impl GroupShard {
             groups.offset_commit(request_id, api_version, request, offsets, now)
         })?;
         if effects.write.is_some() {
-            self.commit_order.record(&keys, arrived_at, now.elapsed);
+            self.commit_order.record(&keys, times.connected_at, now.elapsed);
         }
         Ok(effects)
     }
