@@ -103,7 +103,8 @@ async fn batch_that_the_device_has_damaged_is_not_sent() {
     // The first read finds the damage. Once that is recorded, the intact batches are served.
     assert_ne!(fixture.client.fetch(&fixture.topic, 0).await.error_code, ErrorCode::None);
     let again = fixture.client.fetch(&fixture.topic, 0).await;
-    assert!(again.records.unwrap_or_default().len() <= 2 * BATCH_BYTES);
+    let intact_bytes = 2 * batch_of_size(BATCH_BYTES).len();
+    assert!(again.records.unwrap_or_default().len() <= intact_bytes);
     assert_ne!(fixture.client.fetch(&fixture.topic, 2).await.error_code, ErrorCode::None);
 }
 
