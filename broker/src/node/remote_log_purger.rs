@@ -106,6 +106,7 @@ impl Purger {
                 if self.warnings.are_due() {
                     warn!(prefixes = ?purge.prefixes, %error, "purge of a remote log failed; retrying");
                 }
+
                 let config = &self.remote.config;
                 let backoff =
                     Backoff { first: config.retry_backoff, max: config.retry_backoff_max };

@@ -231,6 +231,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             }
             self.prefix.filled += read;
         }
+
         let declared = i32::from_be_bytes(self.prefix.bytes);
         match usize::try_from(declared) {
             Err(_) => Err(FrameError::Negative(declared)),

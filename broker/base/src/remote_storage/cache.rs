@@ -394,11 +394,13 @@ impl<V: Value> Cache<V> {
         if let found @ Some(_) = state.find(lookup) {
             return found;
         }
+
         let less_reserve =
             |limit: u64| limit - if is_prefetch { limit / RESERVE_DIVISOR } else { 0 };
         if count(state.queue(Stage::Loading).by_use.len()) >= less_reserve(self.loads_max) {
             return None;
         }
+
         // A reader gets an entry that is larger than the whole cache, once that is empty.
         let size = size_of_range(lookup.key.start, lookup.key.end).min(self.bytes_max);
         let others_max = less_reserve(self.bytes_max).checked_sub(size)?;
@@ -410,6 +412,7 @@ impl<V: Value> Cache<V> {
         {
             state.evict_oldest(Stage::Finished, Duration::ZERO);
         }
+
         let load = Arc::new(Load {
             key: lookup.key.clone(),
             is_prefetch,
@@ -419,6 +422,7 @@ impl<V: Value> Cache<V> {
         });
         state.set(&load, Stage::Loading);
         drop(state);
+
         let result = Err(StoreError::new(StoreErrorKind::Unavailable, "the read was interrupted"));
         let (mut loading, started) = (
             Loading { cache: Arc::clone(self), load: Arc::clone(&load), result },

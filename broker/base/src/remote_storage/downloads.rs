@@ -144,6 +144,7 @@ impl RemoteStorage {
         let key = key.clone();
         // Taken at once, so that a read precedes its prefetches.
         let mut turn = Some(self.fetch_turn(&range));
+
         async move {
             let whole = place.chunk.position..range.end.max(place.chunk.range().end);
             if range != whole {
@@ -154,6 +155,7 @@ impl RemoteStorage {
                 drop(batches);
                 storage.chunks.grow(&key, whole.end).await;
             }
+
             let verify = |bytes: Bytes| {
                 let mut chunks = place
                     .chunks()

@@ -1,4 +1,4 @@
-//! What the kernel shows of a thread. The watchdog uses it to tell a blocked worker from one that only
+//! The state and CPU time of a thread. The watchdog uses them to tell a blocked worker from one that only
 //! waits for a CPU, on an overloaded machine or in a throttled cgroup.
 
 use std::{

@@ -75,7 +75,7 @@ const MIRRORED: i32 = -2;
 /// The coordinator epoch that marks a producer which is kept only until its next marker.
 const UNTIL_MARKER: i32 = -3;
 
-/// What remains of a snapshot entry if the coordinator may give its epoch out again. A new producer
+/// The part of a snapshot entry that stays if the coordinator may give its epoch out again. A new producer
 /// with that epoch would be fenced, or have its batches taken for duplicates. An open transaction
 /// stays until its marker. An idempotent producer stays, since its id is never given out twice.
 #[must_use]

@@ -54,7 +54,7 @@ const FAULT_TIME: Duration = Duration::from_secs(5);
 /// The time limit of a step in a healed cluster.
 const STEP_TIME_MAX: Duration = Duration::from_secs(90);
 
-/// What is added to the node ids of a disaster's first cluster, and to those of a stray life. They differ from the
+/// The offsets of the node ids of a disaster's first cluster, and of those of a stray life. They differ from the
 /// swarm's own, and a controller's stay below those of the spares.
 const FIRST_IDS: i32 = 30;
 const STRAY_IDS: i32 = 45;
