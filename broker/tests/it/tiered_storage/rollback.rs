@@ -53,7 +53,7 @@ async fn rolled_back_with_start(log_start: i64) -> (Host, Topic, Arc<MemoryStore
     let mut client = node.connect().await;
     wait_for_offset(&mut client, &topic, LATEST, 15).await;
     set(&mut client, &topic, "retention.bytes", "-1").await;
-    fill_at(&mut client, &topic, 15..45, Timestamp(now().0 - 1000)).await;
+    fill(&mut client, &topic, 15..45).await;
     wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 40).await;
     if log_start > 0 {
         assert_eq!(delete_records(&mut client, &topic, log_start, 30_000).await, Ok(log_start));
