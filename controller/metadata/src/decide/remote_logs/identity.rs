@@ -48,7 +48,7 @@ impl ClusterImage {
         let has_lives = self.metadata_version() >= MetadataVersion::LIVES;
 
         if report.is_uncompared {
-            let first = uncompared_from.or(has_lives.then_some(report.leader_epoch));
+            let first = uncompared_from.or_else(|| has_lives.then_some(report.leader_epoch));
             let uncompared_from = first.unwrap_or_default();
             return recorded.map(|known| RecordedManifest { uncompared_from, ..known });
         }
