@@ -1,7 +1,7 @@
 //! Holds one message, task, disk call or upload for longer than an election or a broker session. The node
 //! keeps serving meanwhile, so its other work overtakes the held step. A hold loses no data, and needs no budget.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use madsim::task::NodeId;

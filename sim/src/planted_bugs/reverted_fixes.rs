@@ -6,9 +6,10 @@ use super::{Definition, GROUP_SWARM, Tier};
 use crate::property::{
     ACKED_DURABLE, BEST_COPY_LEADS, COMMIT_FENCING, COMMITTED_OFFSET_DURABLE, DELETION_COMPLETES,
     HIGH_WATERMARK_BOUNDS, INDEX_MATCHES_LOG, ISR_RULES, LEADER_COMPLETENESS, LOG_MATCHING,
-    NO_FALSE_DAMAGE, NO_FALSE_FAILOVER, ONE_PARTITION_OWNER, PROTOCOL_CONFORMANCE, READS_MATCH_LOG,
-    RECOVERED_LOG_VALID, REPLICAS_CONVERGE, REPLICATION_QUORUM_SUPERSET, RETRIES_SUCCEED,
-    SAFE_RETENTION, SAFE_TRUNCATION, TIMELY_RESPONSE, TOPIC_IDENTITY,
+    NO_FALSE_DAMAGE, NO_FALSE_FAILOVER, ONE_PARTITION_OWNER, PROGRESS_UNDER_FAULT,
+    PROTOCOL_CONFORMANCE, READS_MATCH_LOG, RECOVERED_LOG_VALID, REPLICAS_CONVERGE,
+    REPLICATION_QUORUM_SUPERSET, RETRIES_SUCCEED, SAFE_RETENTION, SAFE_TRUNCATION, TIMELY_RESPONSE,
+    TOPIC_IDENTITY,
 };
 
 pub(super) const BUGS: &[Definition] = &[
@@ -105,7 +106,7 @@ pub(super) const BUGS: &[Definition] = &[
         title: "A truncation into the trash waits for the space to copy all of its records",
         tier: Tier::Canary,
         scenario: "tail_larger_than_the_free_space_is_set_aside",
-        properties: &[REPLICAS_CONVERGE],
+        properties: &[REPLICAS_CONVERGE, PROGRESS_UNDER_FAULT],
     },
     // Deleting a topic then frees no space.
     Definition {
@@ -137,7 +138,7 @@ pub(super) const BUGS: &[Definition] = &[
         title: "A follower closes its connection to add a partition, and each new one needs a lookup",
         tier: Tier::A,
         scenario: "new_topic_needs_no_new_connection",
-        properties: &[RETRIES_SUCCEED],
+        properties: &[RETRIES_SUCCEED, PROGRESS_UNDER_FAULT],
     },
     // It joins the ISR, gets its leaderships back, and commits nothing.
     Definition {

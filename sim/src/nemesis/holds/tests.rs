@@ -1,6 +1,9 @@
 //! Tests that a hold stops exactly one thing, and only until it is dropped.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    net::IpAddr,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use client::net::{Listener, Stream};
 use controller::blocking;
