@@ -176,18 +176,20 @@ impl Scheduler {
         duration: Duration,
         draw: impl FnOnce() -> Vec<Event>,
     ) -> CurrentPeriod {
-        let mut state = self.state();
-        let (index, duration_ms) = (state.recorded.periods.len(), millis(duration));
-        let mut period = match &state.stored {
+        let duration_ms = millis(duration);
+        let index = self.look(|recorded| recorded.periods.len());
+        let stored = self.state().stored.as_ref().map(|stored| stored.periods.get(index).cloned());
+
+        // The state is unlocked, because `draw` reads the run's choices.
+        let mut period = match stored {
             None => Period { duration_ms, events: Entity::named("schedule").enter(draw) },
-            Some(stored) => {
-                let unreached = || Period { duration_ms, events: Vec::new() };
-                stored.periods.get(index).cloned().unwrap_or_else(unreached)
-            }
+            Some(Some(period)) => period,
+            Some(None) => Period { duration_ms, events: Vec::new() },
         };
+
         period.events.sort_by_key(|event| event.at_ms);
         period.events.iter_mut().for_each(|event| event.started = false);
-        state.recorded.periods.push(period.clone());
+        self.state().recorded.periods.push(period.clone());
         CurrentPeriod { scheduler: self.clone(), index, start: Instant::now(), period }
     }
 
