@@ -1,11 +1,12 @@
 //! The routes of Confluent's REST API.
 
+mod compatibility;
 mod deletion;
+mod lookup;
+mod offered;
 mod reads;
 mod registration;
 mod settings;
-
-use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
@@ -14,7 +15,8 @@ use serde_json::{Value, json};
 use crate::{
     Code, Error, RawRecord, Registry,
     error::{Result, refuse, require},
-    limits::Budget,
+    json::{Json, well_formed},
+    limits::{Budget, FIELDS_BYTES_MAX, Work},
     subject::{self, DEFAULT_CONTEXT, qualify},
 };
 
@@ -38,8 +40,9 @@ pub struct Request {
     /// From a prefix `/contexts/NAME` of the path.
     context: Option<String>,
     path: Vec<String>,
-    query: BTreeMap<String, String>,
+    query: Vec<(String, String)>,
     body: Bytes,
+    cluster_id: String,
 }
 
 /// The outcome of a request that is not refused.
@@ -66,7 +69,20 @@ impl Request {
             .split('&')
             .filter_map(|it| it.split_once('='))
             .map(|(name, value)| (decode(name), decode(&value.replace('+', " "))));
-        Self { method: method.to_owned(), context, path, query: query.collect(), body }
+        Self {
+            method: method.to_owned(),
+            context,
+            path,
+            query: query.collect(),
+            body,
+            cluster_id: String::new(),
+        }
+    }
+
+    /// Sets the id that `/v1/metadata/id` reports.
+    #[must_use]
+    pub fn in_cluster(self, cluster_id: &str) -> Self {
+        Self { cluster_id: cluster_id.to_owned(), ..self }
     }
 
     /// Whether a success from an older state is as good: an id or a GUID keeps its schema.
@@ -74,7 +90,7 @@ impl Request {
         let is_by_id =
             self.path.len() == 3 && self.path[0] == "schemas" && !self.flag("fetchMaxId");
         self.method == "GET"
-            && (is_by_id || self.path.first().is_none_or(|it| it == "associations"))
+            && (is_by_id || self.path.first().is_none_or(|it| it == "associations" || it == "v1"))
     }
 
     /// Whether it parses no schema, and lists none.
@@ -88,7 +104,12 @@ impl Request {
     }
 
     fn parameter(&self, name: &str) -> Option<&str> {
-        self.query.get(name).map(String::as_str)
+        self.query.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The values of a parameter that may repeat.
+    fn parameters<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.query.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     fn flag(&self, name: &str) -> bool {
@@ -100,12 +121,29 @@ impl Request {
     }
 
     fn json(&self) -> Result<Value> {
-        let object = serde_json::from_slice(
-            self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body),
-        );
-        object
-            .map(Value::Object)
-            .map_err(|error| Code::BadRequest.error(format!("the body is no JSON object: {error}")))
+        let malformed = |reason: String| {
+            Code::BadRequest.error(format!("the body is no JSON object: {reason}"))
+        };
+        let text = str::from_utf8(&self.body).map_err(|error| malformed(error.to_string()))?;
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+
+        // The size is checked before any tree is built.
+        if text.len() > FIELDS_BYTES_MAX {
+            let schema_bytes = match well_formed(text).and_then(Json::parse).map_err(malformed)? {
+                Json::Object(members) => members
+                    .iter()
+                    .find(|(key, value)| key == "schema" && value.starts_with('"'))
+                    .map_or(0, |(_, value)| value.len()),
+                _ => 0,
+            };
+            require!(
+                text.len() - schema_bytes <= FIELDS_BYTES_MAX,
+                TooLarge,
+                "the metadata, rules and other fields beside the schema exceed {FIELDS_BYTES_MAX} bytes"
+            );
+        }
+
+        serde_json::from_str(text).map(Value::Object).map_err(|error| malformed(error.to_string()))
     }
 
     /// The items that `offset` and `limit` select.
@@ -123,33 +161,51 @@ struct Call<'a> {
     registry: &'a Registry,
     request: &'a Request,
     access: Access<'a>,
-    budget: Budget,
+    work: &'a Work,
     records: Vec<RawRecord>,
 }
 
 impl Registry {
-    /// It may compute for a second.
+    /// Decides with the default work, which nothing cancels.
     pub fn decide(
         &self,
         request: &Request,
         access: Access<'_>,
     ) -> std::result::Result<Decision, Error> {
-        let mut call = Call {
-            registry: self,
-            request,
-            access,
-            budget: Budget::default(),
-            records: Vec::new(),
-        };
-        let response = match call.route()? {
-            Value::String(schema) => schema,
+        self.decide_within(request, access, &Work::default())
+    }
+
+    /// It may compute for many seconds, unless `work` is brief or is cancelled.
+    pub fn decide_within(
+        &self,
+        request: &Request,
+        access: Access<'_>,
+        work: &Work,
+    ) -> std::result::Result<Decision, Error> {
+        let mut call = Call { registry: self, request, access, work, records: Vec::new() };
+        let routed = call.route();
+        // No answer counts that was reached without the work that it needed.
+        work.spend(0)?;
+
+        let response = match routed? {
+            Value::String(text) => text,
             json => json.to_string(),
         };
-        Ok(Decision { records: call.records, response })
+        let mut records = call.records;
+        if !records.is_empty() {
+            records = [self.id_conflict_tombstones(), records].concat();
+        }
+        Ok(Decision { records, response })
     }
 }
 
 impl Call<'_> {
+    /// The budget for one step on one schema, or for one pair.
+    fn budget(&self) -> Budget {
+        Budget::new(self.work)
+    }
+
+    /// A string is the response's text itself.
     fn route(&mut self) -> Result<Value> {
         let request = self.request;
         let path: Vec<_> = request.path.iter().map(String::as_str).collect();
@@ -157,6 +213,16 @@ impl Call<'_> {
             ("GET" | "POST", []) => Ok(json!({})),
             ("GET", ["schemas", "types"]) => Ok(json!(["JSON", "PROTOBUF", "AVRO"])),
             ("GET", ["associations", _, _, ..]) => Ok(json!([])),
+            ("GET", ["v1", "metadata", "id"]) => {
+                let clusters = json!({
+                    "kafka-cluster": request.cluster_id,
+                    "schema-registry-cluster": "schema-registry",
+                });
+                Ok(json!({ "scope": { "path": [], "clusters": clusters } }))
+            }
+            ("GET", ["v1", "metadata", "version"]) => {
+                Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": "unknown" }))
+            }
             ("GET", ["contexts"]) => Ok(self.list_contexts()),
             ("GET", ["schemas"]) => self.list_schemas(),
             ("GET", ["schemas", "ids", id, rest @ ..]) => self.read_by_id(id, rest),
@@ -167,6 +233,9 @@ impl Call<'_> {
             }
             ("GET", ["subjects", name, "versions", version, rest @ ..]) => {
                 self.read_version(&self.subject(name, Right::Read)?, version, rest)
+            }
+            ("GET", ["subjects", name, "metadata"]) => {
+                self.look_up_by_metadata(&self.subject(name, Right::Read)?)
             }
             ("POST", ["subjects", name]) => self.look_up(&self.subject(name, Right::Read)?),
             ("POST", ["subjects", name, "versions"]) => {

@@ -3,13 +3,16 @@
 
 mod api;
 mod avro;
+mod contract;
 mod error;
+mod id_conflicts;
 pub mod json;
 mod json_schema;
 mod json_tree;
 pub mod limits;
 mod protobuf;
 mod record;
+mod references;
 mod schema;
 mod snapshot;
 mod state;
@@ -21,6 +24,7 @@ mod validation;
 
 pub use api::{Access, Decision, Request, Right};
 pub use error::{Code, Error};
+pub use limits::Work;
 pub use protobuf::built_in::text as built_in_proto;
 pub use record::{RawRecord, topic_configs};
 pub use schema::{SchemaId, hyphenated, parse_uuid};

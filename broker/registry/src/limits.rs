@@ -17,6 +17,12 @@ pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
 /// The size limit of a request's body, and of a batch of `_schemas`. Both hold a schema as an escaped string.
 pub const BODY_BYTES_MAX: usize = 4 * SCHEMA_BYTES_MAX;
 
+/// The size of a version's metadata and rules, which each later version inherits.
+pub(crate) const METADATA_BYTES_MAX: usize = 256 << 10;
+
+/// The size of a body without its schema. Unlike that string, the rest is parsed into a much larger tree.
+pub(crate) const FIELDS_BYTES_MAX: usize = 2 * METADATA_BYTES_MAX;
+
 /// The number of schemas that one refers to, directly or through others.
 pub const REFERENCES_MAX: usize = 100;
 
@@ -30,8 +36,11 @@ const DEPTH_MAX: usize = 128;
 const STEPS_MAX: usize = 1 << 20;
 pub(crate) const BYTES_PER_STEP: usize = 32;
 
-/// The work of one request on all versions of a subject.
-const REQUEST_STEPS_MAX: usize = 64 * STEPS_MAX;
+/// The work of one request on all versions of a subject. A version with 1,000 columns takes about 30,000 steps.
+const REQUEST_STEPS_MAX: usize = 256 * STEPS_MAX;
+
+/// The work of a request that delays no other noticeably.
+const BRIEF_STEPS_MAX: usize = STEPS_MAX / 8;
 
 /// The work of one decision. The caller keeps a clone, to cancel it from another thread.
 #[derive(Clone, Debug, Default)]
@@ -40,13 +49,39 @@ pub struct Work(Arc<Progress>);
 #[derive(Debug, Default)]
 struct Progress {
     steps: AtomicUsize,
+    is_brief: bool,
     is_cancelled: AtomicBool,
 }
 
 impl Work {
+    /// Enough for an ordinary request. If it [is exhausted](Self::is_exhausted), the decision means nothing, and the
+    /// caller decides again with the default.
+    pub fn brief() -> Self {
+        Self(Arc::new(Progress { is_brief: true, ..Progress::default() }))
+    }
+
     /// Makes the decision fail at its next step.
     pub fn cancel(&self) {
         self.0.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_exhausted(&self) -> bool {
+        let steps_max = if self.0.is_brief { BRIEF_STEPS_MAX } else { REQUEST_STEPS_MAX };
+        self.0.steps.load(Ordering::Relaxed) > steps_max
+    }
+
+    /// Once it has failed, it fails for any number of steps, also for none.
+    pub(crate) fn spend(&self, steps: usize) -> Result {
+        let is_cancelled = self.0.is_cancelled.load(Ordering::Relaxed);
+        require!(!is_cancelled, Timeout, "the request was cancelled");
+
+        self.0.steps.fetch_add(steps, Ordering::Relaxed);
+        require!(
+            !self.is_exhausted(),
+            TooLarge,
+            "the versions together take too much work for one request"
+        );
+        Ok(())
     }
 }
 
@@ -66,27 +101,13 @@ impl Budget {
     /// Fails with `Timeout` if the request is cancelled, and with `TooLarge` at a limit. Neither is a verdict, so
     /// callers must pass both on.
     pub(crate) fn spend(&self, steps: usize) -> Result {
-        let progress = &self.work.0;
-        require!(
-            !progress.is_cancelled.load(Ordering::Relaxed),
-            Timeout,
-            "the request was cancelled"
-        );
-
         self.steps.update(|spent| spent.saturating_add(steps));
         require!(
             self.steps.get() <= STEPS_MAX,
             TooLarge,
             "the schemas take too much work to check"
         );
-
-        let total = progress.steps.fetch_add(steps, Ordering::Relaxed) + steps;
-        require!(
-            total <= REQUEST_STEPS_MAX,
-            TooLarge,
-            "the versions of the subject together take too much work to check; delete old ones"
-        );
-        Ok(())
+        self.work.spend(steps)
     }
 
     pub(crate) fn nested<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {

@@ -214,6 +214,12 @@ impl Protobuf {
         })
     }
 
+    /// The names of the outer messages' fields.
+    pub(crate) fn field_names(&self) -> Vec<String> {
+        let fields = self.root.body.messages.iter().flat_map(|message| &message.fields);
+        fields.map(|field| field.name.clone()).collect()
+    }
+
     pub(crate) fn serialize(&self, budget: &Budget) -> Result<String> {
         Ok(BASE64_STANDARD.encode(serialize::file(&self.root, &self.symbols(budget)?)?))
     }

@@ -11,9 +11,11 @@ use serde_json::Value;
 
 use crate::{
     avro::Avro,
+    contract::{JsonText, Metadata, RuleSet},
     error::{Result, refuse},
     json_schema::JsonSchema,
-    limits::Budget,
+    json_tree::Node,
+    limits::{BYTES_PER_STEP, Budget},
     protobuf::Protobuf,
 };
 
@@ -64,10 +66,10 @@ pub(crate) struct Schema {
     pub(crate) schema_type: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) references: Vec<Reference>,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    pub(crate) metadata: Value,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    pub(crate) rule_set: Value,
+    #[serde(skip_serializing_if = "JsonText::is_absent")]
+    pub(crate) metadata: JsonText,
+    #[serde(skip_serializing_if = "JsonText::is_absent")]
+    pub(crate) rule_set: JsonText,
     #[serde(rename = "schema")]
     pub(crate) text: String,
 }
@@ -89,14 +91,37 @@ impl Schema {
                 .unwrap_or("AVRO")
                 .to_owned(),
             references: Option::deserialize(&json["references"]).ok()?.unwrap_or_default(),
-            metadata: json["metadata"].clone(),
-            rule_set: json["ruleSet"].clone(),
+            metadata: JsonText::new(&json["metadata"]),
+            rule_set: JsonText::new(&json["ruleSet"]),
             text: json["schema"].as_str()?.to_owned(),
         })
     }
 
     pub(crate) fn metadata_bytes(&self) -> usize {
-        self.metadata.to_string().len() + self.rule_set.to_string().len()
+        self.metadata.text().len() + self.rule_set.text().len()
+    }
+
+    /// The work of comparing its metadata and rules with those of `other`.
+    pub(crate) fn metadata_steps(&self, other: &Self) -> usize {
+        match self.metadata_bytes() {
+            0 => 0,
+            own => (own + other.metadata_bytes()) / BYTES_PER_STEP,
+        }
+    }
+
+    pub(crate) fn differs_at_most_in_text(&self, other: &Self) -> bool {
+        self.schema_type == other.schema_type
+            && self.references == other.references
+            && self.metadata.means::<Metadata>(&other.metadata)
+            && self.rule_set.means::<RuleSet>(&other.rule_set)
+    }
+
+    /// Whether it has the language and the references of `stored`. Avro may have them inline.
+    pub(crate) fn may_be_spelling_of(&self, stored: &Self) -> bool {
+        let may_be_inline = self.references.is_empty() && self.schema_type == "AVRO";
+        self.schema_type == stored.schema_type
+            && (may_be_inline
+                || BTreeSet::from_iter(&self.references) == BTreeSet::from_iter(&stored.references))
     }
 
     pub(crate) fn guid(&self) -> Digest {
@@ -106,15 +131,16 @@ impl Schema {
                 .iter()
                 .for_each(|it| hash.update(it));
         }
-        if !self.metadata.is_null() {
+        if !self.metadata.is_absent() {
+            let metadata = self.metadata.value();
             hash.update([1]);
             ["tags", "properties", "sensitive"]
                 .iter()
-                .for_each(|key| hash_sorted(&mut hash, &self.metadata[key]));
+                .for_each(|key| hash_sorted(&mut hash, &metadata[key]));
         }
-        if !self.rule_set.is_null() {
+        if !self.rule_set.is_absent() {
             hash.update([1]);
-            hash.update(self.rule_set.to_string());
+            hash.update(self.rule_set.text());
         }
         hash.finalize().into()
     }
@@ -197,6 +223,27 @@ impl Parsed {
             Self::Json(it) => Ok(Vec::from_iter(it.title().map(str::to_owned))),
             Self::Protobuf(it) => it.names(budget),
         }
+    }
+
+    /// The names of the top-level fields: those of Avro's record, of JSON Schema's object, or of Protobuf's outer messages.
+    pub(crate) fn field_names(&self, budget: &Budget) -> Result<Vec<String>> {
+        let root = || Node::parse(&self.print(false, budget)?, budget);
+        Ok(match self {
+            Self::Avro(_) => match root()?.get("fields") {
+                Some(Node::Array(fields)) => fields
+                    .iter()
+                    .filter_map(|field| field.text("name"))
+                    .map(str::to_owned)
+                    .collect(),
+                _ => Vec::new(),
+            },
+            Self::Json(_) => {
+                let root = root()?;
+                let properties = root.get("properties").into_iter().flat_map(Node::members);
+                properties.map(|(name, _)| name.clone()).collect()
+            }
+            Self::Protobuf(it) => it.field_names(),
+        })
     }
 
     pub(crate) fn check_reads(&self, writer: &Self, is_lenient: bool, budget: &Budget) -> Result {

@@ -1,7 +1,10 @@
 //! The registry's state, as the records of `_schemas` leave it. Compaction drops and reorders history, so replaying
 //! checks no precondition, and references are resolved when they are used.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, OnceLock},
+};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
@@ -9,10 +12,9 @@ use rpds::RedBlackTreeMapSync as Tree;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    error::{Result, refuse, require},
-    limits::{BYTES_PER_STEP, Budget, REFERENCES_MAX, SCHEMA_BYTES_MAX},
+    id_conflicts::SetAside,
     record::{Key, RawRecord, int},
-    schema::{Digest, Parsed, Schema, digest, parse_uuid},
+    schema::{Digest, Schema, digest, parse_uuid},
     subject::{self, DEFAULT_CONTEXT, GLOBAL, qualify},
 };
 
@@ -29,6 +31,9 @@ const KNOWN_FIELDS: [&str; 9] = [
     "ruleSet",
 ];
 
+/// The number of passed checks that a version remembers.
+const PASSED_CHECKS_MAX: usize = 4;
+
 /// A clone shares its memory, and costs the same for any number of schemas.
 #[derive(Clone, Default)]
 pub struct Registry {
@@ -38,6 +43,7 @@ pub struct Registry {
     pub(crate) by_text: Index<Digest>,
     /// By the subject and the version that they refer to.
     pub(crate) referrers: Index<(String, i32)>,
+    pub(crate) set_aside: SetAside,
     /// Configs, modes and takeovers.
     pub(crate) settings: Tree<Key, Map<String, Value>>,
     /// The highest id of each context.
@@ -57,16 +63,45 @@ pub(crate) struct Version {
     pub(crate) schema: Schema,
     pub(crate) guid: Digest,
     other_fields: Map<String, Value>,
-    pub(crate) fingerprint: OnceLock<Digest>,
+    /// `None` if it takes too much work.
+    pub(crate) fingerprint: OnceLock<Option<Digest>>,
     pub(crate) record_names: OnceLock<Vec<String>>,
+    pub(crate) passed: Arc<PassedChecks>,
+}
+
+/// The digests of the last compatibility checks that have passed against a version. They only save work.
+#[derive(Default)]
+pub(crate) struct PassedChecks(Mutex<VecDeque<Digest>>);
+
+impl PassedChecks {
+    pub(crate) fn contains(&self, check: Digest) -> bool {
+        self.0.lock().is_ok_and(|checks| checks.contains(&check))
+    }
+
+    pub(crate) fn insert(&self, check: Digest) {
+        if let Ok(mut checks) = self.0.lock() {
+            checks.truncate(PASSED_CHECKS_MAX - 1);
+            checks.push_front(check);
+        }
+    }
 }
 
 /// Versions, ordered by a key, their subject and their number.
 #[derive(Clone, Default)]
 pub(crate) struct Index<K: Ord>(Tree<(K, Arc<str>, i32), Arc<Version>>);
 
+impl Index<()> {
+    pub(crate) fn get(&self, subject: &str, number: i32) -> Option<&Arc<Version>> {
+        self.0.get(&((), subject.into(), number))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.size()
+    }
+}
+
 impl<K: Ord + Clone> Index<K> {
-    fn set(&mut self, key: K, version: &Arc<Version>, is_present: bool) {
+    pub(crate) fn set(&mut self, key: K, version: &Arc<Version>, is_present: bool) {
         let key = (key, Arc::clone(&version.subject), version.number);
         if is_present {
             self.0.insert_mut(key, Arc::clone(version));
@@ -111,7 +146,7 @@ impl<K: Ord + Clone> Index<K> {
 impl Version {
     pub(crate) fn new(subject: &str, number: i32, id: i32, schema: Schema) -> Self {
         let (guid, mut other_fields) = (schema.guid(), Map::new());
-        if !schema.rule_set.is_null() {
+        if !schema.rule_set.is_absent() {
             // Confluent hashes rules in another way, but takes a stored GUID.
             other_fields.insert("md5".to_owned(), BASE64_STANDARD.encode(guid).into());
         }
@@ -125,6 +160,7 @@ impl Version {
             other_fields,
             fingerprint: OnceLock::new(),
             record_names: OnceLock::new(),
+            passed: Arc::default(),
         }
     }
 
@@ -138,6 +174,10 @@ impl Version {
         let other_fields =
             fields.into_iter().filter(|it| !KNOWN_FIELDS.contains(&it.0.as_str())).collect();
         Some(Self { is_deleted, guid, other_fields, ..version })
+    }
+
+    pub(crate) fn soft_deleted(&self) -> Self {
+        Self { is_deleted: true, ..self.clone() }
     }
 
     pub(crate) fn record(&self, is_deleted: bool) -> RawRecord {
@@ -185,9 +225,10 @@ impl Registry {
     fn apply(&mut self, key: Key, value: Option<Map<String, Value>>) -> Option<()> {
         match (key, value) {
             (Key::Schema(subject, number), Some(value)) => {
-                self.insert(Version::from_record(&subject, number, value.into())?)
+                let version = Version::from_record(&subject, number, value.into())?;
+                self.replace_version(&subject, number, Some(version));
             }
-            (Key::Schema(subject, number), None) => self.remove(subject.into(), number),
+            (Key::Schema(subject, number), None) => self.replace_version(&subject, number, None),
             (Key::DeleteSubject(subject), Some(value)) => {
                 let last = int(value.get("version")?)?;
                 for version in self
@@ -195,12 +236,13 @@ impl Registry {
                     .versions_of(&subject)
                     .filter(|it| it.number <= last && !it.is_deleted)
                 {
-                    self.insert(Version { is_deleted: true, ..version.clone() });
+                    self.insert(version.soft_deleted());
                 }
+                self.set_aside.soft_delete(&subject, last);
             }
             (Key::ClearSubject(scope), Some(_)) => {
                 for version in self.clone().versions_in(&scope).filter(|it| it.is_deleted) {
-                    self.remove(Arc::clone(&version.subject), version.number);
+                    self.replace_version(&version.subject, version.number, None);
                 }
             }
             (key @ (Key::Config(_) | Key::Mode(_)), Some(mut value)) => {
@@ -222,14 +264,14 @@ impl Registry {
         Some(())
     }
 
-    fn insert(&mut self, version: Version) {
-        self.remove(Arc::clone(&version.subject), version.number);
+    pub(crate) fn insert(&mut self, version: Version) {
+        self.remove(&version.subject, version.number);
         self.raise_max_id(version.context(), version.id);
         self.index(&Arc::new(version), true);
     }
 
-    fn remove(&mut self, subject: Arc<str>, number: i32) {
-        if let Some(version) = self.versions.0.get(&((), subject, number)).cloned() {
+    pub(crate) fn remove(&mut self, subject: &str, number: i32) {
+        if let Some(version) = self.versions.get(subject, number).cloned() {
             self.index(&version, false);
         }
     }
@@ -254,7 +296,7 @@ impl Registry {
 
     /// The number of versions, with the soft-deleted ones.
     pub fn version_count(&self) -> usize {
-        self.versions.0.size()
+        self.versions.len()
     }
 
     /// The subject that this one is an alias of, or else itself.
@@ -294,7 +336,12 @@ impl Registry {
     }
 
     pub(crate) fn version(&self, subject: &str, number: i32) -> Option<&Version> {
-        self.versions.0.get(&((), subject.into(), number)).map(|it| &**it)
+        self.versions.get(subject, number).map(|it| &**it)
+    }
+
+    /// The subject's last version that is not deleted.
+    pub(crate) fn latest(&self, subject: &str) -> Option<&Version> {
+        self.live_versions(subject).next_back()
     }
 
     pub(crate) fn versions_of(
@@ -325,55 +372,6 @@ impl Registry {
             (context, "") => Box::new(self.versions.in_context((), context)),
             _ => Box::new(self.versions_of(scope)),
         }
-    }
-
-    /// Parses a schema of a context, with all that it refers to.
-    pub(crate) fn parse(&self, schema: &Schema, context: &str, budget: &Budget) -> Result<Parsed> {
-        let mut references = Vec::new();
-        self.add_references(schema, context, &mut Vec::new(), &mut references)?;
-        let bytes = schema.text.len() + references.iter().map(|it| it.1.len()).sum::<usize>();
-        require!(
-            bytes <= SCHEMA_BYTES_MAX,
-            TooLarge,
-            "with its references, it exceeds {SCHEMA_BYTES_MAX} bytes"
-        );
-        budget.spend(bytes / BYTES_PER_STEP)?;
-        Parsed::new(schema, &references, budget)
-    }
-
-    /// A name has one meaning. If two schemas give it different versions, the first wins.
-    fn add_references<'a>(
-        &'a self,
-        schema: &'a Schema,
-        context: &str,
-        names: &mut Vec<&'a str>,
-        texts: &mut Vec<(&'a str, &'a str)>,
-    ) -> Result {
-        for it in &schema.references {
-            let (subject, number) = (qualify(context, &it.subject), it.version);
-            let target = if number == -1 {
-                self.live_versions(&subject).next_back()
-            } else {
-                self.version(&subject, number)
-            };
-            let Some(target) = target else {
-                refuse!(
-                    InvalidSchema,
-                    "it refers to version {number} of {subject}, which does not exist"
-                )
-            };
-            if !names.contains(&it.name.as_str()) {
-                names.push(&it.name);
-                require!(
-                    names.len().max(schema.references.len()) <= REFERENCES_MAX,
-                    TooLarge,
-                    "it refers to more than {REFERENCES_MAX} schemas"
-                );
-                self.add_references(&target.schema, target.context(), names, texts)?;
-                texts.push((&it.name, &target.schema.text));
-            }
-        }
-        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use super::{Call, Right};
 use crate::{
     Code,
     error::{Result, refuse, require},
+    limits::BYTES_PER_STEP,
     schema::{Parsed, hyphenated, parse_uuid},
     state::Version,
     subject::{self, DEFAULT_CONTEXT, qualify},
@@ -35,8 +36,8 @@ impl<'a> Call<'a> {
             (self.request.parameter("format"), version.schema.schema_type.as_str())
         {
             match self.parse_stored(version)? {
-                Parsed::Protobuf(it) => json["schema"] = it.serialize(&self.budget)?.into(),
-                Parsed::Avro(it) => json["schema"] = it.print(false, true, &self.budget)?.into(),
+                Parsed::Protobuf(it) => json["schema"] = it.serialize(&self.budget())?.into(),
+                Parsed::Avro(it) => json["schema"] = it.print(false, true, &self.budget())?.into(),
                 Parsed::Json(_) => {}
             }
         }
@@ -44,7 +45,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn parse_stored(&self, version: &Version) -> Result<Parsed> {
-        let parsed = self.registry.parse(&version.schema, version.context(), &self.budget);
+        let parsed = self.registry.parse(&version.schema, version.context(), &self.budget());
         parsed.map_err(|it| {
             it.explained(&format!(
                 "version {} of {} cannot be read",
@@ -124,7 +125,14 @@ impl<'a> Call<'a> {
             TooLarge,
             "the schemas exceed {LISTED_BYTES_MAX} bytes; page with offset and limit"
         );
-        listed.into_iter().map(|it| self.describe(it, &[])).collect()
+
+        // One tree for the whole list could take many times its size.
+        let mut items = Vec::new();
+        for version in listed {
+            self.work.spend(1 + version.schema.metadata_bytes() / BYTES_PER_STEP)?;
+            items.push(self.describe(version, &[])?.to_string());
+        }
+        Ok(format!("[{}]", items.join(",")).into())
     }
 
     pub(super) fn list_versions(&self, subject: &str) -> Result<Value> {
@@ -163,8 +171,7 @@ impl<'a> Call<'a> {
         let found = match text.parse() {
             _ if is_latest(text) => self
                 .registry
-                .live_versions(subject)
-                .next_back()
+                .latest(subject)
                 .or_else(|| self.registry.versions_of(subject).next_back()),
             Ok(number @ 1..) => self.registry.version(subject, number),
             _ => refuse!(

@@ -4,8 +4,10 @@ use serde_json::{Map, Value, json};
 
 use super::{Call, Right};
 use crate::{
+    Code,
+    contract::{Metadata, Part, RuleSet},
     error::{Result, refuse, require},
-    limits::NAME_BYTES_MAX,
+    limits::{METADATA_BYTES_MAX, NAME_BYTES_MAX},
     record::Key,
     subject::{self, GLOBAL, qualify},
 };
@@ -20,14 +22,14 @@ const LEVELS: [&str; 7] = [
     "FULL_TRANSITIVE",
 ];
 const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
-const LEVEL: &str = "compatibilityLevel";
+pub(super) const LEVEL: &str = "compatibilityLevel";
 
 pub(super) fn check_name(subject: &str) -> Result {
     let (context, name) = subject::split(subject);
     let is_reserved = matches!(name, "__GLOBAL" | "__EMPTY")
         || name.starts_with(":.")
-// The topic's key must read back as this subject, and not as another one.
-|| qualify(subject::DEFAULT_CONTEXT, subject) != subject
+        // The topic's key must read back as this subject, and not as another one.
+        || qualify(subject::DEFAULT_CONTEXT, subject) != subject
         || name.starts_with(":*:")
         || context == subject::split(GLOBAL).0 && !name.is_empty();
     require!(
@@ -51,7 +53,20 @@ fn one_of(value: &Value, names: &[&'static str]) -> Option<&'static str> {
 }
 
 impl Call<'_> {
-    pub(super) fn config(&self, subject: &str) -> Value {
+    /// The value of one field that applies to a subject, or null.
+    pub(super) fn config_field(&self, subject: &str, field: &str) -> &Value {
+        static ABSENT: Value = Value::Null;
+        let mut narrowest_first = scopes(subject).into_iter().rev();
+        narrowest_first
+            .find_map(|scope| self.registry.settings.get(&Key::Config(scope))?.get(field))
+            .unwrap_or(&ABSENT)
+    }
+
+    pub(super) fn switch(&self, subject: &str, field: &str) -> Option<bool> {
+        self.config_field(subject, field).as_bool()
+    }
+
+    fn config(&self, subject: &str) -> Value {
         let stored = scopes(subject)
             .into_iter()
             .filter_map(|it| self.registry.settings.get(&Key::Config(it)).cloned());
@@ -102,7 +117,17 @@ impl Call<'_> {
                 NotPermitted,
                 "an alias would hide the versions of {scope}"
             );
-            self.records.push(key.record(new.clone().into()));
+            require!(
+                !is_alias || subject::topic(scope).is_some(),
+                InvalidConfig,
+                "only a subject can have an alias"
+            );
+
+            if !new.is_empty() {
+                self.records.push(key.record(new.clone().into()));
+            } else if stored.is_some() {
+                self.records.extend(self.registry.tombstones(&key));
+            }
             let level = new.remove(LEVEL).map(|level| ("compatibility".to_owned(), level));
             return Ok(new.into_iter().chain(level).collect());
         }
@@ -118,6 +143,9 @@ impl Call<'_> {
     }
 
     fn new_mode(&self, scope: &str, body: &Value) -> Result<Map<String, Value>> {
+        if body.get("mode").is_some_and(Value::is_null) {
+            return Ok(Map::new());
+        }
         let Some(mode) = one_of(&body["mode"], &MODES) else {
             refuse!(InvalidMode, "the modes are {}", MODES.join(", "))
         };
@@ -137,37 +165,70 @@ impl Call<'_> {
     }
 }
 
-/// Null and unknown fields are ignored.
+/// An absent field stays, and a null one is cleared.
 fn merged(mut config: Map<String, Value>, body: &Value) -> Result<Map<String, Value>> {
-    for (name, value) in body.as_object().into_iter().flatten().filter(|it| !it.1.is_null()) {
-        let (key, checked) = match name.as_str() {
-            "compatibility" | LEVEL => match one_of(value, &LEVELS) {
-                Some(level) => (LEVEL, Some(json!(level))),
-                None => {
-                    refuse!(InvalidConfig, "the compatibility levels are {}", LEVELS.join(", "))
-                }
-            },
-            key @ "compatibilityPolicy" => {
-                (key, one_of(value, &["STRICT", "LENIENT"]).map(Value::from))
-            }
-            key @ "normalize" => (key, value.is_boolean().then(|| value.clone())),
-            key @ ("alias" | "compatibilityGroup") => {
-                (key, value.is_string().then(|| value.clone()))
-            }
-            key @ ("defaultMetadata" | "overrideMetadata" | "defaultRuleSet"
-            | "overrideRuleSet") => (key, value.is_object().then(|| value.clone())),
-            "validateFields" | "validateRules" if *value == true => {
-                refuse!(InvalidConfig, "{name} is not supported")
-            }
-            _ => continue,
-        };
-        let Some(checked) = checked else { refuse!(InvalidConfig, "{name} cannot be {value}") };
-        config.insert(key.to_owned(), checked);
-    }
+    let fields = || body.as_object().into_iter().flatten();
     require!(
-        !config.is_empty(),
+        fields().next().is_some(),
         InvalidConfig,
-        "the body has no known field, such as compatibility"
+        "the body has no field, such as compatibility"
     );
+
+    // The level has two names, so a null under one must not clear the value under the other.
+    for (name, _) in fields().filter(|(_, value)| value.is_null()) {
+        config.remove(stored_name(name));
+    }
+    for (name, value) in fields().filter(|(_, value)| !value.is_null()) {
+        let name = stored_name(name);
+        config.insert(name.to_owned(), checked(name, value)?);
+    }
     Ok(config)
+}
+
+fn stored_name(field: &str) -> &str {
+    if field == "compatibility" { LEVEL } else { field }
+}
+
+/// The value to store for a field of a config. One that would have no effect is refused.
+fn checked(name: &str, value: &Value) -> Result<Value> {
+    let accepted = match name {
+        LEVEL => match one_of(value, &LEVELS) {
+            Some(level) => Some(json!(level)),
+            None => refuse!(InvalidConfig, "the compatibility levels are {}", LEVELS.join(", ")),
+        },
+        "compatibilityPolicy" => one_of(value, &["STRICT", "LENIENT"]).map(Value::from),
+        "validateRules" if *value == true => {
+            refuse!(
+                InvalidConfig,
+                "validateRules is not supported: only clients read a rule's expression"
+            )
+        }
+        "normalize" | "validateFields" | "validateNewSchemas" | "validateRules" => {
+            value.as_bool().map(Value::from)
+        }
+        "alias" | "compatibilityGroup" => {
+            value.as_str().filter(|text| text.len() <= NAME_BYTES_MAX).map(Value::from)
+        }
+        Metadata::DEFAULT_FIELD | Metadata::OVERRIDE_FIELD => {
+            Some(checked_part::<Metadata>(name, value)?)
+        }
+        RuleSet::DEFAULT_FIELD | RuleSet::OVERRIDE_FIELD => {
+            Some(checked_part::<RuleSet>(name, value)?)
+        }
+        _ => refuse!(InvalidConfig, "the config has no field {name}"),
+    };
+    accepted.ok_or_else(|| Code::InvalidConfig.error(format!("{name} cannot be {value}")))
+}
+
+fn checked_part<T: Part>(name: &str, value: &Value) -> Result<Value> {
+    let part = T::parse(value)
+        .map_err(|error| Code::InvalidConfig.error(format!("{name}: {}", error.message)))?;
+
+    let stored = json!(part);
+    require!(
+        stored.to_string().len() <= METADATA_BYTES_MAX,
+        TooLarge,
+        "{name} exceeds {METADATA_BYTES_MAX} bytes"
+    );
+    Ok(stored)
 }
