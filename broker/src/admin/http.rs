@@ -46,17 +46,34 @@ impl Body {
     pub(super) async fn read(&self, bytes_max: usize) -> Result<Vec<u8>, BodyError> {
         let incoming = self.0.lock().take();
         let (mut incoming, mut bytes) = (incoming.ok_or(BodyError::Incomplete)?, Vec::new());
+        let too_large = |rest| {
+            *self.0.lock() = Some(rest);
+            Err(BodyError::TooLarge(bytes_max))
+        };
         if incoming.size_hint().lower() > bytes_max as u64 {
-            return Err(BodyError::TooLarge(bytes_max));
+            return too_large(incoming);
         }
         while let Some(frame) = incoming.frame().await {
             let data = frame.map_err(|_| BodyError::Incomplete)?.into_data().unwrap_or_default();
             if bytes.len() + data.len() > bytes_max {
-                return Err(BodyError::TooLarge(bytes_max));
+                return too_large(incoming);
             }
             bytes.extend_from_slice(&data);
         }
         Ok(bytes)
+    }
+
+    /// Reads and drops what is left of the body, up to a limit.
+    pub(super) async fn discard(&self, bytes_max: usize) {
+        let incoming = self.0.lock().take();
+        let Some(mut incoming) = incoming else { return };
+
+        let mut discarded = 0;
+        while discarded <= bytes_max
+            && let Some(Ok(frame)) = incoming.frame().await
+        {
+            discarded += frame.data_ref().map_or(0, Bytes::len);
+        }
     }
 }
 

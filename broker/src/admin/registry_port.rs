@@ -14,6 +14,7 @@ use registry::{Code, Error, limits::BODY_BYTES_MAX};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,
+    time::timeout,
 };
 use tracing::info;
 
@@ -32,6 +33,10 @@ const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 /// The bodies of requests and responses that are larger than a unit share this many units.
 const UNIT_BYTES: usize = 64 << 10;
 const UNITS_MAX: u32 = 1024;
+
+/// The limits on reading the body of a refused request.
+const DISCARDED_BYTES_MAX: usize = 64 << 20;
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct RegistryPort {
     broker: Arc<Broker>,
@@ -76,6 +81,9 @@ impl Service for RegistryPort {
     async fn respond(&self, request: Request) -> Response {
         let CallRegistryResponse { status, body, .. } =
             Box::pin(self.call(&request)).await.unwrap_or_else(|error| failure(&error));
+        // Many clients read the response only after they have sent the whole body, and a close before that hides it.
+        let _elapsed = timeout(DISCARD_TIMEOUT, request.body.discard(DISCARDED_BYTES_MAX)).await;
+
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = http::response(status, CONTENT_TYPE, body);
         if status == StatusCode::UNAUTHORIZED {

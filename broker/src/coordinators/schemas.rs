@@ -4,6 +4,7 @@
 //! validates records by itself, and a new leader has nothing to load. A change is forwarded to the leader, which decides
 //! one at a time on the blocking pool. Its shard appends the records only if the log still ends where that state does.
 
+mod decisions;
 mod follower;
 mod leader;
 mod loading;
@@ -15,8 +16,8 @@ use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
 use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
     config::BrokerConfig,
-    runtime::{Env, blocking},
-    security::{Authorizer, Operation, Principal, Resource},
+    runtime::Env,
+    security::{Authorizer, Principal},
 };
 use metadata::{ClusterImage, MetadataVersion, SCHEMAS_TOPIC};
 use protocol::{
@@ -25,14 +26,18 @@ use protocol::{
     bug,
 };
 use registry::limits::BODY_BYTES_MAX;
-use registry::{Code, Decision, Error, Request, Right};
+use registry::{Code, Decision, Error, Request};
 use replica_manager::{Partitions, partition::Partition};
 use tokio::{
-    sync::{Mutex, Semaphore},
+    sync::Mutex,
     time::{Instant, sleep, timeout},
 };
 
-use self::{follower::Follower, leader::SchemasShard};
+use self::{
+    decisions::{Permits, Waiting},
+    follower::Follower,
+    leader::SchemasShard,
+};
 pub(crate) use self::{
     follower::Replayed,
     loading::{Loading, STORE_WAIT_MAX},
@@ -43,9 +48,6 @@ use super::runtime::{CoordinatorRuntime, ShardContext};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-
-/// The limit on the requests that compute at a time.
-const DECISIONS_MAX: usize = 4;
 
 /// The user of a request.
 #[derive(Clone, Debug)]
@@ -66,7 +68,7 @@ pub(crate) struct SchemaRegistry {
     poll_wait: Duration,
     authorizer: Arc<Authorizer>,
     follower: Follower,
-    decisions: Arc<Semaphore>,
+    permits: Permits,
     /// Held by the leader from a decision until its commit.
     changing: Mutex<()>,
     /// `None` without tiered storage.
@@ -99,7 +101,7 @@ impl SchemaRegistry {
             cluster,
             authorizer,
             follower: Follower::default(),
-            decisions: Arc::new(Semaphore::new(DECISIONS_MAX)),
+            permits: Permits::default(),
             changing: Mutex::default(),
             store_wait: config.remote_storage.is_some().then(loading::StoreWait::default),
         }
@@ -112,12 +114,10 @@ impl SchemaRegistry {
         call: &CallRegistryRequest,
         create_topic: impl Fn() -> F,
     ) -> CallRegistryResponse {
-        let served =
-            timeout(REQUEST_TIMEOUT, Box::pin(self.try_serve(caller, call, create_topic))).await;
-        let late = |_| {
-            Code::Timeout.error(format!("{SCHEMAS_TOPIC} has no leader with enough in-sync replicas, or is busy; a change may still take effect"))
-        };
-        served.map_err(late).flatten().unwrap_or_else(|error| failure(&error))
+        let mut waiting = Waiting::Leader;
+        let serving = Box::pin(self.try_serve(caller, call, create_topic, &mut waiting));
+        let served = timeout(REQUEST_TIMEOUT, serving).await;
+        served.map_err(|_| waiting.timed_out()).flatten().unwrap_or_else(|error| failure(&error))
     }
 
     async fn try_serve<F: Future<Output = Result<(), String>>>(
@@ -125,6 +125,7 @@ impl SchemaRegistry {
         caller: &Caller,
         call: &CallRegistryRequest,
         create_topic: impl Fn() -> F,
+        waiting: &mut Waiting,
     ) -> Result<CallRegistryResponse, Error> {
         if !self.cluster.metadata.image().has_registry() {
             let level = MetadataVersion::SCHEMA_REGISTRY;
@@ -136,11 +137,17 @@ impl SchemaRegistry {
             return Err(Code::TooLarge
                 .error(format!("the request body exceeds the limit of {BODY_BYTES_MAX} bytes")));
         }
-        let request = &Request::new(&call.method, &call.target, call.body.clone());
+
+        let request = &Request::new(&call.method, &call.target, call.body.clone())
+            .in_cluster(&self.cluster.cluster_id);
         if call.principal.is_some() {
-            return self.change(caller, request).await;
+            // The versions remember this first decision's comparisons, so the one that holds up other changes is short.
+            if let Some(state) = self.replayed().filter(|_| call.method == "POST") {
+                let _repeated = self.decide(&state, caller, request, waiting).await;
+            }
+            return self.change(caller, request, waiting).await;
         }
-        if let Some(response) = self.read(caller, request).await? {
+        if let Some(response) = self.read(caller, request, waiting).await? {
             return Ok(response);
         }
         let forwarded = CallRegistryRequest {
@@ -152,7 +159,7 @@ impl SchemaRegistry {
             create_topic().await.map_err(|reason| Code::StoreFailed.error(reason))?;
             let response = match self.leader() {
                 Some(own) if own == self.cluster.node_id => {
-                    Some(self.change(caller, request).await?)
+                    Some(self.change(caller, request, waiting).await?)
                 }
                 Some(other) => match self.channel.call(other, &forwarded).await {
                     Err(_) if !request.is_repeatable() => return Err(unknown_outcome()),
@@ -175,10 +182,11 @@ impl SchemaRegistry {
         &self,
         caller: &Caller,
         request: &Request,
+        waiting: &mut Waiting,
     ) -> Result<Option<CallRegistryResponse>, Error> {
         let arrived_at = Instant::now();
         if let Some(state) = self.replayed().filter(|_| request.is_timeless())
-            && let Ok(decision) = self.decide(state, caller, request).await
+            && let Ok(decision) = self.decide(&state, caller, request, waiting).await
         {
             return Ok(Some(success(decision)));
         }
@@ -188,59 +196,12 @@ impl SchemaRegistry {
                 sleep(RETRY_BACKOFF).await;
                 continue;
             };
-            match self.decide(state, caller, request).await {
+            match self.decide(&state, caller, request, waiting).await {
                 Ok(decision) => return Ok(decision.records.is_empty().then(|| success(decision))),
                 Err(error) if is_current => return Err(error),
                 Err(_) => {}
             }
         }
-    }
-
-    async fn decide(
-        &self,
-        state: Arc<Replayed>,
-        caller: &Caller,
-        request: &Request,
-    ) -> Result<Decision, Error> {
-        // A consumer's read does not wait behind costly comparisons.
-        let permit = if request.is_cheap() {
-            None
-        } else {
-            Some(Arc::clone(&self.decisions).acquire_owned().await)
-        };
-        let (authorizer, Caller { principal, host }, request) =
-            (Arc::clone(&self.authorizer), caller.clone(), request.clone());
-        let deciding = blocking::spawn(move || {
-            let _permit = permit;
-            // A list is filtered by many checks. Only the one that refuses the request is audited.
-            let denied = std::cell::Cell::new(None);
-            let decision = state.registry.decide(&request, &|right, topic| {
-                let (operation, topic) = (operation(right), topic.map(Into::into));
-                let is_allowed = authorizer.may_see(
-                    &principal,
-                    host,
-                    operation,
-                    topic.as_ref().map_or(Resource::Cluster, Resource::Topic),
-                );
-                denied.set((!is_allowed).then_some((operation, topic)));
-                is_allowed
-            });
-            if let Some((operation, topic)) = denied
-                .take()
-                .filter(|_| decision.as_ref().is_err_and(|it| it.code == Code::Forbidden))
-            {
-                authorizer.allows(
-                    &principal,
-                    host,
-                    operation,
-                    topic.as_ref().map_or(Resource::Cluster, Resource::Topic),
-                );
-            }
-            decision
-        });
-        deciding.await.unwrap_or_else(|_| {
-            Err(Code::StoreFailed.error("the request has failed; this is a bug"))
-        })
     }
 
     fn leader(&self) -> Option<BrokerId> {
@@ -270,17 +231,6 @@ impl SchemaRegistry {
     /// See [`CoordinatorRuntime::stop`].
     pub(crate) async fn stop(&self) {
         self.runtime.stop().await;
-    }
-}
-
-fn operation(right: Right) -> Operation {
-    match right {
-        Right::Describe => Operation::Describe,
-        Right::Read => Operation::Read,
-        Right::Write => Operation::Write,
-        Right::Delete => Operation::Delete,
-        Right::DescribeConfigs => Operation::DescribeConfigs,
-        Right::AlterConfigs => Operation::AlterConfigs,
     }
 }
 

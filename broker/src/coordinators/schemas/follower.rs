@@ -27,6 +27,9 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits for the latest changes.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How many records with a conflicting id one warning names.
+const LOGGED_CONFLICTS_MAX: usize = 10;
+
 /// The state after the committed records up to a position.
 #[derive(Clone, Debug)]
 pub(crate) struct Replayed {
@@ -59,7 +62,7 @@ impl Replayed {
     pub(crate) fn apply(mut self, response: &ReadSchemasResponse) -> Result<Self, BatchError> {
         let (LogChunk { entries, end }, position) =
             (LogChunk::read(&response.batches, self.position.offset)?, &mut self.position);
-        let mut malformed = Vec::new();
+        let (mut malformed, conflicts_before) = (Vec::new(), self.registry.id_conflict_count());
         for entry in entries {
             if let LogEntry::Record { key, value, offset, .. } = entry
                 && !self.registry.replay(offset.0, &(key, value))
@@ -70,6 +73,17 @@ impl Replayed {
         if let Some(first_offset) = malformed.first() {
             warn!(topic = SCHEMAS_TOPIC, count = malformed.len(), %first_offset, "skipping malformed records");
         }
+        let count = self.registry.id_conflict_count();
+        if count > conflicts_before {
+            let records: Vec<_> = self.registry.id_conflicts().take(LOGGED_CONFLICTS_MAX).collect();
+            warn!(
+                topic = SCHEMAS_TOPIC,
+                count,
+                ?records,
+                "ignoring records that give a known id another schema"
+            );
+        }
+
         position.tombstones_removed_before = response.tombstones_removed_before;
         if let Some(end) = end {
             (position.last_epoch, position.offset) = (end.leader_epoch, end.offset);

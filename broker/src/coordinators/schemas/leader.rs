@@ -23,8 +23,8 @@ use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Caller, SchemaRegistry, follower::POLL_WAIT_MAX, not_leader, success, takeover::skip_ids,
-    unknown_outcome,
+    Caller, SchemaRegistry, Waiting, follower::POLL_WAIT_MAX, not_leader, success,
+    takeover::skip_ids, unknown_outcome,
 };
 use crate::coordinators::runtime::{
     Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate, Work,
@@ -39,6 +39,7 @@ impl SchemaRegistry {
         &self,
         caller: &Caller,
         request: &Request,
+        waiting: &mut Waiting,
     ) -> Result<CallRegistryResponse, Error> {
         self.wait_for_store().await;
 
@@ -58,7 +59,9 @@ impl SchemaRegistry {
         // One image says whether the topic is writable, and which takeover has made it so.
         let image = self.cluster.metadata.owned_image();
         let (mut records, after_skip) = skip_ids(&state, &image);
-        let mut decision = self.decide(after_skip, caller, request).await?;
+        // It needs no permit: only one runs at a time, and a wait here would hold up every change.
+        let work = registry::Work::default();
+        let mut decision = self.compute(&after_skip, caller, request, work, None, waiting).await?;
         records.append(&mut decision.records);
         if records.is_empty() {
             return Ok(success(decision));

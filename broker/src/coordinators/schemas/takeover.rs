@@ -12,7 +12,7 @@ use protocol::{Uuid, bug};
 use registry::{RawRecord, Request};
 use tokio::time::{sleep, timeout};
 
-use super::{Caller, REQUEST_TIMEOUT, Replayed, SchemaRegistry};
+use super::{Caller, REQUEST_TIMEOUT, Replayed, SchemaRegistry, Waiting};
 
 /// The pause before the leader looks whether its margin is stored.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -52,7 +52,9 @@ impl SchemaRegistry {
                 break;
             }
 
-            let _retried = timeout(REQUEST_TIMEOUT, Box::pin(self.change(&caller, &request))).await;
+            let mut waiting = Waiting::Leader;
+            let changing = Box::pin(self.change(&caller, &request, &mut waiting));
+            let _retried = timeout(REQUEST_TIMEOUT, changing).await;
             sleep(RETRY_INTERVAL).await;
         }
         pending::<()>().await;

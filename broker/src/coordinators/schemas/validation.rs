@@ -51,7 +51,7 @@ impl SchemaCheck for SchemaRegistry {
             };
             let (state, topic, ids) =
                 (self.replayed().ok_or_else(unavailable)?, topic.clone(), ids.clone());
-            let permit = Arc::clone(&self.decisions).acquire_owned().await;
+            let permit = Arc::clone(&self.permits.brief).acquire_owned().await;
             let result = blocking::spawn(move || {
                 let _permit = permit;
                 look_up(&state.registry, &topic, strategies, &ids, true)
