@@ -88,8 +88,8 @@ fn fuzz(target: &Target, program: &Path, output: &Path, seconds: u32) -> Result<
         command.stderr(std::fs::File::create(&log)?).status().context("running the fuzzer")?;
     let text = std::fs::read(&log)?;
     match String::from_utf8_lossy(&text).lines().last().filter(|_| status.success()) {
-        Some(summary) => println!("{:<16}ok      {summary}", target.name),
-        None => println!("{:<16}FAILED  see {}", target.name, log.display()),
+        Some(summary) => println!("{:<20}ok      {summary}", target.name),
+        None => println!("{:<20}FAILED  see {}", target.name, log.display()),
     }
     Ok(status.success())
 }

@@ -1,14 +1,17 @@
 //! The rules, through the API.
 
+mod contracts;
+mod identity;
 mod languages;
 mod takeovers;
+mod work;
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::{RawRecord, Registry, Request, Right, SchemaId, Strategy};
+use crate::{RawRecord, Registry, Request, Right, SchemaId, Strategy, record::Key};
 
 #[derive(Default)]
 struct Topic {
@@ -20,6 +23,12 @@ impl Topic {
     fn append(&mut self, record: RawRecord) {
         assert!(self.registry.replay(self.log.len().try_into().unwrap(), &record));
         self.log.push(record);
+    }
+
+    /// Appends a version without any check, as an older release or another registry has stored it.
+    fn store(&mut self, subject: &str, number: i32, id: i32, mut fields: Value) {
+        (fields["version"], fields["id"]) = (number.into(), id.into());
+        self.append(Key::Schema(subject.to_owned(), number).record(fields));
     }
 
     /// `line` is the method and the target. An error is its body.
