@@ -1,6 +1,10 @@
 //! The cluster's schema registry on single nodes: its commands, its topic, validation, rights, mirrors and restores.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpStream},
+    time::Duration,
+};
 
 use serde_json::{Value, json};
 use testkit::{Cli, Listener, http};
@@ -33,6 +37,21 @@ fn assert_says(cli: &Cli, line: &str, input: &str, succeeds: bool, text: &str) {
     let output = cli.output(line, input).unwrap();
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success() == succeeds && said.contains(text), "{line}: {said}");
+}
+
+#[test]
+fn client_that_sends_all_of_an_oversized_body_gets_the_error() {
+    let (node, _) = start(&[REGISTRY]);
+    let body = vec![b' '; 16 << 20];
+    let head =
+        format!("POST /subjects/a/versions HTTP/1.1\r\nContent-Length: {}\r\n\r\n", body.len());
+
+    let mut stream = TcpStream::connect(port_of(&node)).unwrap();
+    stream.write_all(head.as_bytes()).unwrap();
+    stream.write_all(&body).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.contains("42209"), "{response}");
 }
 
 #[test]
