@@ -7,7 +7,7 @@ mod contract;
 mod error;
 mod id_conflicts;
 pub mod json;
-mod json_schema;
+pub mod json_schema;
 mod json_tree;
 pub mod limits;
 mod protobuf;

@@ -191,7 +191,7 @@ impl Parsed {
     pub(crate) fn validate(&self, budget: &Budget) -> Result {
         match self {
             Self::Avro(it) => it.validate(budget),
-            Self::Json(it) => it.validate(),
+            Self::Json(it) => it.validate(budget),
             Self::Protobuf(it) => it.validate(budget),
         }
     }

@@ -6,21 +6,29 @@
 mod bundle;
 mod cost;
 mod formats;
-mod keywords;
 mod pattern;
-mod references;
 mod text;
 
 #[cfg(test)]
 mod tests;
 
-use std::{fmt, iter, sync::OnceLock, thread};
+use std::{
+    collections::BTreeMap,
+    fmt, iter,
+    sync::{Arc, OnceLock},
+    thread,
+};
 
 use boon::{
     CompileError, Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
+use registry::json_schema::pattern::Pattern;
+use serde_json::Value;
 
-use self::bundle::Bundle;
+use self::{
+    bundle::Bundle,
+    pattern::{LargePattern, Patterns},
+};
 use crate::{excerpt::excerpt, schema::Source};
 
 /// The number of subschemas in use. The validator compiles them in quadratic time.
@@ -53,23 +61,20 @@ impl JsonSchema {
 
     /// Validates the document, and appends it on one line.
     pub(crate) fn encode(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
-        let compile = || on_large_stack(|| Validator::compile(&self.source));
-        let validator = self.validator.get_or_init(compile).as_ref();
+        let compile = |patterns| on_large_stack(move || Validator::compile(&self.source, patterns));
+        let validator = self.validator.get_or_init(|| compile(Patterns::default())).as_ref();
         let validator =
             validator.map_err(|it| format!("the schema cannot validate records: {it}"))?;
+
         let document = text::parse(json)?;
         if document.repeats_a_key {
             // A consumer might read the member that was not validated.
             return Err("an object has the same key twice".to_owned());
         }
-        let Validator { schemas, root, nodes, factors } = validator;
-        let validate = || {
-            formats::FACTORS.set(factors.clone());
-            schemas.validate(&document.value, *root).map_err(|it| explain(&it))
-        };
-        match cost::check(nodes, &document.value)? {
-            ..=INLINE_NESTING_MAX => validate()?,
-            _ => on_large_stack(validate)?,
+
+        match Patterns::for_document(&validator.large_keys, &document.value)? {
+            Some(patterns) => compile(patterns)?.validate(&document.value)?,
+            None => validator.validate(&document.value)?,
         }
         out.extend_from_slice(document.line.as_bytes());
         Ok(())
@@ -87,31 +92,46 @@ struct Validator {
     root: SchemaIndex,
     nodes: Vec<cost::Node>,
     factors: Vec<f64>,
+    large_patterns: Arc<[LargePattern]>,
+    large_keys: BTreeMap<String, Pattern>,
 }
 
 impl Validator {
-    fn compile(source: &Source) -> Result<Self, String> {
-        let root = text::parse(&source.text).map(|document| ("", document.value));
+    fn compile(source: &Source, patterns: Patterns) -> Result<Self, String> {
+        let root = text::parse(&source.text).map(|document| (String::new(), document.value));
         let references = source.references.iter().map(|(name, text)| match text::parse(text) {
-            Ok(document) => Ok((name.as_str(), document.value)),
+            Ok(document) => Ok((name.clone(), document.value)),
             Err(reason) => Err(format!("reference {}: {reason}", excerpt(name))),
         });
         let documents = iter::once(root).chain(references).collect::<Result<Vec<_>, _>>()?;
-        let Bundle { documents, nodes, factors } = bundle::bundle(&documents)?;
+        let Bundle { documents, nodes, factors, patterns } = bundle::bundle(&documents, patterns)?;
 
         let mut compiler = Compiler::new();
         // The default loader reads files. This one has no scheme.
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
         compiler.enable_format_assertions();
-        for format in formats::MULTIPLES {
-            compiler.register_format(format);
+        for format in formats::MULTIPLES.iter().chain(&formats::MATCHES[..patterns.large.len()]) {
+            compiler.register_format(*format);
         }
         let (url, mut schemas) = (documents[0].0.clone(), Schemas::new());
         for (url, document) in documents {
             compiler.add_resource(&url, document).map_err(invalid)?;
         }
         let root = compiler.compile(&url, &mut schemas).map_err(invalid)?;
-        Ok(Self { schemas, root, nodes, factors })
+        let (large_patterns, large_keys) = (patterns.large.into(), patterns.large_keys);
+        Ok(Self { schemas, root, nodes, factors, large_patterns, large_keys })
+    }
+
+    fn validate(&self, document: &Value) -> Result<(), String> {
+        let validate = || {
+            formats::FACTORS.set(self.factors.clone());
+            formats::LARGE_PATTERNS.set(Arc::clone(&self.large_patterns));
+            self.schemas.validate(document, self.root).map_err(|error| explain(&error))
+        };
+        match cost::check(&self.nodes, &self.large_patterns, document)? {
+            ..=INLINE_NESTING_MAX => validate(),
+            _ => on_large_stack(validate),
+        }
     }
 }
 
@@ -138,6 +158,9 @@ fn explain(error: &ValidationError<'_, '_>) -> String {
     let (rule, problem) = match (cause.kind.keyword_path(), &cause.kind) {
         (_, ErrorKind::Format { want, err, .. }) if want.starts_with("multipleOf") => {
             ("multipleOf".to_owned(), excerpt(&err.to_string()))
+        }
+        (_, ErrorKind::Format { want, err, .. }) if want.starts_with("pattern") => {
+            ("pattern".to_owned(), excerpt(&err.to_string()))
         }
         // The validator misspells one keyword.
         (Some(rule), _) => {

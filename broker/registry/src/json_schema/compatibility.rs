@@ -1,233 +1,392 @@
-//! Compares the structure of two JSON Schemas. No standard defines that: the reader must be at least as loose as the
-//! writer, keyword by keyword.
+//! Proves that a reader's JSON Schema accepts every value that a writer's accepts. What cannot be proved is
+//! incompatible.
+//!
+//! Each rule of the reader must follow from the writer's [`Facts`], if need be case by case. A rule for properties or
+//! items needs further pairs of subschemas to be compatible. Such a goal counts as true until its own proof fails,
+//! which ends a recursion; the goals that relied on it are then proved again.
 
-use std::{collections::BTreeSet, ptr};
-
-use serde_json::Value;
-
-use super::{JsonSchema, Place, keywords, one_or_many};
-use crate::{
-    error::{Result, is_compatible, refuse, require},
-    limits::{BYTES_PER_STEP, Budget, Compared},
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
 };
 
-/// The conditions of a subschema.
-enum Shape<'a> {
-    Any,
-    Nothing,
-    /// A subschema that is not taken apart yet.
-    Schema(Place<'a>),
-    /// One type, with its keywords.
-    Typed(&'a str, Place<'a>),
-    Values(&'a [Value]),
-    Not(Place<'a>),
-    All(Vec<Self>),
-    Choice {
-        branches: Vec<Self>,
-        is_exclusive: bool,
-    },
+use super::{
+    JsonSchema,
+    equality::Equality,
+    facts::{Analysis, Choice, Facts},
+    graph::{Graph, Reading},
+    rules::{ANY, Condition, Id, NOTHING, Rule, Types},
+};
+use crate::{
+    Code, Error,
+    error::{Result, is_compatible, refuse, require},
+    limits::{BYTES_PER_STEP, Budget},
+};
+
+/// A goal below this many others is proved later, so a long chain of references needs no stack.
+const GOAL_DEPTH_MAX: usize = 8;
+
+/// The choices that are split into cases within each other.
+const CASE_DEPTH_MAX: usize = 16;
+
+/// The claim that `reader` accepts each value that all `writers` accept.
+struct Goal {
+    reader: Id,
+    writers: Vec<Id>,
+    failure: Option<Error>,
+    /// The goals whose proofs rely on this one.
+    dependents: BTreeSet<usize>,
 }
 
 pub(super) struct Comparison<'a> {
+    graph: &'a Graph<'a>,
     pub(super) budget: &'a Budget,
+    pub(super) analysis: Analysis<'a>,
+    pub(super) equality: Equality<'a>,
     /// `compatibilityPolicy=LENIENT`.
     pub(super) is_lenient: bool,
-    compared: Compared,
+    goals: Vec<Goal>,
+    goal_indexes: BTreeMap<(Id, Vec<Id>), usize>,
+    /// The goals that are being proved, outermost first, and those that wait for their proof.
+    active: Vec<usize>,
+    pending: BTreeSet<usize>,
+    /// For the owners of a reader's and a writer's `oneOf`: the index of the writer's branch that equals each of the
+    /// reader's.
+    equal_branches: BTreeMap<[Id; 2], Vec<Option<usize>>>,
 }
 
 impl JsonSchema {
     pub(crate) fn check_reads(&self, writer: &Self, is_lenient: bool, budget: &Budget) -> Result {
-        let names = [self.names(), writer.names()];
-        let [reader, writer] = [(self, &names[0]), (writer, &names[1])].map(|(it, names)| Place {
-            schema: &it.root,
-            document: &it.root,
-            names,
-        });
-        Comparison { budget, is_lenient, compared: Compared::default() }.check(reader, writer)
+        if self.has_texts_of(writer) {
+            return Ok(());
+        }
+
+        for reading in [Reading::OwnDraft, Reading::AllDrafts] {
+            let mut graph = Graph::new(reading);
+            let (reader_root, writer_root) = (graph.add(self, budget)?, graph.add(writer, budget)?);
+            Comparison::new(&graph, is_lenient, budget).run(reader_root, writer_root)?;
+            if !graph.has_skipped_keywords {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 
-impl Shape<'_> {
-    fn label(&self) -> &str {
-        match self {
-            Self::Any => "any value",
-            Self::Nothing => "no value",
-            Self::Typed(name, _) => name,
-            Self::Values(_) => "listed values",
-            Self::Not(_) => "a negation",
-            Self::Schema(_) | Self::All(_) => "a combination",
-            Self::Choice { .. } => "a choice",
+impl<'a> Comparison<'a> {
+    fn new(graph: &'a Graph<'a>, is_lenient: bool, budget: &'a Budget) -> Self {
+        Self {
+            graph,
+            budget,
+            analysis: Analysis::new(graph, budget),
+            equality: Equality::new(graph, budget),
+            is_lenient,
+            goals: Vec::new(),
+            goal_indexes: BTreeMap::new(),
+            active: Vec::new(),
+            pending: BTreeSet::new(),
+            equal_branches: BTreeMap::new(),
         }
     }
-}
 
-impl Comparison<'_> {
-    pub(super) fn check(&self, reader: Place<'_>, writer: Place<'_>) -> Result {
-        self.budget.spend(1)?;
-        let pair = [reader, writer].map(|it| ptr::from_ref(it.schema).addr());
-        self.compared.once(pair, || self.compare(&self.shape(reader)?, &self.shape(writer)?))
+    fn run(mut self, reader: Id, writer: Id) -> Result {
+        self.reads(reader, vec![writer])?;
+
+        // The first goal is that of the roots.
+        while let Some(index) = self.pending.pop_last() {
+            self.prove_goal(index)?;
+            if let Some(failure) = self.goals[0].failure.take() {
+                return Err(failure);
+            }
+        }
+        Ok(())
     }
 
-    fn shape<'a>(&self, place: Place<'a>) -> Result<Shape<'a>> {
-        let schema = place.schema;
-        self.budget.spend(
-            [&schema["$ref"], &place.document["$schema"]]
-                .iter()
-                .filter_map(|it| it.as_str())
-                .map(|it| it.len() / BYTES_PER_STEP)
-                .sum(),
-        )?;
-        let mut referred =
-            place.target().map(|target| self.budget.nested(|| self.shape(target?))).transpose()?;
-        // Before 2019-09, the keywords beside a reference have no effect.
-        if let Some(alone) = referred.take_if(|_| {
-            !place.document["$schema"].as_str().is_some_and(|it| it.contains("/draft/20"))
-        }) {
-            return Ok(alone);
+    /// Requires that `reader` accepts each value that all `writers` accept. A success is provisional.
+    pub(super) fn reads(&mut self, reader: Id, mut writers: Vec<Id>) -> Result {
+        self.budget.spend(1 + writers.len() / 4)?;
+        if reader == ANY || writers.contains(&NOTHING) {
+            return Ok(());
         }
-        if *schema == false {
-            return Ok(Shape::Nothing);
+        writers.retain(|writer| *writer != ANY);
+        writers.sort_unstable();
+        writers.dedup();
+        for writer in &writers {
+            if self.equality.of_subschemas(reader, *writer)? {
+                return Ok(());
+            }
         }
-        self.budget.spend(
-            ["type", "allOf", "anyOf", "oneOf"]
-                .iter()
-                .map(|key| 1 + one_or_many(&schema[key]).len())
-                .sum(),
-        )?;
-        let children = |key| {
-            Vec::from_iter(
-                one_or_many(&schema[key]).iter().map(|it| Shape::Schema(place.child(it))),
-            )
-        };
-        let choice = |mut branches: Vec<_>, is_exclusive| {
-            if branches.len() > 1 {
-                Some(Shape::Choice { branches, is_exclusive })
+
+        let next_index = self.goals.len();
+        let index = *self.goal_indexes.entry((reader, writers.clone())).or_insert(next_index);
+        if index == next_index {
+            self.goals.push(Goal { reader, writers, failure: None, dependents: BTreeSet::new() });
+            if self.active.len() < GOAL_DEPTH_MAX {
+                self.prove_goal(index)?;
             } else {
-                branches.pop()
+                self.pending.insert(index);
             }
-        };
-        let types = one_or_many(&schema["type"]).iter().filter_map(Value::as_str);
-        let mut parts =
-            Vec::from_iter(choice(types.map(|it| Shape::Typed(it, place)).collect(), false));
-        if parts.is_empty() {
-            parts.extend(keywords::implied_types(schema).map(|it| Shape::Typed(it, place)));
         }
-        parts.extend(schema["enum"].as_array().map(|it| Shape::Values(it)));
-        parts.extend(schema.get("const").map(|it| Shape::Values(std::slice::from_ref(it))));
-        parts.extend(schema.get("not").map(|it| Shape::Not(place.child(it))));
-        parts.extend(
-            choice(children("anyOf"), false)
-                .into_iter()
-                .chain(choice(children("oneOf"), true))
-                .chain(children("allOf")),
-        );
-        parts.extend(referred);
-        Ok(if parts.len() > 1 { Shape::All(parts) } else { parts.pop().unwrap_or(Shape::Any) })
+
+        let goal = &mut self.goals[index];
+        let Some(failure) = &goal.failure else {
+            goal.dependents.extend(self.active.last());
+            return Ok(());
+        };
+        self.budget.spend(2 * failure.depth() + failure.message.len() / BYTES_PER_STEP)?;
+        Err(failure.clone())
     }
 
-    fn compare(&self, reader: &Shape<'_>, writer: &Shape<'_>) -> Result {
-        use Shape::{All, Any, Choice, Not, Nothing, Schema, Typed, Values};
-        self.budget.nested(|| match (reader, writer) {
-            (Any, _) | (_, Nothing) => Ok(()),
-            (Schema(reader), Schema(writer)) => self.check(*reader, *writer),
-            (Schema(reader), _) => self.compare(&self.shape(*reader)?, writer),
-            (_, Schema(writer)) => self.compare(reader, &self.shape(*writer)?),
-            (All(conditions), All(known)) => {
-                conditions.iter().try_for_each(|it| self.any(known.iter().map(|known| (it, known))))
-            }
-            (
-                Choice { branches, is_exclusive },
-                Choice { branches: written, is_exclusive: was_exclusive },
-            ) => {
-                require!(
-                    *was_exclusive || !is_exclusive,
-                    Incompatible,
-                    "the reader has oneOf, where the writer's branches may overlap"
-                );
-                let mut owners = vec![None; branches.len()];
-                (0..written.len()).try_for_each(|index| {
-                    if self.pair_up(
-                        index,
-                        (branches, written),
-                        &mut owners,
-                        &mut BTreeSet::new(),
-                    )? {
-                        return Ok(());
-                    }
-                    self.any(branches.iter().map(|it| (it, &written[index])))?;
-                    refuse!(
-                        Incompatible,
-                        "the writer's branch {index} has no branch of its own in the reader"
-                    )
-                })
-            }
-            (Choice { branches, .. }, _) => self.any(branches.iter().map(|it| (it, writer))),
-            (_, All(known)) => self.any(known.iter().map(|it| (reader, it))),
-            (Not(reader), Not(writer)) => {
-                self.check(*writer, *reader).map_err(|it| it.within("not"))
-            }
-            (Values(known), Values(written)) => {
-                let [known, written] = [known, written]
-                    .map(|all| BTreeSet::from_iter(all.iter().map(Value::to_string)));
-                self.budget
-                    .spend(known.iter().chain(&written).map(|it| 1 + it.len() / 16).sum())?;
-                match written.difference(&known).next() {
-                    Some(value) => refuse!(Incompatible, "the reader lacks the value {value}"),
-                    None => Ok(()),
+    /// Records an incompatibility in the goal, and returns only other errors.
+    fn prove_goal(&mut self, index: usize) -> Result {
+        let goal = &self.goals[index];
+        if goal.failure.is_some() {
+            return Ok(());
+        }
+        let (reader, facts) = (goal.reader, self.analysis.facts(&goal.writers)?);
+
+        self.active.push(index);
+        let proved = self.prove(reader, &facts);
+        self.active.pop();
+
+        if let Some(failure) = incompatibility(proved)? {
+            let goal = &mut self.goals[index];
+            goal.failure = Some(failure);
+            self.pending.extend(mem::take(&mut goal.dependents));
+        }
+        Ok(())
+    }
+
+    /// Requires that a value with these facts passes `reader`.
+    pub(super) fn prove(&mut self, reader: Id, facts: &Facts<'a>) -> Result {
+        let (graph, budget) = (self.graph, self.budget);
+        for owner in graph.conjuncts(reader, &mut BTreeSet::new(), budget)? {
+            if !facts.subschemas.contains(&owner) {
+                for rule in graph.rules(owner) {
+                    self.prove_rule(owner, rule, facts)?;
                 }
             }
-            (Typed(read, reader), Typed(written, writer))
-                if read == written || (*read, *written) == ("number", "integer") =>
-            {
-                self.check_keywords(read, *reader, *writer)
+        }
+        Ok(())
+    }
+
+    fn prove_rule(&mut self, owner: Id, rule: &'a Rule<'a>, facts: &Facts<'a>) -> Result {
+        if matches!(rule, Rule::Also(_)) || !facts.types.overlaps(rule.subject()) {
+            return Ok(());
+        }
+
+        let budget = self.budget;
+        budget.nested(|| {
+            budget.spend(facts.steps() - 1)?;
+            match incompatibility(self.prove_directly(owner, rule, facts))? {
+                Some(failure) => self.prove_by_cases(owner, rule, facts, failure),
+                None => Ok(()),
             }
-            _ => refuse!(
-                Incompatible,
-                "the writer allows {}, and the reader {}",
-                writer.label(),
-                reader.label()
-            ),
         })
     }
 
-    /// Requires one compatible pair. The error is that of the pair that got furthest.
-    fn any<'a, 'b: 'a, 'c: 'a>(
-        &self,
-        pairs: impl Iterator<Item = (&'a Shape<'b>, &'a Shape<'c>)>,
+    /// `failure` is that of the proof without cases.
+    fn prove_by_cases(
+        &mut self,
+        owner: Id,
+        rule: &'a Rule<'a>,
+        facts: &Facts<'a>,
+        mut failure: Error,
     ) -> Result {
-        let mut errors = Vec::new();
-        for (reader, writer) in pairs {
-            let result = self.compare(reader, writer);
-            if is_compatible(result.clone())? {
-                return Ok(());
+        if !facts.open.is_empty() && facts.chosen.len() < CASE_DEPTH_MAX {
+            for choice in &facts.open {
+                let proved = (0..choice.branches.len()).try_for_each(|branch| {
+                    let case = self.analysis.case(facts, *choice, branch)?;
+                    self.prove_rule(owner, rule, &case)
+                });
+                let Some(in_case) = incompatibility(proved)? else { return Ok(()) };
+                failure = in_case;
             }
-            errors.extend(result.err());
+            return Err(failure);
         }
-        errors.into_iter().max_by_key(crate::Error::depth).map_or(Ok(()), Err)
+
+        // Each listed value, or each type, may take another branch of the reader.
+        if !matches!(rule, Rule::AnyOf(_) | Rule::OneOf(_) | Rule::Condition(_)) {
+            return Err(failure);
+        }
+        match &facts.values {
+            Some(values) if values.len() > 1 => {
+                let mut case = facts.clone();
+                values.iter().try_for_each(|value| {
+                    (case.values, case.types) = (Some(vec![*value]), value.types());
+                    self.prove_rule(owner, rule, &case)
+                })
+            }
+            None if facts.types.each().count() > 1 => facts.types.each().try_for_each(|one| {
+                let mut case = facts.clone();
+                case.restrict(one);
+                self.prove_rule(owner, rule, &case)
+            }),
+            _ => Err(failure),
+        }
     }
 
-    /// Finds a reader's branch for the writer's branch `index`, by an augmenting path of a bipartite matching.
-    fn pair_up(
-        &self,
-        index: usize,
-        both @ (branches, written): (&[Shape<'_>], &[Shape<'_>]),
-        owners: &mut [Option<usize>],
-        tried: &mut BTreeSet<usize>,
-    ) -> Result<bool> {
-        // Most branches keep their position.
-        for branch in (0..branches.len()).map(|step| (index + step) % branches.len()) {
-            if !tried.contains(&branch)
-                && is_compatible(self.compare(&branches[branch], &written[index]))?
-            {
-                tried.insert(branch);
-                if owners[branch].map_or(Ok(true), |owner| {
-                    self.budget.nested(|| self.pair_up(owner, both, owners, tried))
-                })? {
-                    owners[branch] = Some(index);
-                    return Ok(true);
-                }
+    fn prove_directly(&mut self, owner: Id, rule: &'a Rule<'a>, facts: &Facts<'a>) -> Result {
+        if let Rule::Unevaluated { types, .. } = rule {
+            return self.prove_unevaluated(owner, *types, facts);
+        }
+        for known in &facts.rules {
+            if self.equality.of_rules(rule, known)? {
+                return Ok(());
             }
         }
-        Ok(false)
+
+        match rule {
+            Rule::AnyOf(branches) => {
+                // Most branches keep their position.
+                let position = facts.chosen.last().map_or(0, |(_, branch)| *branch);
+                let (earlier, later) = branches.split_at(position.min(branches.len()));
+                self.find_branch(later.iter().chain(earlier).copied(), facts).map(drop)
+            }
+            Rule::OneOf(branches) => self.prove_one_of(owner, branches, facts),
+            Rule::Condition(condition) => self.prove_condition(*condition, facts),
+            Rule::Not(negated) => self.prove_not(*negated, facts),
+            _ => self.prove_assertion(rule, facts),
+        }
+    }
+
+    /// The position of the first branch that the value passes. The error is that of the branch that got furthest.
+    fn find_branch(
+        &mut self,
+        branches: impl Iterator<Item = Id>,
+        facts: &Facts<'a>,
+    ) -> Result<usize> {
+        let mut furthest: Option<Error> = None;
+        for (position, branch) in branches.enumerate() {
+            let Some(failure) = incompatibility(self.prove(branch, facts))? else {
+                return Ok(position);
+            };
+            if furthest.as_ref().is_none_or(|furthest| failure.depth() > furthest.depth()) {
+                furthest = Some(failure);
+            }
+        }
+
+        Err(furthest.unwrap_or_else(|| {
+            Code::Incompatible.error("a branch of the writer has no branch in the reader")
+        }))
+    }
+
+    /// The value must pass one branch, and fail all others.
+    fn prove_one_of(&mut self, owner: Id, branches: &'a [Id], facts: &Facts<'a>) -> Result {
+        // A value that takes one branch of the writer's `oneOf` fails its other branches, and those that equal them.
+        let mut candidates = Vec::from_iter(0..branches.len());
+        let mut was_exclusive = false;
+        self.budget.spend((1 + facts.chosen.len()) * branches.len() / 64)?;
+        for (choice, taken) in facts.chosen.iter().filter(|(choice, _)| choice.is_exclusive) {
+            let equal = self.equal_branches(owner, branches, *choice)?;
+            candidates.retain(|branch| equal[*branch].is_none_or(|written| written == *taken));
+            was_exclusive = true;
+        }
+
+        let position = self.find_branch(candidates.iter().map(|index| branches[*index]), facts)?;
+        let passed = candidates.remove(position);
+        if self.is_lenient && was_exclusive {
+            return Ok(());
+        }
+
+        for other in candidates {
+            let both = self.analysis.with(facts, &[branches[other]])?;
+            require!(
+                self.analysis.is_impossible(&both)?,
+                Incompatible,
+                "a value of the writer may pass both branch {passed} and branch {other} of the \
+                 reader's oneOf; give the branches different types, or a required property with \
+                 different constants"
+            );
+        }
+        Ok(())
+    }
+
+    fn equal_branches(
+        &mut self,
+        owner: Id,
+        branches: &[Id],
+        written: Choice<'a>,
+    ) -> Result<&[Option<usize>]> {
+        let key = [owner, written.owner];
+        if !self.equal_branches.contains_key(&key) {
+            // Most branches keep their order.
+            let (mut equal, mut expected) = (vec![None; branches.len()], 0);
+            for (branch, found) in branches.iter().zip(&mut equal) {
+                for index in (expected..written.branches.len()).chain(0..expected) {
+                    if self.equality.of_subschemas(*branch, written.branches[index])? {
+                        (*found, expected) = (Some(index), index + 1);
+                        break;
+                    }
+                }
+            }
+            self.equal_branches.insert(key, equal);
+        }
+        Ok(&self.equal_branches[&key])
+    }
+
+    fn prove_condition(&mut self, read: Condition, facts: &Facts<'a>) -> Result {
+        // What the writer demands under the same test is known in each case.
+        let (mut if_passed, mut if_failed) = (vec![read.test], Vec::new());
+        for rule in &facts.rules {
+            if let Rule::Condition(written) = rule
+                && self.equality.of_subschemas(read.test, written.test)?
+            {
+                if_passed.push(written.then);
+                if_failed.push(written.otherwise);
+            }
+        }
+
+        let passed = self.analysis.with(facts, &if_passed)?;
+        if let Some(failure) = incompatibility(self.prove(read.then, &passed))?
+            && !self.analysis.is_impossible(&passed)?
+        {
+            return Err(failure.explained("under the reader's then"));
+        }
+
+        let failed = self.analysis.with(facts, &if_failed)?;
+        if let Some(failure) = incompatibility(self.prove(read.otherwise, &failed))?
+            && !is_compatible(self.prove(read.test, facts))?
+        {
+            return Err(failure.explained("under the reader's else"));
+        }
+        Ok(())
+    }
+
+    /// The writer must exclude at least what the reader excludes.
+    fn prove_not(&mut self, negated: Id, facts: &Facts<'a>) -> Result {
+        for rule in &facts.rules {
+            if let Rule::Not(written) = rule
+                && is_compatible(self.reads(*written, vec![negated]))?
+            {
+                return Ok(());
+            }
+        }
+        refuse!(Incompatible, "the reader's not may exclude values that the writer allows")
+    }
+
+    /// The keyword depends on every other rule of its subschema, so the writer needs an equal subschema.
+    fn prove_unevaluated(&mut self, owner: Id, types: Types, facts: &Facts<'a>) -> Result {
+        for written in &facts.subschemas {
+            if self.equality.of_subschemas(owner, *written)? {
+                return Ok(());
+            }
+        }
+
+        let keyword =
+            if types == Types::ARRAY { "unevaluatedItems" } else { "unevaluatedProperties" };
+        refuse!(
+            Incompatible,
+            "the reader's subschema with {keyword} differs from the writer's, and the effect of \
+             that cannot be checked"
+        )
+    }
+}
+
+/// The incompatibility that a proof found, if any. Its other errors stay errors.
+pub(super) fn incompatibility(proved: Result) -> Result<Option<Error>> {
+    match proved {
+        Err(failure) if failure.code == Code::Incompatible => Ok(Some(failure)),
+        other => other.map(|()| None),
     }
 }

@@ -5,16 +5,19 @@
 
 use std::{collections::BTreeMap, ptr};
 
+use registry::json_schema::{
+    keywords::{Draft, Keyword, Reach},
+    references::{Place, References, Unresolved},
+};
 use serde_json::{Map, Value};
 
 use super::{
     SUBSCHEMAS_MAX,
     cost::{self, BYTES_PER_STEP, Node, STEPS_MAX},
     formats,
-    keywords::{Draft, Keyword, Reach},
-    pattern::Patterns,
-    references::{Place, References},
+    pattern::{Admitted, Patterns},
 };
+use crate::excerpt::excerpt;
 
 /// The size of a subschema's path, of which the validator keeps copies.
 const PATH_BYTES_MAX: usize = 4096;
@@ -32,12 +35,14 @@ pub(super) struct Bundle {
     pub(super) nodes: Vec<Node>,
     /// For [`formats::FACTORS`].
     pub(super) factors: Vec<f64>,
+    pub(super) patterns: Patterns,
 }
 
 /// Bundles the first of the named documents.
-pub(super) fn bundle(documents: &[(&str, Value)]) -> Result<Bundle, String> {
-    let (references, root) = References::new(documents)?;
-    let (nodes, targets, pending, patterns) = Default::default();
+pub(super) fn bundle(documents: &[(String, Value)], patterns: Patterns) -> Result<Bundle, String> {
+    let references = References::new(documents).map_err(|error| error.message)?;
+    let root = references.first();
+    let (nodes, targets, pending) = Default::default();
     let mut copier =
         Copier { references, nodes, targets, pending, patterns, factors: Vec::new(), steps: 0 };
     copier.target(root)?;
@@ -50,7 +55,12 @@ pub(super) fn bundle(documents: &[(&str, Value)]) -> Result<Bundle, String> {
         }
         documents.push((url(index), document));
     }
-    Ok(Bundle { documents, nodes: copier.nodes, factors: copier.factors })
+    Ok(Bundle {
+        documents,
+        nodes: copier.nodes,
+        factors: copier.factors,
+        patterns: copier.patterns,
+    })
 }
 
 fn url(index: usize) -> String {
@@ -100,7 +110,10 @@ impl<'a> Copier<'a> {
         };
         let (mut node, mut copy) = (Node::default(), Map::new());
         let draft = self.references.draft(place);
-        if let Some(target) = self.references.target(place)? {
+        let unresolved = |Unresolved { keyword, text, reason }: Unresolved<'_>| {
+            format!("{keyword} {} {reason}", excerpt(text))
+        };
+        if let Some(target) = self.references.target(place).map_err(unresolved)? {
             let target = self.target(target)?;
             node.same.push(target);
             copy.insert("$ref".to_owned(), url(target).into());
@@ -123,6 +136,9 @@ impl<'a> Copier<'a> {
             }
         }
         formats::adjust(&mut copy, draft, &mut self.factors);
+        if let Some(large) = node.large_pattern {
+            formats::replace(&mut copy, "pattern", &formats::MATCHES[large]);
+        }
         self.nodes[index] = node;
         Ok(copy.into())
     }
@@ -175,7 +191,7 @@ impl<'a> Copier<'a> {
         for (key, schema) in members {
             let mut key = key.clone();
             if reach == Reach::AllMembers {
-                let (pattern, bytes) = self.patterns.admit(&key)?;
+                let (pattern, bytes) = self.patterns.admit_key(&key)?;
                 (key, node.key_pattern_bytes) = (pattern, node.key_pattern_bytes + bytes);
                 // Two spellings of one pattern keep their own subschemas.
                 while copies.contains_key(&key) {
@@ -203,9 +219,17 @@ impl<'a> Copier<'a> {
         node.steps += 1 + cost::size(value) / per_step;
         node.has_unique_items |= name == "uniqueItems" && *value == true;
         if let ("pattern", Value::String(pattern)) = (name, value) {
-            let (pattern, bytes) = self.patterns.admit(pattern)?;
-            node.pattern_bytes = bytes;
-            return Ok(pattern.into());
+            return Ok(match self.patterns.admit(pattern)? {
+                Admitted::Small { text, bytes } => {
+                    node.pattern_bytes = bytes;
+                    text.into()
+                }
+                Admitted::Large(index) => {
+                    node.large_pattern = Some(index);
+                    // `copy` replaces the keyword.
+                    Value::Null
+                }
+            });
         }
         self.literal(value, path)
     }

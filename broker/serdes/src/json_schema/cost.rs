@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::pattern::LargePattern;
+
 pub(super) const STEPS_MAX: usize = 1_000_000;
 
 /// The number of subschemas that are applied within each other. It bounds the validator's stack.
@@ -27,6 +29,8 @@ pub(super) struct Node {
     pub(super) steps: usize,
     /// The compiled size of `pattern`.
     pub(super) pattern_bytes: usize,
+    /// The index of `pattern` among the large patterns, if it is one.
+    pub(super) large_pattern: Option<usize>,
     /// The compiled size of the keys of `patternProperties`.
     pub(super) key_pattern_bytes: usize,
     pub(super) has_unique_items: bool,
@@ -42,13 +46,30 @@ pub(super) struct Node {
 
 /// Fails if validating the document by the first node could exceed a limit. Otherwise returns the
 /// deepest nesting of subschemas.
-pub(super) fn check(nodes: &[Node], document: &Value) -> Result<usize, String> {
-    let mut count = Count { nodes, steps: 0, deepest: 0 };
+pub(super) fn check(
+    nodes: &[Node],
+    large_patterns: &[LargePattern],
+    document: &Value,
+) -> Result<usize, String> {
+    let mut count = Count { nodes, large_patterns, steps: 0, deepest: 0 };
     count.visit(&[0], document, 0, 0).map(|()| count.deepest)
+}
+
+/// Adds `steps` to the `total` of one validation.
+pub(super) fn spend(total: &mut usize, steps: usize) -> Result<(), String> {
+    *total = total.saturating_add(steps);
+    if *total > STEPS_MAX {
+        return Err(format!(
+            "validation could take more than {STEPS_MAX} steps; use a smaller document, or a \
+             schema with fewer alternatives"
+        ));
+    }
+    Ok(())
 }
 
 struct Count<'a> {
     nodes: &'a [Node],
+    large_patterns: &'a [LargePattern],
     steps: usize,
     deepest: usize,
 }
@@ -70,13 +91,14 @@ impl Count<'_> {
                 ));
             }
             self.deepest = self.deepest.max(nesting);
-            self.steps = self.steps.saturating_add(node.own_steps(value, depth));
-            if self.steps > STEPS_MAX {
-                return Err(format!(
-                    "validation could take more than {STEPS_MAX} steps; use a smaller document, \
-                     or a schema with fewer alternatives"
-                ));
+
+            spend(&mut self.steps, node.own_steps(value, depth))?;
+            if let Some((index, text)) = node.large_pattern.zip(value.as_str()) {
+                // The worst case of a large pattern is far above its usual cost, so the match is measured.
+                let pattern = &self.large_patterns[index].pattern;
+                pattern.is_match(text, |steps| spend(&mut self.steps, steps))?;
             }
+
             self.visit(&node.same, value, depth, nesting + 1)?;
             let mut descend = |indexes: &[usize], child: &Value| {
                 self.visit(indexes, child, depth + 1, nesting + 1)

@@ -91,6 +91,35 @@ fn violation_names_its_path_and_rule() {
 }
 
 #[test]
+fn patterns_may_have_long_counted_repetitions() {
+    let name = |length: usize| format!(r"^[\p{{L}}\p{{N}} ]{{1,{length}}}$");
+    let columns: serde_json::Map<_, _> =
+        (250..270).map(|length| (length.to_string(), json!({ "pattern": name(length) }))).collect();
+    let mut schema = json!({ "properties": columns });
+    schema["properties"]["text"] = json!({ "pattern": name(65_535) });
+    let record = |key: &str, text: String| json!({ key: text }).to_string();
+
+    assert!(encode(&schema, r#"{"255":"Ada 1","256":7}"#).is_ok());
+    assert!(encode(&schema, &record("269", "é".repeat(269))).is_ok());
+    assert!(encode(&schema, &record("text", "語".repeat(65_535))).is_ok());
+    assert_refused(&schema, &record("269", "é".repeat(270)), "(rule pattern)");
+    assert_refused(&schema, r#"{"255":"?"}"#, "at /255: '?' does not match pattern");
+}
+
+#[test]
+fn patterns_of_keys_may_have_long_counted_repetitions() {
+    let schema = json!({
+        "patternProperties": { r"^[\p{L}.]{1,1000}$": { "type": "integer" } },
+        "additionalProperties": false,
+    });
+
+    assert!(encode(&schema, r#"{"é.a":1,"b":2}"#).is_ok());
+    assert_refused(&schema, r#"{"b":null}"#, "at /b: want integer");
+    assert_refused(&schema, r#"{"a.a":1,"a?a":1}"#, "rule additionalProperties");
+    assert_refused(&schema, r#"{"?":1}"#, "rule additionalProperties");
+}
+
+#[test]
 fn each_draft_has_its_own_rules() {
     let of = |draft: &str, mut schema: Value| {
         schema["$schema"] = format!("https://json-schema.org/{draft}/schema#").into();
@@ -108,7 +137,7 @@ fn each_draft_has_its_own_rules() {
     assert!(encode(&tree, r#"["x",[1,[]]]"#).is_ok());
     assert_refused(&tree, "[1,[1,2]]", "want array");
     tree["$defs"]["other"] = json!({ "$id": "other", "$dynamicAnchor": "n" });
-    assert_refused(&tree, "[]", "$dynamicRef with a choice of anchors is not supported");
+    assert_refused(&tree, "[]", "$dynamicRef #n has a choice of anchors, which is not supported");
 }
 
 #[test]
@@ -181,7 +210,7 @@ fn unusable_schema_fails_only_encoding() {
         (json!({ "allOf": { "$ref": "#" } }), "it is invalid at /allOf"),
         (json!({ "$ref": "#/nothing" }), "$ref #/nothing points to nothing"),
         (json!({ "$ref": "#/title", "title": "x" }), "it is invalid at the top level"),
-        (json!({ "$id": long }), "is not a URI of at most"),
+        (json!({ "pattern": "(a{1000}){1000}" }), "is too large"),
         (json!({ "properties": { long: {} } }), "are too long"),
         (json!({ "enum": colliding }), "lists of values are too large"),
         (chain(SUBSCHEMAS_MAX, |next| next), "more than 5000 subschemas"),

@@ -1,0 +1,1 @@
+//! The validity and compatibility of JSON Schemas.
