@@ -6,7 +6,7 @@
 //! which ends a recursion; the goals that relied on it are then proved again.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     mem,
 };
 
@@ -309,7 +309,7 @@ impl<'a> Comparison<'a> {
         written: Choice<'a>,
     ) -> Result<&[Option<usize>]> {
         let key = [owner, written.owner];
-        if !self.equal_branches.contains_key(&key) {
+        if let Entry::Vacant(entry) = self.equal_branches.entry(key) {
             // Most branches keep their order.
             let (mut equal, mut expected) = (vec![None; branches.len()], 0);
             for (branch, found) in branches.iter().zip(&mut equal) {
@@ -320,7 +320,7 @@ impl<'a> Comparison<'a> {
                     }
                 }
             }
-            self.equal_branches.insert(key, equal);
+            entry.insert(equal);
         }
         Ok(&self.equal_branches[&key])
     }

@@ -25,6 +25,9 @@ const NESTING_MAX: u32 = 100;
 const VISITS_PER_STEP: usize = 32;
 const STATES_PER_STEP: usize = 512;
 
+/// The characters by which the beginnings of two patterns are compared.
+const PREFIX_CHARS_MAX: usize = 64;
+
 #[derive(Clone, Copy, Debug)]
 enum State {
     Character { expected: char, next: usize },
@@ -71,13 +74,13 @@ impl Pattern {
         spend(1 + self.states.len() / STATES_PER_STEP)?;
         let mut visited_at = vec![usize::MAX; self.states.len()];
         let (mut active, mut following) = (Vec::new(), Vec::new());
-        let (mut before, mut visits) = (None, 0);
+        let (mut before, mut visits) = (None, 0_usize);
 
         for (position, after) in text.chars().map(Some).chain([None]).enumerate() {
             active.push(self.start);
             while let Some(index) = active.pop() {
                 visits += 1;
-                if visits % VISITS_PER_STEP == 0 {
+                if visits.is_multiple_of(VISITS_PER_STEP) {
                     spend(1)?;
                 }
                 if mem::replace(&mut visited_at[index], position) == position {
@@ -107,7 +110,7 @@ impl Pattern {
 
     /// Whether no text can match both patterns, as far as their literal beginnings show.
     pub(super) fn excludes(&self, other: &Self) -> bool {
-        self.prefix().zip(other.prefix()).any(|(own, other)| own != other)
+        self.prefix().zip(other.prefix()).take(PREFIX_CHARS_MAX).any(|(own, other)| own != other)
     }
 
     /// The first characters of every text that matches.
