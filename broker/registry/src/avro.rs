@@ -1,16 +1,23 @@
 //! Avro schemas, with the docs, aliases and properties that their stored text keeps.
+//!
+//! This is also the parser of the `serdes` crate. It accepts the flawed names and defaults that old
+//! topics hold; only `validate` refuses them. The `apache-avro` crate refuses those, and takes
+//! exponential time on some schemas, so it is only the tests' oracle.
 
+mod comments;
 mod compatibility;
+mod logical;
 mod print;
+mod validate;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::logical::Logical;
 use crate::{
     Code,
     error::{Result, refuse, require},
     json_tree::{Members, Node},
-    limits::{Budget, NAME_BYTES_MAX},
-    schema::is_identifier,
+    limits::{BYTES_PER_STEP, Budget, NAME_BYTES_MAX},
 };
 
 const PRIMITIVES: [&str; 8] =
@@ -22,27 +29,32 @@ const TYPE_KEYS: [&str; 10] =
 const FIELD_KEYS: [&str; 6] = ["name", "type", "doc", "default", "order", "aliases"];
 
 /// Types that refer to each other by index.
-#[derive(Default)]
-pub(crate) struct Avro {
+#[derive(Debug, Default)]
+pub struct Avro {
     types: Vec<Type>,
     by_name: BTreeMap<String, usize>,
     /// The earlier types are those of the references.
     first_own: usize,
     root: usize,
+    /// Pairs of types with one full name, each from another text.
+    redefined: Vec<[usize; 2]>,
+    /// Whether its own text has a type such as `{"type": {"type": "int"}}`, which Java refuses.
+    has_wrapped_type: bool,
 }
 
-#[derive(Default)]
-struct Type {
+#[derive(Debug, Default)]
+pub struct Type {
     /// Such as `int` or `record`.
-    keyword: String,
+    pub keyword: String,
     /// The full name of a record, an enum or a fixed.
     name: Option<String>,
-    kind: Kind,
+    pub kind: Kind,
+    pub logical: Option<Logical>,
     notes: Notes,
 }
 
-#[derive(Default)]
-enum Kind {
+#[derive(Debug, Default)]
+pub enum Kind {
     #[default]
     Primitive,
     Array(usize),
@@ -56,15 +68,16 @@ enum Kind {
     Fixed(u32),
 }
 
-struct Field {
-    name: String,
-    type_index: usize,
+#[derive(Debug)]
+pub struct Field {
+    pub name: String,
+    pub type_index: usize,
     default: Option<Node>,
     order: Option<String>,
     notes: Notes,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Notes {
     doc: Option<String>,
     aliases: Vec<String>,
@@ -72,8 +85,16 @@ struct Notes {
 }
 
 impl Type {
-    fn label(&self) -> &str {
+    /// The name as a union's branch: the full name, or else the keyword.
+    pub fn label(&self) -> &str {
         self.name.as_deref().unwrap_or(&self.keyword)
+    }
+}
+
+impl Field {
+    /// The default as JSON text. It may not fit the field's type.
+    pub fn default_json(&self) -> Option<String> {
+        self.default.as_ref().map(Node::to_string)
     }
 }
 
@@ -87,21 +108,53 @@ impl Notes {
 }
 
 impl Avro {
+    /// Parses a schema outside a request, with a budget of its own. `references` has the name and
+    /// the text of each, after those that it refers to.
+    pub fn read(text: &str, references: &[(&str, &str)]) -> Result<Self> {
+        Self::parse(text, references, &Budget::default())
+            .map_err(|error| error.explained("invalid Avro"))
+    }
+
     pub(crate) fn parse(text: &str, references: &[(&str, &str)], budget: &Budget) -> Result<Self> {
         let mut schema = Self::default();
-        for text in references.iter().map(|it| it.1).chain([text]) {
-            schema.first_own = schema.types.len();
-            schema.root = schema.add(&Node::parse(text, budget)?, "", budget)?;
+        for (name, text) in references {
+            schema
+                .add_text(text, budget)
+                .map_err(|error| error.explained(&format!("in the reference {name}")))?;
         }
+
+        schema.add_text(text, budget)?;
         Ok(schema)
+    }
+
+    pub fn types(&self) -> &[Type] {
+        &self.types
+    }
+
+    /// The index of the schema's own type.
+    pub fn root(&self) -> usize {
+        self.root
     }
 
     pub(crate) fn name(&self) -> &str {
         self.types[self.root].label()
     }
 
+    fn add_text(&mut self, text: &str, budget: &Budget) -> Result {
+        let json = comments::blank_out(text.trim_start_matches('\u{feff}'), budget)?;
+        self.first_own = self.types.len();
+        self.has_wrapped_type = false;
+        self.root = self.add(&Node::parse(&json, budget)?, "", budget)?;
+        Ok(())
+    }
+
     fn add(&mut self, node: &Node, namespace: &str, budget: &Budget) -> Result<usize> {
         budget.spend(1 + namespace.len() / 16)?;
+        if let Some(wrapped @ (Node::Object(_) | Node::Array(_))) = node.get("type") {
+            self.has_wrapped_type = true;
+            return self.add(wrapped, namespace, budget);
+        }
+
         let keyword = match (node, node.text("type")) {
             (Node::Array(_), _) => "union",
             (Node::String(name), _) if PRIMITIVES.contains(&name.as_str()) => name,
@@ -112,6 +165,7 @@ impl Avro {
                 "a type must be a name, an array, or an object with a name under \"type\""
             ),
         };
+
         let kind = match (keyword, node) {
             (_, Node::Array(branches)) => {
                 let branches: Vec<_> = branches
@@ -134,8 +188,10 @@ impl Avro {
             _ if PRIMITIVES.contains(&keyword) => Kind::Primitive,
             _ => return self.find(keyword, namespace),
         };
+
         let notes = Notes::read(node, |key| TYPE_KEYS.contains(&key))?;
-        self.types.push(Type { keyword: keyword.to_owned(), name: None, kind, notes });
+        let logical = Logical::read(keyword, node);
+        self.types.push(Type { keyword: keyword.to_owned(), name: None, kind, logical, notes });
         Ok(self.types.len() - 1)
     }
 
@@ -164,25 +220,27 @@ impl Avro {
             TooLarge,
             "a name has more than {NAME_BYTES_MAX} bytes"
         );
+
         // Two references may both define a type.
-        let earlier = self.by_name.insert(name.clone(), index);
-        require!(
-            earlier.is_none_or(|it| it < self.first_own),
-            InvalidSchema,
-            "the type {name} is defined twice"
-        );
+        if let Some(earlier) = self.by_name.insert(name.clone(), index) {
+            require!(earlier < self.first_own, InvalidSchema, "the type {name} is defined twice");
+            self.redefined.push([earlier, index]);
+        }
+
         let namespace = split_name(&name).0;
         let mut notes = Notes::read(node, |key| {
             TYPE_KEYS.contains(&key) || (keyword, key) == ("enum", "default")
         })?;
         budget.spend(notes.aliases.len() * namespace.len() / 16)?;
         notes.aliases.iter_mut().for_each(|alias| *alias = full_name(alias, namespace));
+
         // The entry precedes its fields, which may refer to it.
         self.types.push(Type {
             keyword: keyword.to_owned(),
             name: Some(name.clone()),
+            kind: Kind::default(),
+            logical: Logical::read(keyword, node),
             notes,
-            ..Type::default()
         });
         self.types[index].kind = match keyword {
             "enum" => {
@@ -221,90 +279,11 @@ impl Avro {
             notes: Notes::read(node, |key| FIELD_KEYS.contains(&key))?,
         })
     }
+}
 
-    /// The checks of a new schema. Old topics have schemas that fail them.
-    pub(crate) fn validate(&self, budget: &Budget) -> Result {
-        let check = |name: &str| {
-            require!(is_identifier(name), InvalidSchema, "{name:?} is not a valid name");
-            Ok(())
-        };
-        for own in &self.types[self.first_own..] {
-            own.label().split('.').try_for_each(check)?;
-            match &own.kind {
-                Kind::Enum { symbols, default } => {
-                    symbols.iter().try_for_each(|it| check(it))?;
-                    require!(
-                        default.iter().all(|it| symbols.contains(it)),
-                        InvalidSchema,
-                        "the default of {} is no symbol",
-                        own.label()
-                    );
-                }
-                Kind::Record(fields) => {
-                    for Field { name, type_index, default, order, .. } in fields {
-                        check(name)?;
-                        require!(
-                            matches!(order.as_deref(), None | Some("descending" | "ignore")),
-                            InvalidSchema,
-                            "the order of {name} is unknown"
-                        );
-                        let fits = default
-                            .as_ref()
-                            .map_or(Ok(true), |it| self.fits(it, *type_index, budget))?;
-                        require!(
-                            fits,
-                            InvalidSchema,
-                            "the default of {name} does not fit its type"
-                        );
-                    }
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    fn fits(&self, value: &Node, index: usize, budget: &Budget) -> Result<bool> {
-        let fits = |value, index: &usize| budget.nested(|| self.fits(value, *index, budget));
-        let all = |results: &mut dyn Iterator<Item = Result<bool>>| {
-            for result in results {
-                if !result? {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        };
-        let Type { keyword, kind, .. } = &self.types[index];
-        Ok(match (kind, value) {
-            (Kind::Union(branches), _) => {
-                !all(&mut branches.iter().map(|it| fits(value, it).map(|fits| !fits)))?
-            }
-            (Kind::Array(of), Node::Array(items)) => all(&mut items.iter().map(|it| fits(it, of)))?,
-            (Kind::Map(of), Node::Object(members)) => {
-                all(&mut members.iter().map(|it| fits(&it.1, of)))?
-            }
-            (Kind::Record(fields), Node::Object(members)) => {
-                budget.spend(fields.len() * (1 + members.len()) / 16)?;
-                all(&mut fields.iter().map(|field| {
-                    value.get(&field.name).map_or_else(
-                        || Ok(field.default.is_some()),
-                        |it| fits(it, &field.type_index),
-                    )
-                }))?
-            }
-            _ => match (keyword.as_str(), value) {
-                ("int", Node::Number(digits)) => digits.parse::<i32>().is_ok(),
-                ("long", Node::Number(digits)) => digits.parse::<i64>().is_ok(),
-                ("float" | "double", Node::Number(text) | Node::String(text)) => {
-                    text.parse::<f64>().is_ok()
-                }
-                ("null", Node::Null)
-                | ("boolean", Node::Boolean(_))
-                | ("string" | "bytes" | "enum" | "fixed", Node::String(_)) => true,
-                _ => false,
-            },
-        })
-    }
+/// The steps of comparing or copying a name or a value.
+fn steps(text: &str) -> usize {
+    1 + text.len() / BYTES_PER_STEP
 }
 
 fn member<'a>(node: &'a Node, key: &str) -> Result<&'a Node> {

@@ -2,7 +2,7 @@
 #![allow(clippy::missing_errors_doc, missing_docs, reason = "the crate is internal to the broker")]
 
 mod api;
-mod avro;
+pub mod avro;
 mod error;
 pub mod json;
 mod json_schema;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Avro, Field, Kind, Notes, PRIMITIVES, Type, split_name};
+use super::{Avro, Field, Kind, Notes, PRIMITIVES, Type, split_name, steps};
 use crate::{
     error::Result,
     json_tree::{Members, Node, java_double},
@@ -42,10 +42,11 @@ impl Avro {
 
 impl<'a> Printer<'a> {
     fn node(&mut self, index: usize, enclosing: &'a str) -> Result<Node> {
-        let this @ Type { keyword, name, kind, notes } = &self.schema.types[index];
+        let this @ Type { keyword, name, kind, notes, .. } = &self.schema.types[index];
         if let Some(name) = name
             && (index < self.schema.first_own && !self.resolves || !self.printed.insert(name))
         {
+            self.budget.spend(steps(name))?;
             return Ok(relative(name, enclosing).into());
         }
         self.budget.nested(|| match kind {
@@ -59,7 +60,7 @@ impl<'a> Printer<'a> {
 
     fn object(
         &mut self,
-        Type { keyword, name, kind, notes }: &'a Type,
+        Type { keyword, name, kind, notes, .. }: &'a Type,
         enclosing: &'a str,
     ) -> Result<Node> {
         let (mut members, mut namespace) = (Members::new(), enclosing);

@@ -47,21 +47,20 @@ pub(super) enum Bare {
 }
 
 impl Union {
-    pub(super) fn new(branches: &[TypeId], types: &[Type]) -> Result<Self, String> {
+    /// The parser has checked that the branches have distinct names, and that none is a union.
+    pub(super) fn new(branches: &[TypeId], types: &[Type]) -> Self {
         let mut union = Self::default();
         let mut ranked = Vec::new();
         for (position, &type_id) in branches.iter().enumerate() {
             let Type { name, kind } = &types[type_id];
-            if union.by_name.insert(Arc::clone(name), position).is_some() {
-                return Err(format!("a union has two branches named {}", excerpt(name)));
-            }
+            union.by_name.insert(Arc::clone(name), position);
             union.branches.push(Branch { type_id, bare: Bare::Always });
             match kind {
                 Kind::Scalar(scalar) => ranked.push((scalar.rank(), position)),
                 Kind::Record(_) => union.records.push(position),
                 Kind::Array(_) => union.array = Some(position),
                 Kind::Map(_) => union.map = Some(position),
-                Kind::Union(_) => return Err("a union contains a union".to_owned()),
+                Kind::Union(_) => {}
             }
         }
         ranked.sort_unstable();
@@ -83,7 +82,7 @@ impl Union {
             union.branches[map].bare =
                 if union.records.is_empty() { Bare::UnlessOneEntry } else { Bare::Sometimes };
         }
-        Ok(union)
+        union
     }
 
     /// The branch and the value's text, if the JSON is `{"branch": value}`.

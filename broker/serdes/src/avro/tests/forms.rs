@@ -200,6 +200,7 @@ fn schemas_that_other_libraries_accept_are_readable() {
         {"name":"my \"field\"","type":{"type":"enum","name":"e","symbols":["a b"],"default":"x"}},
         {"name":"","type":{"type":{"type":"int","logicalType":5}},"default":"wrong"}]}"#;
     assert_form(odd, r#"{"my \"field\"":"a b","":1}"#, b"\0\x02");
+    assert_form("/* Java allows this. */ \"int\" // And this.", "1", b"\x02");
     assert_form(&logical("int", "timestamp-millis"), "1", b"\x02");
     assert_form(&logical("string", "unheard-of"), r#""a""#, b"\x02a");
     assert_form(&logical("bytes", "decimal"), r#""AQ==""#, b"\x02\x01");
@@ -212,12 +213,16 @@ fn invalid_schemas_are_refused() {
     let field = r#""name":"my-field","type":"int""#;
     for (schema, part) in [
         ("{", "it is not JSON"),
-        (&record("n.R", &[r#""name":"a","type":"Missing""#]), "the type n.Missing is not defined"),
-        (&record("R", &[field, field]), "R needs fields with distinct names"),
-        (r#"{"type":"array"}"#, "a type is missing"),
+        (r#""\u001b""#, r"the type \u{1b} is not defined"),
+        (
+            &record("n.R", &[r#""name":"a","type":"Missing""#]),
+            "at a, the type Missing is not defined",
+        ),
+        (&record("R", &[field, field]), "the field my-field occurs twice"),
+        (r#"{"type":"array"}"#, r#""items" is missing"#),
         (r#"{"type":"fixed","name":"F","size":-1}"#, "size"),
-        (r#"["int",["long"]]"#, "a union contains a union"),
-        (&format!("[{MAP},{}]", record("map", &[])), "two branches named map"),
+        (r#"["int",["long"]]"#, "a union has a union as a branch"),
+        (&format!("[{MAP},{}]", record("map", &[])), "the union branch map occurs twice"),
     ] {
         let error = try_compile(schema).unwrap_err();
         assert!(error.contains(part), "{error}");

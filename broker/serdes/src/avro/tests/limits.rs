@@ -100,9 +100,10 @@ fn schema_is_limited_in_depth_and_size() {
         format!(r#"{}"int"{}"#, r#"{"type":"array","items":"#.repeat(depth), "}".repeat(depth))
     };
     assert_eq!(compile(&arrays(DEPTH_MAX)).decode(b"\0").as_deref(), Ok("[]"));
-    assert_refused(try_compile(&arrays(DEPTH_MAX + 1)), TOO_DEEP);
-    assert_refused(try_compile(&arrays(10_000)), "recursion limit");
-    assert_refused(try_compile(&record(&"n".repeat(5000), &[])), "exceeds 1024 bytes");
+    for depth in [200, 2_000] {
+        assert_refused(try_compile(&arrays(depth)), "nested more than 128 levels deep");
+    }
+    assert_refused(try_compile(&record(&"n".repeat(5000), &[])), "more than 512 bytes");
 }
 
 #[test]
