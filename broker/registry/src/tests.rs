@@ -1,5 +1,8 @@
 //! The rules, through the API.
 
+mod avro;
+mod avro_promise;
+mod choices;
 mod languages;
 mod takeovers;
 
