@@ -76,6 +76,8 @@ struct Field {
     name: String,
     number: i32,
     oneof: Option<String>,
+    /// A group of proto2. Its type is a message of the same scope, but is written between two tags, without a length.
+    is_group: bool,
     options: Options,
 }
 

@@ -116,6 +116,7 @@ impl Reader<'_> {
             name: own,
             number: field.number(3),
             oneof,
+            is_group: false,
             options,
         })
     }
