@@ -4,6 +4,8 @@ mod avro;
 mod avro_promise;
 mod choices;
 mod languages;
+mod protobuf_changes;
+mod protobuf_promise;
 mod takeovers;
 
 use std::collections::BTreeMap;

@@ -37,7 +37,7 @@ fn incompatibility_names_the_field_and_the_reason() {
             avro(r#",{"name":"b","aliases":["a"],"type":"int"}"#),
             "at b, long cannot be read as int",
         ),
-        ("PROTOBUF", proto("int32 a = 1;"), proto("bool b = 1; M m = 2;"), ""),
+        ("PROTOBUF", proto("int32 a = 1;"), proto("int64 b = 1; M m = 2;"), ""),
         (
             "PROTOBUF",
             proto("int32 a = 1;"),
