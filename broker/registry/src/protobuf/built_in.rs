@@ -1,11 +1,68 @@
 //! The files that Confluent's clients import without registering them.
 
-/// The text of the file that this import names. Those of `google/protobuf` have only the names of their types.
-pub fn text(name: &str) -> Option<String> {
-    let (directory, file) = name.strip_suffix(".proto")?.rsplit_once('/')?;
-    let body = match (directory, file) {
-        ("google/type", file) => google_type(file)?,
-        ("google/protobuf", file) => &google_protobuf(file)?,
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use super::{File, parse};
+use crate::limits::Budget;
+
+/// The files that define options. A schema may set those without importing them, as in Confluent's registry.
+pub(super) const IMPLICIT: [&str; 2] = ["google/protobuf/descriptor.proto", "confluent/meta.proto"];
+
+/// Each directory, with the names of its files.
+const DIRECTORIES: [(&str, &str); 6] = [
+    (
+        "google/protobuf",
+        "any api descriptor duration empty field_mask source_context struct timestamp type wrappers",
+    ),
+    ("google/protobuf/compiler", "plugin"),
+    (
+        "google/type",
+        "calendar_period color date datetime dayofweek decimal expr fraction interval latlng
+         localized_text money month phone_number postal_address quaternion timeofday",
+    ),
+    ("confluent", "meta"),
+    ("confluent/type", "decimal variant"),
+    ("confluent/types", "decimal"),
+];
+
+/// By the path that imports them.
+pub(super) static FILES: LazyLock<BTreeMap<String, File>> = LazyLock::new(|| {
+    let mut files = BTreeMap::new();
+    for (directory, names) in DIRECTORIES {
+        for name in names.split_whitespace() {
+            let text = text(directory, name).expect("each listed file has a text");
+            let file = parse::file(&text, &Budget::default()).expect("a built-in file is valid");
+            files.insert(format!("{directory}/{name}.proto"), file);
+        }
+    }
+    files
+});
+
+fn text(directory: &str, name: &str) -> Option<String> {
+    let body = match (directory, name) {
+        ("google/protobuf", "api") => return Some(include_str!("built_in/api.proto").into()),
+        ("google/protobuf", "descriptor") => {
+            return Some(include_str!("built_in/descriptor.proto").into());
+        }
+        ("google/protobuf", "struct") => return Some(include_str!("built_in/struct.proto").into()),
+        ("google/protobuf", "type") => return Some(include_str!("built_in/type.proto").into()),
+        ("google/protobuf", "wrappers") => {
+            return Some(include_str!("built_in/wrappers.proto").into());
+        }
+        ("google/protobuf/compiler", "plugin") => {
+            return Some(include_str!("built_in/plugin.proto").into());
+        }
+        ("google/protobuf", "any") => "message Any { string type_url = 1; bytes value = 2; }",
+        ("google/protobuf", "duration") => {
+            "message Duration { int64 seconds = 1; int32 nanos = 2; }"
+        }
+        ("google/protobuf", "empty") => "message Empty {}",
+        ("google/protobuf", "field_mask") => "message FieldMask { repeated string paths = 1; }",
+        ("google/protobuf", "source_context") => "message SourceContext { string file_name = 1; }",
+        ("google/protobuf", "timestamp") => {
+            "message Timestamp { int64 seconds = 1; int32 nanos = 2; }"
+        }
+        ("google/type", name) => google_type(name)?,
         ("confluent", "meta") => {
             "message Meta { string doc = 1; map<string, string> params = 2;
                repeated string tags = 3; repeated Rule rules = 4; }
@@ -25,63 +82,6 @@ pub fn text(name: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("syntax = 'proto3'; package {}; {body}", directory.replace('/', ".")))
-}
-
-/// The standard options, which every file may use.
-pub(super) const OPTIONS: &str = "package google.protobuf;
-    message FileOptions {
-        string java_package = 1; string java_outer_classname = 8; OptimizeMode optimize_for = 9;
-        bool java_multiple_files = 10; string go_package = 11; bool cc_generic_services = 16;
-        bool java_generic_services = 17; bool py_generic_services = 18; bool deprecated = 23;
-        bool java_generate_equals_and_hash = 20; bool java_string_check_utf8 = 27;
-        bool cc_enable_arenas = 31; string objc_class_prefix = 36; string csharp_namespace = 37;
-        string swift_prefix = 39; string php_class_prefix = 40; string php_namespace = 41;
-        string php_metadata_namespace = 44; string ruby_package = 45;
-        enum OptimizeMode { SPEED = 1; CODE_SIZE = 2; LITE_RUNTIME = 3; }
-    }
-    message MessageOptions { bool no_standard_descriptor_accessor = 2; bool deprecated = 3; bool map_entry = 7; }
-    message FieldOptions {
-        CType ctype = 1; bool packed = 2; bool deprecated = 3; bool lazy = 5; JSType jstype = 6; bool debug_redact = 16;
-        enum CType { STRING = 0; CORD = 1; STRING_PIECE = 2; }
-        enum JSType { JS_NORMAL = 0; JS_STRING = 1; JS_NUMBER = 2; }
-    }
-    message OneofOptions {}
-    message EnumOptions { bool allow_alias = 2; bool deprecated = 3; }
-    message EnumValueOptions { bool deprecated = 1; bool debug_redact = 3; }
-    message ServiceOptions { bool deprecated = 33; }
-    message MethodOptions {
-        bool deprecated = 33; IdempotencyLevel idempotency_level = 34;
-        enum IdempotencyLevel { IDEMPOTENCY_UNKNOWN = 0; NO_SIDE_EFFECTS = 1; IDEMPOTENT = 2; }
-    }";
-
-fn google_protobuf(file: &str) -> Option<String> {
-    let (messages, others) = match file {
-        "any" => ("Any", ""),
-        "api" => ("Api Method Mixin", ""),
-        "descriptor" => (
-            "FileDescriptorSet FileDescriptorProto DescriptorProto EnumDescriptorProto ExtensionRangeOptions",
-            "message FieldDescriptorProto { enum Type {} enum Label {} }",
-        ),
-        "duration" => ("", "message Duration { int64 seconds = 1; int32 nanos = 2; }"),
-        "empty" => ("Empty", ""),
-        "field_mask" => ("FieldMask", ""),
-        "source_context" => ("SourceContext", ""),
-        "struct" => ("Struct Value ListValue", "enum NullValue { NULL_VALUE = 0; }"),
-        "timestamp" => ("", "message Timestamp { int64 seconds = 1; int32 nanos = 2; }"),
-        "type" => ("Type Field Enum EnumValue Option", "enum Syntax {}"),
-        "wrappers" => (
-            "DoubleValue FloatValue Int64Value UInt64Value Int32Value UInt32Value BoolValue StringValue BytesValue",
-            "",
-        ),
-        _ => return None,
-    };
-    Some(
-        messages
-            .split_whitespace()
-            .flat_map(|name| ["message ", name, " {} "])
-            .chain([others])
-            .collect(),
-    )
 }
 
 fn google_type(file: &str) -> Option<&'static str> {

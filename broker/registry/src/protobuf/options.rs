@@ -1,231 +1,368 @@
 //! Options in a descriptor, where they are the fields and extensions of messages such as `FieldOptions`. One that is
-//! not defined, or does not fit its type, is left out.
+//! not defined, or does not fit its type, has no form there and is reported as a [`Loss`].
 
-use std::borrow::Cow;
+use std::{borrow::Cow, cell::RefCell, collections::BTreeSet};
 
 use super::{
-    Constant, Field, Message, Options,
+    Constant, Field, Message, Options, scalar,
     serialize::map_entry,
     symbols::{Symbols, Type, parent_scope},
-    tokens::integer,
-    wire::{Builder, Fields, Value, read_value},
+    wire::{Builder, Fields, Value},
 };
-use crate::error::Result;
+use crate::{error::Result, limits::BYTES_PER_STEP};
 
-/// A message, with the scope of its type names.
-type Scoped<'a> = (&'a str, Cow<'a, Message>);
+/// The text has these among a field's options, but a descriptor has them in the field itself.
+pub(super) const PSEUDO_OPTIONS: [&str; 2] = ["default", "json_name"];
 
-impl Symbols<'_> {
-    /// `kind` is such as `Field`, and `scope` is the place of the options.
-    pub(super) fn encode_options(
-        &self,
-        kind: &str,
-        options: &Options,
-        scope: &str,
-    ) -> Result<Vec<u8>> {
-        if options.is_empty() {
-            Ok(Vec::new())
-        } else {
-            self.encode_message(&self.options_of(kind)?, options, scope)
-        }
+/// Members of the options' messages that only editions and compilers may set.
+const UNUSABLE: [&str; 2] = ["features", "uninterpreted_option"];
+
+/// An option that the other form lacks.
+pub(super) struct Loss {
+    /// Names the option and its place.
+    pub(super) option: String,
+    pub(super) reason: &'static str,
+    /// Differs for different values.
+    value: String,
+}
+
+/// Converts options between text and descriptor.
+pub(super) struct Codec<'a> {
+    symbols: &'a Symbols<'a>,
+    /// Decoding also sorts maps, and leaves out the zeros that proto3 does not write.
+    is_canonical: bool,
+    losses: RefCell<Vec<Loss>>,
+}
+
+/// The message that holds some options, or the members of an aggregate value.
+#[derive(Default)]
+struct Holder<'a> {
+    /// Also the scope of its fields' type names.
+    name: &'a str,
+    message: Cow<'a, Message>,
+}
+
+/// A field or an extension of a [`Holder`].
+#[derive(Clone, Copy)]
+struct Member<'a> {
+    field: &'a Field,
+    /// The scope of its type name.
+    scope: &'a str,
+    /// The full name, if it is an extension.
+    extension: Option<&'a str>,
+}
+
+impl Holder<'_> {
+    fn field(&self, is_wanted: impl Fn(&Field) -> bool) -> Option<Member<'_>> {
+        let is_options =
+            self.name.starts_with("google.protobuf.") && self.name.ends_with("Options");
+        let field = self.message.fields.iter().find(|field| is_wanted(field))?;
+        let is_unusable = is_options && UNUSABLE.contains(&field.name.as_str());
+        (!is_unusable).then_some(Member { field, scope: self.name, extension: None })
+    }
+}
+
+impl Member<'_> {
+    fn is_list(self) -> bool {
+        self.field.label == "repeated" || self.field.key.is_some()
     }
 
-    pub(super) fn decode_options(&self, kind: &str, bytes: Option<&[u8]>) -> Result<Options> {
-        let Some(bytes) = bytes else { return Ok(Options::new()) };
+    /// Whether zero and absent are the same, as in a plain field of proto3.
+    fn lacks_presence(self) -> bool {
+        self.extension.is_none() && self.field.label.is_empty() && self.field.oneof.is_none()
+    }
+}
+
+impl<'a> Codec<'a> {
+    pub(super) fn new(symbols: &'a Symbols<'a>) -> Self {
+        Self { symbols, is_canonical: false, losses: RefCell::default() }
+    }
+
+    pub(super) fn into_losses(self) -> Vec<Loss> {
+        self.losses.into_inner()
+    }
+
+    /// `kind` is such as `Field`, and `scope` is the place of the options.
+    pub(super) fn encode(&self, kind: &str, options: &Options, scope: &str) -> Result<Vec<u8>> {
+        if options.is_empty() {
+            return Ok(Vec::new());
+        }
+        let real = options
+            .iter()
+            .filter(|(name, _)| kind != "Field" || !PSEUDO_OPTIONS.contains(&name.as_str()));
+        self.encode_message(&self.options_of(kind)?, &Vec::from_iter(real), scope)
+    }
+
+    pub(super) fn decode(&self, kind: &str, bytes: &[u8], scope: &str) -> Result<Options> {
         let mut options = Options::new();
-        for (name, value) in self.decode_message(&self.options_of(kind)?, bytes)? {
+        if bytes.is_empty() {
+            return Ok(options);
+        }
+        for (name, value) in self.decode_message(&self.options_of(kind)?, bytes, scope)? {
+            let name = name.replace('[', "(").replace(']', ")");
             let values = if let Constant::List(items) = value { items } else { vec![value] };
-            options.extend(
-                values.into_iter().map(|it| (name.replace('[', "(").replace(']', ")"), it)),
-            );
+            options.extend(values.into_iter().map(|value| (name.clone(), value)));
         }
         Ok(options)
     }
 
-    fn options_of(&self, kind: &str) -> Result<Scoped<'_>> {
-        let field =
-            Field { type_name: format!("google.protobuf.{kind}Options"), ..Field::default() };
-        Ok(self.message_of(&field, "")?.unwrap_or_default())
+    /// The same list for all spellings of the options, without the pseudo-options. It is only for comparisons.
+    pub(super) fn canonical(
+        symbols: &'a Symbols<'a>,
+        kind: &str,
+        options: &Options,
+        scope: &str,
+    ) -> Result<Options> {
+        let codec = Self { is_canonical: true, ..Self::new(symbols) };
+        let mut canonical = codec.decode(kind, &codec.encode(kind, options, scope)?, scope)?;
+
+        let losses = codec.into_losses().into_iter();
+        canonical.extend(losses.map(|loss| (loss.option, Constant::Word(loss.value))));
+        Ok(canonical)
     }
 
-    fn message_of<'s>(&'s self, field: &Field, scope: &'s str) -> Result<Option<Scoped<'s>>> {
-        Ok(match (map_entry(field), self.resolve(scope, &field.type_name)?) {
-            (Some(entry), _) => Some((scope, Cow::Owned(entry))),
-            (None, Type::Message(name, message)) => Some((name, Cow::Borrowed(message))),
+    fn lose(&self, name: &str, scope: &str, reason: &'static str, value: String) -> Result {
+        let place = if scope.is_empty() { "the file" } else { scope };
+        let option = format!("the option {name} in {place}");
+        self.symbols.budget.spend(4 + (option.len() + value.len()) / BYTES_PER_STEP)?;
+        self.losses.borrow_mut().push(Loss { option, reason, value });
+        Ok(())
+    }
+
+    fn options_of(&self, kind: &str) -> Result<Holder<'a>> {
+        let field =
+            Field { type_name: format!("google.protobuf.{kind}Options"), ..Field::default() };
+        Ok(self.holder_of(&field, "")?.unwrap_or_default())
+    }
+
+    /// The message that is the field's type, if any.
+    fn holder_of<'s>(&self, field: &Field, scope: &'s str) -> Result<Option<Holder<'s>>>
+    where
+        'a: 's,
+    {
+        Ok(match (map_entry(field), self.symbols.resolve(scope, &field.type_name)?) {
+            (Some(entry), _) => Some(Holder { name: scope, message: Cow::Owned(entry) }),
+            (None, Type::Message(name, message)) => {
+                Some(Holder { name, message: Cow::Borrowed(message) })
+            }
             _ => None,
         })
     }
 
+    /// An enum's values are searched one by one.
+    fn charge_scalar(&self, of: Type<'_>) -> Result {
+        let values = if let Type::Enum(_, enumeration) = of { enumeration.fields.len() } else { 0 };
+        self.symbols.budget.spend(1 + values / 16)
+    }
+
     fn encode_message(
         &self,
-        (own, message): &Scoped<'_>,
-        options: &Options,
+        holder: &Holder<'_>,
+        entries: &[&(String, Constant)],
         scope: &str,
     ) -> Result<Vec<u8>> {
-        let mut out = Builder::default();
-        for (path, value) in options {
-            self.budget.spend(1 + message.fields.len() / 16)?;
-            let (found, rest) = match path
-                .strip_prefix(['(', '['])
-                .and_then(|it| it.split_once([')', ']']))
-            {
-                Some((name, rest)) => (
-                    self.find(&self.extensions, scope, name)?
-                        .map(|(name, it)| (it.0, parent_scope(name))),
-                    rest,
-                ),
-                None => {
-                    let (name, rest) = path.split_at(path.find('.').unwrap_or(path.len()));
-                    (message.fields.iter().find(|it| it.name == name).map(|it| (it, *own)), rest)
-                }
+        let (mut out, mut given) = (Builder::default(), BTreeSet::new());
+        for (path, value) in entries.iter().copied() {
+            let budget = self.symbols.budget;
+            budget.spend(1 + holder.message.fields.len() / 16 + path.len() / BYTES_PER_STEP)?;
+            let lose = |reason| self.lose(path, scope, reason, format!("{value:?}"));
+
+            if let Some((url, bytes)) = self.encode_any(holder, path, value, scope)? {
+                out.bytes(1, url).unless_empty(2, bytes);
+                continue;
+            }
+            let Some((member, rest)) = self.first_member(holder, path, scope)? else {
+                lose("is not defined by the file or its imports")?;
+                continue;
             };
-            let Some((field, own)) = found else { continue };
+
             // `a.b = 1` is `a = { b: 1 }`. A reader merges the occurrences of `a`.
             let values: Cow<'_, [Constant]> = match (rest.strip_prefix('.'), value) {
                 (Some(rest), _) => {
                     let nested = Constant::Aggregate(vec![(rest.to_owned(), value.clone())]);
-                    self.budget.spend(nested.steps())?;
+                    budget.spend(nested.steps())?;
                     vec![nested].into()
                 }
                 (None, Constant::List(items)) => items.into(),
                 (None, one) => std::slice::from_ref(one).into(),
             };
             for value in values.iter() {
-                let encoded = match (self.message_of(field, own)?, value) {
-                    (Some(inner), Constant::Aggregate(entries)) => Some(Value::Bytes(
-                        self.budget.nested(|| self.encode_message(&inner, entries, scope))?,
-                    )),
-                    (Some(_), _) => None,
-                    (None, _) => encode_scalar(self.scalar_of(field, own)?, value),
-                };
-                out.0.extend(encoded.map(|it| (field.number, it)));
+                if rest.is_empty() && !member.is_list() && !given.insert(member.field.number) {
+                    self.lose(path, scope, "is set twice", String::new())?;
+                }
+                match self.encode_value(member, value, scope)? {
+                    Some(encoded) => out.0.push((member.field.number, encoded)),
+                    None => {
+                        self.lose(path, scope, "does not fit its type", format!("{value:?}"))?
+                    }
+                }
             }
         }
         Ok(out.finish())
     }
 
-    /// An enum's values are searched one by one.
-    fn scalar_of(&self, field: &Field, scope: &str) -> Result<Type<'_>> {
-        let resolved = self.resolve(scope, &field.type_name)?;
-        self.budget.spend(if let Type::Enum(_, it) = resolved {
-            1 + it.fields.len() / 16
-        } else {
-            1
-        })?;
-        Ok(resolved)
+    /// The member that the path starts with, and the rest of the path.
+    fn first_member<'s>(
+        &'s self,
+        holder: &'s Holder<'_>,
+        path: &'s str,
+        scope: &str,
+    ) -> Result<Option<(Member<'s>, &'s str)>> {
+        let bracketed = path.strip_prefix(['(', '[']).and_then(|rest| rest.split_once([')', ']']));
+        let Some((name, rest)) = bracketed else {
+            let (name, rest) = path.split_at(path.find('.').unwrap_or(path.len()));
+            return Ok(holder.field(|field| field.name == name).map(|member| (member, rest)));
+        };
+
+        let found = self.symbols.find(&self.symbols.extensions, scope, name)?;
+        Ok(found.filter(|(_, found)| found.extendee == holder.name).map(|(name, found)| {
+            let (scope, extension) = (parent_scope(name), Some(name.as_str()));
+            (Member { field: found.field, scope, extension }, rest)
+        }))
     }
 
-    fn decode_message(&self, (own, message): &Scoped<'_>, bytes: &[u8]) -> Result<Options> {
+    fn encode_value(
+        &self,
+        member: Member<'_>,
+        value: &Constant,
+        scope: &str,
+    ) -> Result<Option<Value<Vec<u8>>>> {
+        let encoded = match (self.holder_of(member.field, member.scope)?, value) {
+            (Some(inner), Constant::Aggregate(entries)) if !member.field.is_group => {
+                Some(Value::Bytes(self.encode_aggregate(&inner, entries, scope)?))
+            }
+            (Some(_), _) => None,
+            (None, _) => {
+                let of = self.symbols.resolve(member.scope, &member.field.type_name)?;
+                self.charge_scalar(of)?;
+                self.symbols.budget.spend(value.steps() - 1)?;
+                scalar::encode(of, value)
+            }
+        };
+        Ok(encoded)
+    }
+
+    fn encode_aggregate(
+        &self,
+        holder: &Holder<'_>,
+        entries: &Options,
+        scope: &str,
+    ) -> Result<Vec<u8>> {
+        self.symbols.budget.nested(|| self.encode_message(holder, &Vec::from_iter(entries), scope))
+    }
+
+    /// The URL and the bytes of an `Any` that is written as `[type.googleapis.com/a.B] { ... }`.
+    fn encode_any<'p>(
+        &self,
+        holder: &Holder<'_>,
+        path: &'p str,
+        value: &Constant,
+        scope: &str,
+    ) -> Result<Option<(&'p str, Vec<u8>)>> {
+        let url = path.trim_matches(['[', ']']);
+        let ("google.protobuf.Any", Some((_, name)), Constant::Aggregate(entries)) =
+            (holder.name, url.rsplit_once('/'), value)
+        else {
+            return Ok(None);
+        };
+        let Some(Type::Message(name, message)) = self.symbols.lookup("", name)? else {
+            return Ok(None);
+        };
+        let inner = Holder { name, message: Cow::Borrowed(message) };
+        Ok(Some((url, self.encode_aggregate(&inner, entries, scope)?)))
+    }
+
+    fn decode_message(&self, holder: &Holder<'_>, bytes: &[u8], scope: &str) -> Result<Options> {
         let (mut fields, mut options) = (Fields::read(bytes)?.0, Options::new());
-        fields.sort_by_key(|it| it.0);
+        fields.sort_by_key(|(number, _)| *number);
+
         for run in fields.chunk_by(|a, b| a.0 == b.0) {
-            self.budget.spend(run.len() + (message.fields.len() + self.extensions.len()) / 16)?;
+            let (number, budget) = (run[0].0, self.symbols.budget);
+            budget.spend(run.len() + holder.message.fields.len() / 16)?;
             let extension = || {
-                self.extensions.iter().find(|(_, (field, of))| {
-                    field.number == run[0].0 && own.ends_with(of.trim_start_matches('.'))
-                })
+                let (name, field) = self.symbols.extension_numbered(holder.name, number)?;
+                Some(Member { field, scope: parent_scope(name), extension: Some(name) })
             };
-            let found = message
-                .fields
-                .iter()
-                .find(|it| it.number == run[0].0)
-                .map(|it| (it.name.clone(), it, *own));
-            let Some((name, field, own)) = found.or_else(|| {
-                extension().map(|(name, it)| (format!("[{name}]"), it.0, parent_scope(name)))
-            }) else {
+            let Some(member) = holder.field(|field| field.number == number).or_else(extension)
+            else {
+                let name = format!("number {number} of {}", holder.name);
+                self.lose(
+                    &name,
+                    scope,
+                    "is not defined by the file or its imports",
+                    String::new(),
+                )?;
                 continue;
             };
-            let is_list = field.label == "repeated" || field.key.is_some();
-            let mut values = match self.message_of(field, own)? {
-                Some(inner) => {
-                    let parts = Vec::from_iter(Fields(run.to_vec()).all(field.number));
-                    let decode = |bytes: &[u8]| {
-                        self.budget
-                            .nested(|| self.decode_message(&inner, bytes))
-                            .map(Constant::Aggregate)
-                    };
-                    if is_list {
-                        parts.into_iter().map(decode).collect::<Result<_>>()?
-                    } else {
-                        vec![decode(&parts.concat())?]
-                    }
-                }
-                None => {
-                    let unpacked = run.iter().flat_map(|it| unpack(&field.type_name, it.1.clone()));
-                    unpacked
-                        .map(|it| Ok(decode_scalar(self.scalar_of(field, own)?, &it)))
-                        .collect::<Result<_>>()?
-                }
+
+            let name = self.name_of(member, scope)?;
+            let Some(mut values) = self.decode_values(member, run, scope)? else {
+                self.lose(&name, scope, "does not fit its type", String::new())?;
+                continue;
             };
-            self.budget.spend(values.len() * name.len() / 16)?;
-            options.extend(
-                if is_list { Some(Constant::List(values)) } else { values.pop() }
-                    .map(|it| (name, it)),
-            );
+            budget.spend(values.len() * name.len() / 16)?;
+            let value = if member.is_list() { Some(Constant::List(values)) } else { values.pop() };
+            options.extend(value.map(|value| (name, value)));
         }
         Ok(options)
     }
-}
 
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "two's complement")]
-fn encode_scalar(of: Type<'_>, value: &Constant) -> Option<Value<Vec<u8>>> {
-    let word = match (of, value) {
-        (Type::Scalar("string" | "bytes"), Constant::Bytes(bytes)) => {
-            return Some(Value::Bytes(bytes.clone()));
-        }
-        (Type::Enum(_, it), Constant::Word(word)) => {
-            return Some(Value::Varint(
-                it.fields.iter().find(|it| it.name == *word)?.number as u64,
-            ));
-        }
-        (_, Constant::Word(word)) => word,
-        _ => return None,
-    };
-    Some(match of.name() {
-        "string" | "bytes" => return None,
-        "bool" => Value::Varint((word == "true").into()),
-        "float" => Value::Fixed32(word.parse::<f32>().ok()?.to_bits()),
-        "double" => Value::Fixed64(word.parse::<f64>().ok()?.to_bits()),
-        "fixed32" | "sfixed32" => Value::Fixed32(integer(word)? as u32),
-        "fixed64" | "sfixed64" => Value::Fixed64(integer(word)? as u64),
-        "sint32" | "sint64" => {
-            Value::Varint(integer(word).map(|it| (it << 1) ^ (it >> 127))? as u64)
-        }
-        _ => Value::Varint(integer(word)? as u64),
-    })
-}
-
-fn unpack<'a>(type_name: &str, value: Value<&'a [u8]>) -> Vec<Value<&'a [u8]>> {
-    let wire_type = match type_name {
-        "string" | "bytes" => return vec![value],
-        "double" | "fixed64" | "sfixed64" => 1,
-        "float" | "fixed32" | "sfixed32" => 5,
-        _ => 0,
-    };
-    if let Value::Bytes(mut packed) = value {
-        std::iter::from_fn(|| read_value(wire_type, &mut packed)).collect()
-    } else {
-        vec![value]
+    fn name_of(&self, member: Member<'_>, scope: &str) -> Result<String> {
+        let Some(full_name) = member.extension else { return Ok(member.field.name.clone()) };
+        let found = self.symbols.find(&self.symbols.extensions, scope, full_name)?;
+        let is_hidden = found.is_some_and(|(name, _)| name != full_name);
+        Ok(format!("[{}{full_name}]", if is_hidden { "." } else { "" }))
     }
-}
 
-fn decode_scalar(of: Type<'_>, value: &Value<&[u8]>) -> Constant {
-    if let (Type::Enum(_, it), Value::Varint(bits)) = (of, value)
-        && let Some(found) = it.fields.iter().find(|it| i64::from(it.number) == bits.cast_signed())
-    {
-        return Constant::Word(found.name.clone());
-    }
-    Constant::Word(match (of.name(), value) {
-        (_, Value::Bytes(bytes)) => return Constant::Bytes(bytes.to_vec()),
-        ("bool", Value::Varint(bits)) => (*bits != 0).to_string(),
-        ("float", Value::Fixed32(bits)) => format!("{:?}", f32::from_bits(*bits)).to_lowercase(),
-        ("double", Value::Fixed64(bits)) => format!("{:?}", f64::from_bits(*bits)).to_lowercase(),
-        ("sfixed32", Value::Fixed32(bits)) => bits.cast_signed().to_string(),
-        (_, Value::Fixed32(bits)) => bits.to_string(),
-        ("sint32" | "sint64", Value::Varint(bits)) => {
-            ((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed()).to_string()
+    /// The values in all occurrences of a member. `None` if one has the wrong wire type.
+    fn decode_values(
+        &self,
+        member: Member<'_>,
+        run: &[(i32, Value<&[u8]>)],
+        scope: &str,
+    ) -> Result<Option<Vec<Constant>>> {
+        let Some(inner) = self.holder_of(member.field, member.scope)? else {
+            return self.decode_scalars(member, run);
+        };
+        let parts = Vec::from_iter(Fields(run.to_vec()).all(member.field.number));
+        if parts.len() != run.len() || member.field.is_group {
+            return Ok(None);
         }
-        ("uint64" | "fixed64", Value::Varint(bits) | Value::Fixed64(bits)) => bits.to_string(),
-        (_, Value::Varint(bits) | Value::Fixed64(bits)) => bits.cast_signed().to_string(),
-    })
+
+        let decode = |bytes: &[u8]| {
+            let entries = self.symbols.budget.nested(|| self.decode_message(&inner, bytes, scope));
+            entries.map(Constant::Aggregate)
+        };
+        let mut values: Vec<Constant> = if member.is_list() {
+            parts.into_iter().map(decode).collect::<Result<_>>()?
+        } else {
+            vec![decode(&parts.concat())?]
+        };
+        if self.is_canonical && inner.message.is_map_entry() {
+            values.sort();
+        }
+        Ok(Some(values))
+    }
+
+    fn decode_scalars(
+        &self,
+        member: Member<'_>,
+        run: &[(i32, Value<&[u8]>)],
+    ) -> Result<Option<Vec<Constant>>> {
+        let of = self.symbols.resolve(member.scope, &member.field.type_name)?;
+        let mut constants = Vec::new();
+        for (_, occurrence) in run {
+            let Some(values) = scalar::unpack(of, occurrence) else { return Ok(None) };
+            for value in values {
+                self.charge_scalar(of)?;
+                if self.is_canonical && member.lacks_presence() && value.is_zero() {
+                    constants.clear();
+                } else {
+                    // Each value is printed on a line of its own, at this depth.
+                    constants.push(self.symbols.budget.nested(|| Ok(scalar::decode(of, &value)))?);
+                }
+            }
+        }
+        Ok(Some(constants))
+    }
 }

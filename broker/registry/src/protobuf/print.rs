@@ -1,27 +1,52 @@
 //! Prints a file in the layout of Confluent's registry, so that both give it the same GUID.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use super::{
-    Constant, FIELD_NUMBER_MAX, Field, File, Message, Method, Options, Reserved, tokens::escape,
+    Constant, ExtensionRanges, FIELD_NUMBER_MAX, Field, File, ImportKind, Message, Method, Options,
+    Reserved, symbols::short_name, tokens::escape,
 };
+
+/// The block that holds a field.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Block {
+    /// The message itself.
+    Parent,
+    /// By its position among the message's oneofs.
+    Oneof(usize),
+    Extend(usize),
+}
+
+/// The printed sections of a message or a file.
+struct Members {
+    fields: String,
+    oneofs: String,
+    types: String,
+    extends: String,
+}
 
 impl fmt::Display for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { syntax, imports, body, services } = self;
+        let Self { syntax, imports, body, services, .. } = self;
         let syntax = each(syntax, |it| format!("syntax = {};\n", quoted(it.as_bytes())));
         let package =
             each(Some(&body.name).filter(|it| !it.is_empty()), |it| format!("package {it};\n"));
-        let imports = each([(false, ""), (true, "public ")], |(is_public, word)| {
-            each(imports.iter().filter(|it| it.1 == is_public), |it| {
-                format!("import {word}{};\n", quoted(it.0.as_bytes()))
+        let kinds =
+            [(ImportKind::Plain, ""), (ImportKind::Public, "public "), (ImportKind::Weak, "weak ")];
+        let imports = each(kinds, |(kind, word)| {
+            each(imports.iter().filter(|import| import.kind == kind), |import| {
+                format!("import {word}{};\n", quoted(import.path.as_bytes()))
             })
         });
         let services = each(services, |it| {
             block("service", &it.name, [options(&it.options), each(&it.methods, method)])
         });
         f.write_str(&(syntax + &package))?;
-        let sections = [imports, options(&body.options), types(body), extends(body), services];
+        let Members { types, extends, .. } = members(body);
+        let sections = [imports, options(&body.options), types, extends, services];
         sections.iter().filter(|it| !it.is_empty()).try_for_each(|it| write!(f, "\n{it}"))
     }
 }
@@ -45,65 +70,119 @@ fn block<const N: usize>(keyword: &str, name: &str, sections: [String; N]) -> St
     format!("{keyword} {name} {{{body}}}\n")
 }
 
-fn types(parent: &Message) -> String {
-    let enumeration = |it: &Message| {
-        block(
-            "enum",
-            &it.name,
-            [
-                ranges("reserved", &it.reserved, i32::MAX),
-                options(&it.options) + &each(&it.fields, field),
-            ],
-        )
-    };
-    each(&parent.messages, message) + &each(&parent.enums, enumeration)
-}
+/// A group declares a field and a message at once. Records name a message by its position, so a group is printed among
+/// the messages, and so is the oneof or `extend` around it.
+fn members(parent: &Message) -> Members {
+    let oneofs: BTreeMap<&String, usize> =
+        parent.oneofs.iter().map(|(name, _)| name).zip(0..).collect();
+    let own = parent.fields.iter().map(|field| {
+        let oneof = field.oneof.as_ref().and_then(|name| oneofs.get(name));
+        (oneof.map_or(Block::Parent, |position| Block::Oneof(*position)), field)
+    });
+    let extensions = parent.extends.iter().enumerate().flat_map(|(position, extend)| {
+        extend.fields.iter().map(move |field| (Block::Extend(position), field))
+    });
 
-fn extends(parent: &Message) -> String {
-    each(&parent.extends, |it| block("extend", &it.name, [each(&it.fields, field)]))
-}
-
-fn message(message: &Message) -> String {
-    let mut by_oneof = BTreeMap::<_, String>::new();
-    for it in &message.fields {
-        by_oneof.entry(it.oneof.as_ref()).or_default().push_str(&field(it));
+    let (mut bodies, mut groups) = (BTreeMap::<Block, String>::new(), BTreeMap::new());
+    for (holder, member) in own.chain(extensions) {
+        if member.is_group {
+            groups.insert(short_name(&member.type_name), (holder, member));
+        } else {
+            bodies.entry(holder).or_default().push_str(&field(member));
+        }
     }
-    let mut fields = |oneof| by_oneof.remove(&oneof).unwrap_or_default();
+
+    // A text, or else the block to print at that place.
+    let mut places = Vec::new();
+    for nested in &parent.messages {
+        places.push(match groups.remove(nested.name.as_str()) {
+            None => (message("message", &nested.name, nested), Block::Parent),
+            Some((Block::Parent, member)) => (group(member, nested), Block::Parent),
+            Some((holder, member)) => {
+                bodies.entry(holder).or_default().push_str(&group(member, nested));
+                (String::new(), holder)
+            }
+        });
+    }
+
+    let fields = bodies.remove(&Block::Parent).unwrap_or_default();
+    let mut printed = BTreeSet::new();
+    let mut once = |holder: Block| {
+        let body = bodies.remove(&holder).unwrap_or_default();
+        match (printed.insert(holder), holder) {
+            (true, Block::Oneof(position)) => {
+                let (name, own) = &parent.oneofs[position];
+                block("oneof", name, [options(own), body])
+            }
+            (true, Block::Extend(position)) => {
+                block("extend", &parent.extends[position].name, [body])
+            }
+            _ => String::new(),
+        }
+    };
+    let types = each(places, |(text, holder)| text + &once(holder));
+    Members {
+        fields,
+        oneofs: each((0..parent.oneofs.len()).map(Block::Oneof), &mut once),
+        types: types + &each(&parent.enums, enumeration),
+        extends: each((0..parent.extends.len()).map(Block::Extend), &mut once),
+    }
+}
+
+fn enumeration(enumeration: &Message) -> String {
+    let values = options(&enumeration.options) + &each(&enumeration.fields, field);
+    block("enum", &enumeration.name, [reserved(&enumeration.reserved, i32::MAX), values])
+}
+
+fn message(keyword: &str, heading: &str, message: &Message) -> String {
+    let Members { fields, oneofs, types, extends } = members(message);
+    let extensions = each(&message.extensions, |ExtensionRanges { ranges: own, options }| {
+        format!("extensions {}{};\n", ranges(own, FIELD_NUMBER_MAX), bracketed(options))
+    });
     let sections = [
-        ranges("reserved", &message.reserved, FIELD_NUMBER_MAX),
+        reserved(&message.reserved, FIELD_NUMBER_MAX),
         options(&message.options),
-        fields(None),
-        each(&message.oneofs, |(name, own)| {
-            block("oneof", name, [options(own), fields(Some(name))])
-        }),
-        ranges("extensions", &message.extensions, FIELD_NUMBER_MAX),
-        types(message),
-        extends(message),
+        fields,
+        oneofs,
+        extensions,
+        types,
+        extends,
     ];
-    block("message", &message.name, sections)
+    block(keyword, heading, sections)
+}
+
+fn group(Field { label, number, options, .. }: &Field, of: &Message) -> String {
+    let heading = format!("{} = {number}{}", of.name, bracketed(options));
+    message(format!("{label} group").trim_start(), &heading, of)
 }
 
 fn field(Field { label, key, type_name, name, number, options, .. }: &Field) -> String {
     let type_name =
         key.as_ref().map_or_else(|| type_name.clone(), |key| format!("map<{key}, {type_name}>"));
-    let options = match &options[..] {
-        [] => String::new(),
-        [only] => format!(" [{}]", option(only)),
-        all => format!(" [{}]", lines(all.iter().map(option))),
-    };
+    let options = bracketed(options);
     format!("{label} {type_name} {name} = {number}{options};\n").trim_start().to_owned()
 }
 
-fn ranges(keyword: &str, statements: &[Vec<Reserved>], max: i32) -> String {
+fn bracketed(options: &Options) -> String {
+    match &options[..] {
+        [] => String::new(),
+        [only] => format!(" [{}]", option(only)),
+        all => format!(" [{}]", lines(all.iter().map(option))),
+    }
+}
+
+fn reserved(statements: &[Vec<Reserved>], max: i32) -> String {
+    each(statements, |statement| format!("reserved {};\n", ranges(statement, max)))
+}
+
+fn ranges(statement: &[Reserved], max: i32) -> String {
     let range = |range: &Reserved| match range {
         Reserved::Name(name) => quoted(name.as_bytes()),
         Reserved::Numbers(first, last) if first == last => first.to_string(),
         Reserved::Numbers(first, last) if *last == max => format!("{first} to max"),
         Reserved::Numbers(first, last) => format!("{first} to {last}"),
     };
-    each(statements, |it| {
-        format!("{keyword} {};\n", Vec::from_iter(it.iter().map(range)).join(", "))
-    })
+    Vec::from_iter(statement.iter().map(range)).join(", ")
 }
 
 fn method(method: &Method) -> String {

@@ -1,39 +1,52 @@
 //! Writes a `FileDescriptorProto`, for `?format=serialized`. The numbers are the fields of `descriptor.proto`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{
-    Constant, Field, File, LABELS, Message, Reserved, SCALARS, Service, camel_case,
+    Constant, Field, File, ImportKind, LABELS, Message, Options, Reserved, SCALARS, Service,
+    TYPE_ENUM, TYPE_GROUP, TYPE_MESSAGE, camel_case,
+    options::{Codec, Loss},
+    scalar::plain_default,
     symbols::{Symbols, Type, join},
     tokens::escape,
     wire::Builder,
 };
-use crate::error::Result;
+use crate::{error::Result, limits::BYTES_PER_STEP};
 
-const TYPE_MESSAGE: usize = 11;
-const TYPE_ENUM: usize = 14;
+pub(super) struct Descriptor {
+    pub(super) bytes: Vec<u8>,
+    /// The options that it lacks. Only text that was never validated has any.
+    pub(super) losses: Vec<Loss>,
+}
 
 struct Writer<'a> {
     symbols: &'a Symbols<'a>,
+    options: Codec<'a>,
     is_proto3: bool,
 }
 
-pub(super) fn file(file: &File, symbols: &Symbols<'_>) -> Result<Vec<u8>> {
-    let (writer, package) = (Writer { symbols, is_proto3: file.is_proto3() }, &file.body.name);
-    let mut out = Builder::named("default");
+pub(super) fn file(file: &File, symbols: &Symbols<'_>) -> Result<Descriptor> {
+    let writer = Writer { symbols, options: Codec::new(symbols), is_proto3: file.is_proto3() };
+    let (package, mut out) = (&file.body.name, Builder::named("default"));
     out.unless_empty(2, package).unless_empty(12, file.syntax.as_deref().unwrap_or_default());
-    for (index, (name, is_public)) in file.imports.iter().enumerate() {
-        out.bytes(3, name.as_str());
-        if *is_public {
-            out.number(10, index);
-        }
+    for (index, import) in file.imports.iter().enumerate() {
+        out.bytes(3, import.path.as_str());
+        match import.kind {
+            ImportKind::Plain => continue,
+            ImportKind::Public => out.number(10, index),
+            ImportKind::Weak => out.number(11, index),
+        };
     }
+
     writer.definitions(&mut out, &file.body, package, [4, 5, 7])?;
     for service in &file.services {
         out.bytes(6, writer.service(service, package)?);
     }
-    Ok(out.unless_empty(8, symbols.encode_options("File", &file.body.options, package)?).finish())
+    out.unless_empty(8, writer.options.encode("File", &file.body.options, package)?);
+    Ok(Descriptor { bytes: out.finish(), losses: writer.options.into_losses() })
 }
 
-/// The message that a `map<>` field stands for, named as by Confluent's registry.
+/// The message that a `map<>` field stands for. protoc and Go's runtime accept no other name for it.
 pub(super) fn map_entry(field: &Field) -> Option<Message> {
     let part = |name: &str, number, type_name| Field {
         name: name.to_owned(),
@@ -43,13 +56,17 @@ pub(super) fn map_entry(field: &Field) -> Option<Message> {
     };
     let fields =
         vec![part("key", 1, field.key.clone()?), part("value", 2, field.type_name.clone())];
-    let name = if field.name.contains('_') {
-        camel_case(&format!("_{}", field.name))
-    } else {
-        field.name.clone()
-    };
+    let name = camel_case(&format!("_{}", field.name)) + "Entry";
     let options = vec![("map_entry".to_owned(), Constant::Word("true".to_owned()))];
-    Some(Message { name: name + "Entry", fields, options, ..Message::default() })
+    Some(Message { name, fields, options, ..Message::default() })
+}
+
+/// The names that a message declares in its scope. An enum's values are in the scope around the enum.
+pub(super) fn declared_names(parent: &Message) -> impl Iterator<Item = &String> {
+    let types = parent.messages.iter().chain(&parent.enums).map(|nested| &nested.name);
+    let blocks = parent.enums.iter().chain(&parent.extends).chain([parent]);
+    let members = blocks.flat_map(|block| &block.fields).map(|field| &field.name);
+    types.chain(members).chain(parent.oneofs.iter().map(|(name, _)| name))
 }
 
 impl Writer<'_> {
@@ -60,97 +77,135 @@ impl Writer<'_> {
         scope: &str,
         [messages, enums, extensions]: [i32; 3],
     ) -> Result {
-        let entries: Vec<_> = parent.fields.iter().filter_map(map_entry).collect();
-        for it in parent.messages.iter().chain(&entries) {
-            out.bytes(messages, self.message(it, &join(scope, &it.name))?);
+        for message in &parent.messages {
+            out.bytes(messages, self.message(message, &join(scope, &message.name))?);
         }
-        for it in &parent.enums {
-            out.bytes(enums, self.enumeration(it, scope)?);
+        for enumeration in &parent.enums {
+            out.bytes(enums, self.enumeration(enumeration, scope)?);
         }
         for extend in &parent.extends {
             for field in &extend.fields {
-                out.bytes(
-                    extensions,
-                    self.field(field, scope)?.bytes(2, extend.name.as_str()).finish(),
-                );
+                self.symbols.budget.spend(extend.name.len() / BYTES_PER_STEP)?;
+                let mut written = self.field(field, None, scope)?;
+                out.bytes(extensions, written.bytes(2, extend.name.as_str()).finish());
             }
         }
         Ok(())
     }
 
     fn message(&self, message: &Message, scope: &str) -> Result<Vec<u8>> {
-        let (mut out, mut oneofs) = (Builder::named(&message.name), message.oneofs.clone());
-        self.symbols.budget.spend(oneofs.len() * message.fields.len() / 16)?;
-        let (in_oneofs, others): (Vec<_>, Vec<_>) =
-            message.fields.iter().partition(|it| it.oneof.is_some());
+        let mut out = Builder::named(&message.name);
+        self.definitions(&mut out, message, scope, [3, 4, 6])?;
+        self.fields(&mut out, message, scope)?;
+
+        for statement in &message.extensions {
+            let options = self.options.encode("ExtensionRange", &statement.options, scope)?;
+            for range in &statement.ranges {
+                self.symbols.budget.spend(1 + options.len() / BYTES_PER_STEP)?;
+                if let Reserved::Numbers(first, last) = range {
+                    let mut written = numbers(*first, last.saturating_add(1));
+                    out.bytes(5, written.unless_empty(3, &options).finish());
+                }
+            }
+        }
+        reserved(&mut out, &message.reserved, [9, 10], 1);
+        Ok(out.unless_empty(7, self.options.encode("Message", &message.options, scope)?).finish())
+    }
+
+    /// Writes the fields and oneofs, with what the text only implies: the entry of each map, which follows the nested
+    /// messages, and the oneof of each optional field of proto3.
+    fn fields(&self, out: &mut Builder, message: &Message, scope: &str) -> Result {
+        let mut taken: BTreeSet<String> = declared_names(message).cloned().collect();
+        let mut oneofs: Vec<(String, Options)> = message.oneofs.clone();
+        let indexes: BTreeMap<&String, usize> =
+            message.oneofs.iter().map(|(name, _)| name).zip(0..).collect();
+
+        let (in_oneofs, others): (Vec<&Field>, Vec<&Field>) =
+            message.fields.iter().partition(|field| field.oneof.is_some());
         for field in in_oneofs.into_iter().chain(others) {
-            let mut written = self.field(field, scope)?;
-            if let Some(index) =
-                message.oneofs.iter().position(|it| Some(&it.0) == field.oneof.as_ref())
-            {
-                written.number(9, index);
+            let mut entry = map_entry(field);
+            if let Some(entry) = &mut entry {
+                entry.name = self.free_name(entry.name.clone(), &mut taken)?;
+                out.bytes(3, self.message(entry, scope)?);
+            }
+
+            let mut written = self.field(field, entry.map(|entry| entry.name), scope)?;
+            if let Some(index) = field.oneof.as_ref().and_then(|name| indexes.get(name)) {
+                written.number(9, *index);
             } else if self.is_proto3 && field.label == "optional" {
-                written.number(9, oneofs.len()).number(17, true);
-                oneofs.push((format!("_{}", field.name), Vec::new()));
+                let name = format!("_{}", field.name.strip_prefix('_').unwrap_or(&field.name));
+                written.number(9, oneofs.len());
+                oneofs.push((self.free_name(name, &mut taken)?, Options::new()));
             }
             out.bytes(2, written.finish());
         }
+
         for (name, options) in &oneofs {
-            out.bytes(
-                8,
-                Builder::named(name)
-                    .bytes(2, self.symbols.encode_options("Oneof", options, scope)?)
-                    .finish(),
-            );
+            let options = self.options.encode("Oneof", options, scope)?;
+            out.bytes(8, Builder::named(name).bytes(2, options).finish());
         }
-        self.definitions(&mut out, message, scope, [3, 4, 6])?;
-        ranges(&mut out, &message.extensions, [5, 10], 1);
-        ranges(&mut out, &message.reserved, [9, 10], 1);
-        Ok(out
-            .unless_empty(7, self.symbols.encode_options("Message", &message.options, scope)?)
-            .finish())
+        Ok(())
     }
 
-    fn field(&self, field: &Field, scope: &str) -> Result<Builder> {
+    /// Puts `X` before the name until it is free, as protoc does.
+    fn free_name(&self, mut name: String, taken: &mut BTreeSet<String>) -> Result<String> {
+        while !taken.insert(name.clone()) {
+            self.symbols.budget.spend(1 + name.len() / BYTES_PER_STEP)?;
+            name.insert(0, 'X');
+        }
+        Ok(name)
+    }
+
+    /// `entry` names the entry of a map.
+    fn field(&self, field: &Field, entry: Option<String>, scope: &str) -> Result<Builder> {
+        self.symbols.budget.spend(1)?;
         let mut out = Builder::named(&field.name);
         let label = match field.label {
-            _ if field.key.is_some() => "repeated",
-            "optional" if self.is_proto3 => "",
+            _ if entry.is_some() => "repeated",
+            "optional" if self.is_proto3 => {
+                out.number(17, true);
+                ""
+            }
             label => label,
         };
-        if let Some(number @ 1..) = LABELS.iter().position(|it| *it == label) {
+        if let Some(number @ 1..) = LABELS.iter().position(|known| *known == label) {
             out.number(4, number);
         }
-        match (map_entry(field), self.symbols.resolve(scope, &field.type_name)?) {
-            (Some(entry), _) => out.bytes(6, entry.name),
+
+        let resolved = self.symbols.resolve(scope, &field.type_name)?;
+        let type_name = field.type_name.as_str();
+        match (entry, resolved) {
+            (Some(entry), _) => out.number(5, TYPE_MESSAGE).bytes(6, entry),
+            _ if field.is_group => out.number(5, TYPE_GROUP).bytes(6, type_name),
             (None, Type::Scalar(name)) => {
-                out.number(5, SCALARS.iter().take_while(|it| **it != name).count())
+                out.number(5, SCALARS.iter().take_while(|known| **known != name).count())
             }
-            (None, Type::Enum(..)) => out.number(5, TYPE_ENUM).bytes(6, field.type_name.as_str()),
-            (None, Type::Message(..)) => {
-                out.number(5, TYPE_MESSAGE).bytes(6, field.type_name.as_str())
-            }
+            (None, Type::Enum(..)) => out.number(5, TYPE_ENUM).bytes(6, type_name),
+            (None, Type::Message(..)) => out.number(5, TYPE_MESSAGE).bytes(6, type_name),
         };
+
         for (name, value) in &field.options {
             match (name.as_str(), value) {
-                ("default", Constant::Word(word)) => out.bytes(7, word.as_str()),
-                ("default", Constant::Bytes(bytes)) if field.type_name == "bytes" => {
-                    out.bytes(7, escape(bytes))
-                }
-                ("default", Constant::Bytes(text)) => out.bytes(7, text.clone()),
+                ("default", _) => match plain_default(resolved, value) {
+                    Constant::Word(word) => out.bytes(7, word),
+                    Constant::Bytes(bytes) if type_name == "bytes" => out.bytes(7, escape(&bytes)),
+                    Constant::Bytes(text) => out.bytes(7, text),
+                    Constant::List(_) | Constant::Aggregate(_) => continue,
+                },
                 ("json_name", Constant::Bytes(text)) => out.bytes(10, text.clone()),
                 _ => continue,
             };
         }
         out.number(3, field.number)
-            .unless_empty(8, self.symbols.encode_options("Field", &field.options, scope)?);
+            .unless_empty(8, self.options.encode("Field", &field.options, scope)?);
         Ok(out)
     }
 
     fn enumeration(&self, enumeration: &Message, scope: &str) -> Result<Vec<u8>> {
         let mut out = Builder::named(&enumeration.name);
         for value in &enumeration.fields {
-            let options = self.symbols.encode_options("EnumValue", &value.options, scope)?;
+            self.symbols.budget.spend(1)?;
+            let options = self.options.encode("EnumValue", &value.options, scope)?;
             out.bytes(
                 2,
                 Builder::named(&value.name)
@@ -159,15 +214,14 @@ impl Writer<'_> {
                     .finish(),
             );
         }
-        ranges(&mut out, &enumeration.reserved, [4, 5], 0);
-        Ok(out
-            .unless_empty(3, self.symbols.encode_options("Enum", &enumeration.options, scope)?)
-            .finish())
+        reserved(&mut out, &enumeration.reserved, [4, 5], 0);
+        Ok(out.unless_empty(3, self.options.encode("Enum", &enumeration.options, scope)?).finish())
     }
 
     fn service(&self, service: &Service, scope: &str) -> Result<Vec<u8>> {
         let mut out = Builder::named(&service.name);
         for method in &service.methods {
+            self.symbols.budget.spend(1)?;
             let ([request, response], mut written) =
                 (method.types.clone(), Builder::named(&method.name));
             written
@@ -178,32 +232,32 @@ impl Writer<'_> {
             out.bytes(
                 2,
                 written
-                    .unless_empty(4, self.symbols.encode_options("Method", &method.options, scope)?)
+                    .unless_empty(4, self.options.encode("Method", &method.options, scope)?)
                     .finish(),
             );
         }
-        Ok(out
-            .unless_empty(3, self.symbols.encode_options("Service", &service.options, scope)?)
-            .finish())
+        Ok(out.unless_empty(3, self.options.encode("Service", &service.options, scope)?).finish())
     }
 }
 
+fn numbers(start: i32, end: i32) -> Builder {
+    let mut out = Builder::default();
+    out.number(1, start).number(2, end);
+    out
+}
+
 /// A message's range ends `past_last` = 1 after its last number, and an enum's at it.
-fn ranges(
+fn reserved(
     out: &mut Builder,
     statements: &[Vec<Reserved>],
-    [numbers, names]: [i32; 2],
+    [ranges, names]: [i32; 2],
     past_last: i32,
 ) {
     for range in statements.iter().flatten() {
         match range {
-            Reserved::Numbers(first, last) => out.bytes(
-                numbers,
-                Builder::default()
-                    .number(1, *first)
-                    .number(2, last.saturating_add(past_last))
-                    .finish(),
-            ),
+            Reserved::Numbers(first, last) => {
+                out.bytes(ranges, numbers(*first, last.saturating_add(past_last)).finish())
+            }
             Reserved::Name(name) => out.bytes(names, name.as_str()),
         };
     }

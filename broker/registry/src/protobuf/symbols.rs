@@ -1,8 +1,8 @@
 //! The definitions of a file and its imports, by their full names.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{FIELD_NUMBER_MAX, Field, File, Message, Reserved, SCALARS};
+use super::{Field, File, Message, SCALARS};
 use crate::{
     Code,
     error::{Result, require},
@@ -13,9 +13,19 @@ pub(super) struct Symbols<'a> {
     pub(super) budget: &'a Budget,
     /// Each with whether it is an enum.
     types: BTreeMap<String, (&'a Message, bool)>,
-    /// Each with the name of the message that it extends, as it is written.
-    pub(super) extensions: BTreeMap<String, (&'a Field, &'a str)>,
+    pub(super) extensions: BTreeMap<String, Extension<'a>>,
+    /// The full name and the field of each extension, by the message that it extends and by its number.
+    numbered: BTreeMap<String, BTreeMap<i32, (String, &'a Field)>>,
 }
+
+pub(super) struct Extension<'a> {
+    pub(super) field: &'a Field,
+    /// The full name of the message that it extends.
+    pub(super) extendee: String,
+}
+
+/// An `extend` block, with its scope.
+type Extend<'a> = (String, &'a Message);
 
 /// A type, with its full name.
 #[derive(Clone, Copy)]
@@ -30,30 +40,45 @@ impl<'a> Type<'a> {
         let (Self::Scalar(name) | Self::Enum(name, _) | Self::Message(name, _)) = self;
         name
     }
+
+    /// The spelling that means this type in every scope.
+    pub(super) fn absolute_name(self) -> String {
+        if let Self::Scalar(name) = self { name.to_owned() } else { format!(".{}", self.name()) }
+    }
 }
 
 impl<'a> Symbols<'a> {
+    /// Of two definitions with one name, the later wins.
     pub(super) fn new(
         files: impl IntoIterator<Item = &'a File>,
         budget: &'a Budget,
     ) -> Result<Self> {
-        let mut symbols = Self { budget, types: BTreeMap::new(), extensions: BTreeMap::new() };
-        files.into_iter().try_for_each(|file| symbols.add(&file.body.name, &file.body))?;
+        let mut symbols = Self {
+            budget,
+            types: BTreeMap::new(),
+            extensions: BTreeMap::new(),
+            numbered: BTreeMap::new(),
+        };
+        let mut extends = Vec::new();
+        for file in files {
+            symbols.add(&file.body.name, &file.body, &mut extends)?;
+        }
+
+        for (scope, extend) in extends {
+            symbols.add_extensions(&scope, extend)?;
+        }
         Ok(symbols)
     }
 
-    fn add(&mut self, scope: &str, parent: &'a Message) -> Result {
+    fn add(&mut self, scope: &str, parent: &'a Message, extends: &mut Vec<Extend<'a>>) -> Result {
         require!(
             scope.len() <= NAME_BYTES_MAX,
             TooLarge,
             "a name has more than {NAME_BYTES_MAX} bytes"
         );
-        self.budget.spend(1 + scope.len() / 16)?;
-        for extend in &parent.extends {
-            self.extensions.extend(
-                extend.fields.iter().map(|it| (join(scope, &it.name), (it, extend.name.as_str()))),
-            );
-        }
+        self.budget.spend((1 + parent.extends.len()) * (1 + scope.len() / 16))?;
+        extends.extend(parent.extends.iter().map(|extend| (scope.to_owned(), extend)));
+
         for entry @ (child, _) in parent
             .messages
             .iter()
@@ -61,10 +86,37 @@ impl<'a> Symbols<'a> {
             .chain(parent.enums.iter().map(|it| (it, true)))
         {
             let name = join(scope, &child.name);
-            self.add(&name, child)?;
+            self.add(&name, child, extends)?;
             self.types.insert(name, entry);
         }
         Ok(())
+    }
+
+    /// Skips the extensions of a message that is not defined.
+    fn add_extensions(&mut self, scope: &str, extend: &'a Message) -> Result {
+        let Some(Type::Message(extendee, _)) = self.lookup(scope, &extend.name)? else {
+            return Ok(());
+        };
+        let extendee = extendee.to_owned();
+
+        for field in &extend.fields {
+            let name = join(scope, &field.name);
+            self.budget.spend(1 + (name.len() + extendee.len()) / 32)?;
+            let numbered = self.numbered.entry(extendee.clone()).or_default();
+            numbered.insert(field.number, (name.clone(), field));
+            self.extensions.insert(name, Extension { field, extendee: extendee.clone() });
+        }
+        Ok(())
+    }
+
+    /// The full name and the field of an extension.
+    pub(super) fn extension_numbered(
+        &self,
+        extendee: &str,
+        number: i32,
+    ) -> Option<(&str, &'a Field)> {
+        let (name, field) = self.numbered.get(extendee)?.get(&number)?;
+        Some((name.as_str(), *field))
     }
 
     pub(super) fn messages(&self) -> impl Iterator<Item = (&str, &'a Message)> {
@@ -74,12 +126,17 @@ impl<'a> Symbols<'a> {
     }
 
     pub(super) fn resolve(&self, scope: &str, name: &str) -> Result<Type<'_>> {
-        if let Some(scalar) = SCALARS.iter().find(|it| **it == name) {
-            return Ok(Type::Scalar(scalar));
-        }
         let missing = || Code::InvalidSchema.error(format!("the type {name} is not defined"));
-        let (name, (found, is_enum)) = self.find(&self.types, scope, name)?.ok_or_else(missing)?;
-        Ok(if *is_enum { Type::Enum(name, found) } else { Type::Message(name, found) })
+        self.lookup(scope, name)?.ok_or_else(missing)
+    }
+
+    pub(super) fn lookup(&self, scope: &str, name: &str) -> Result<Option<Type<'_>>> {
+        if let Some(scalar) = SCALARS.iter().find(|scalar| **scalar == name) {
+            return Ok(Some(Type::Scalar(scalar)));
+        }
+        Ok(self.find(&self.types, scope, name)?.map(|(name, (found, is_enum))| {
+            if *is_enum { Type::Enum(name, found) } else { Type::Message(name, found) }
+        }))
     }
 
     /// Searches from the innermost scope outwards.
@@ -90,7 +147,7 @@ impl<'a> Symbols<'a> {
         name: &str,
     ) -> Result<Option<(&'t String, &'t T)>> {
         let (scope, name) = name.strip_prefix('.').map_or((scope, name), |full| ("", full));
-        self.budget.spend(1 + scope.len() / 16)?;
+        self.budget.spend(1 + scope.len() / 16 + name.len() / 64)?;
         let mut scopes =
             std::iter::successors(Some(scope), |it| (!it.is_empty()).then(|| parent_scope(it)));
         Ok(scopes.find_map(|scope| table.get_key_value(&join(scope, name))))
@@ -115,45 +172,11 @@ pub(super) fn join(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
 }
 
-pub(super) fn parent_scope(name: &str) -> &str {
-    name.rsplit_once('.').map_or("", |it| it.0)
+/// The last part of a dotted name.
+pub(super) fn short_name(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(_, last)| last)
 }
 
-/// Checks the names and numbers of a new message, and of those within it.
-pub(super) fn validate(message: &Message, is_proto3: bool, budget: &Budget) -> Result {
-    let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
-    let types = message.messages.iter().chain(&message.enums).map(|it| &it.name);
-    for name in types
-        .chain(message.oneofs.iter().map(|it| &it.0))
-        .chain(message.fields.iter().map(|it| &it.name))
-    {
-        require!(names.insert(name), InvalidSchema, "{name} is defined twice");
-    }
-    budget
-        .spend(message.fields.len() * message.reserved.iter().map(Vec::len).sum::<usize>() / 16)?;
-    for Field { name, number, label, key, oneof, .. } in &message.fields {
-        let is_reserved = message.reserved.iter().flatten().any(|it| match it {
-            Reserved::Numbers(first, last) => (first..=last).contains(&number),
-            Reserved::Name(reserved) => reserved == name,
-        });
-        require!(
-            (1..=FIELD_NUMBER_MAX).contains(number) && numbers.insert(number) && !is_reserved,
-            InvalidSchema,
-            "the field {name} = {number} is out of range, taken or reserved"
-        );
-        let is_allowed = label.is_empty()
-            || key.is_none() && oneof.is_none() && !(is_proto3 && *label == "required");
-        require!(is_allowed, InvalidSchema, "the field {name} cannot be {label}");
-        let is_key = |it: &String| {
-            SCALARS.contains(&it.as_str()) && !["float", "double", "bytes"].contains(&it.as_str())
-        };
-        require!(key.iter().all(is_key), InvalidSchema, "the keys of {name} have an invalid type");
-    }
-    for it in &message.enums {
-        require!(!it.fields.is_empty(), InvalidSchema, "the enum {} has no value", it.name);
-    }
-    message
-        .messages
-        .iter()
-        .try_for_each(|it| validate(it, is_proto3, budget).map_err(|error| error.within(&it.name)))
+pub(super) fn parent_scope(name: &str) -> &str {
+    name.rsplit_once('.').map_or("", |it| it.0)
 }

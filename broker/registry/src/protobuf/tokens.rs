@@ -96,7 +96,8 @@ impl<'a> Tokens<'a> {
     }
 
     pub(super) fn number(&mut self) -> Result<i32> {
-        self.take("a number", |it| integer(it)?.try_into().ok())
+        let sign = if self.accept("-") { -1 } else { 1 };
+        self.take("a number", |token| (sign * integer(token)?).try_into().ok())
     }
 
     pub(super) fn is_at_string(&mut self) -> bool {

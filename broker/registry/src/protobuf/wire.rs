@@ -10,6 +10,12 @@ pub(super) enum Value<B> {
     Fixed32(u32),
 }
 
+impl Value<&[u8]> {
+    pub(super) fn is_zero(&self) -> bool {
+        matches!(self, Self::Varint(0) | Self::Fixed64(0) | Self::Fixed32(0) | Self::Bytes([]))
+    }
+}
+
 /// The fields of a message that is being read.
 pub(super) struct Fields<'a>(pub(super) Vec<(i32, Value<&'a [u8]>)>);
 
@@ -32,6 +38,18 @@ impl<'a> Fields<'a> {
             (found, Value::Bytes(bytes)) if *found == number => Some(*bytes),
             _ => None,
         })
+    }
+
+    /// The first field that is not among these, or that the methods below cannot return.
+    pub(super) fn unexpected(&self, delimited: &[i32], varints: &[i32]) -> Option<i32> {
+        let is_expected = |(number, value): &&(i32, Value<&[u8]>)| match value {
+            Value::Bytes(_) => delimited.contains(number),
+            Value::Varint(bits) => {
+                varints.contains(number) && i32::try_from(bits.cast_signed()).is_ok()
+            }
+            Value::Fixed64(_) | Value::Fixed32(_) => false,
+        };
+        self.0.iter().find(|field| !is_expected(field)).map(|(number, _)| *number)
     }
 
     pub(super) fn messages<T>(
