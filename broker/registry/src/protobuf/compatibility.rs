@@ -12,7 +12,6 @@ use super::{
     symbols::{Symbols, Type, join, parent_scope},
 };
 use crate::{
-    Code,
     error::{Result, refuse, require},
     limits::{BYTES_PER_STEP, Budget},
 };
@@ -93,21 +92,15 @@ impl<'a> Side<'a> {
     fn new(schema: &Protobuf, symbols: &'a Symbols<'a>, budget: &Budget) -> Result<Self> {
         let mut side = Self { symbols, proto3: BTreeSet::new(), extensions: BTreeMap::new() };
         side.add_if_proto3(&schema.root, budget)?;
-        for file in &schema.imported {
+        for file in schema.imported.values() {
             side.add_if_proto3(file, budget)?;
         }
 
-        for (name, &(field, extended)) in &symbols.extensions {
-            let scope = parent_scope(name);
-            match symbols.resolve(scope, extended) {
-                Ok(extended) => {
-                    let member = Member { field, scope, is_proto3: false };
-                    side.extensions.entry(extended.name()).or_default().push(member);
-                }
-                // No record has a field of a message that is not defined.
-                Err(error) if error.code == Code::InvalidSchema => {}
-                Err(error) => return Err(error),
-            }
+        for (name, extension) in &symbols.extensions {
+            budget.spend(steps(name))?;
+            let member =
+                Member { field: extension.field, scope: parent_scope(name), is_proto3: false };
+            side.extensions.entry(extension.extendee.as_str()).or_default().push(member);
         }
         Ok(side)
     }

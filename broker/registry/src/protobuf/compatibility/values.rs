@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use super::steps;
 use crate::{
     error::{Result, refuse, require},
-    limits::{BYTES_PER_STEP, Budget},
-    protobuf::{Constant, Field, Message, symbols::Type, tokens::integer},
+    limits::Budget,
+    protobuf::{Constant, Field, Message, scalar::plain_default, symbols::Type},
 };
 
 pub(super) enum Values<'a> {
@@ -112,59 +112,29 @@ pub(super) fn check_values(
     Ok(())
 }
 
-/// A default, in a form that is equal for each spelling and for each compatible type.
-#[derive(PartialEq)]
-pub(super) enum DefaultValue<'a> {
-    Integer(i128),
-    /// The bits of a double.
-    Real(u64),
-    Bytes(&'a [u8]),
-    /// That of a message, or one that does not fit its type, as a stored schema may have.
-    Other(Option<&'a Constant>),
-}
-
-pub(super) fn default_of<'a>(
-    field: &'a Field,
-    of: Type<'_>,
-    budget: &Budget,
-) -> Result<DefaultValue<'a>> {
-    budget.spend(field.options.len())?;
+/// A field's default, in a form that is equal for each spelling and for each compatible type. A
+/// message has none.
+pub(super) fn default_of(field: &Field, of: Type<'_>, budget: &Budget) -> Result<Option<Constant>> {
     let given = field.options.iter().find(|(name, _)| name == "default").map(|(_, value)| value);
+    budget.spend(field.options.len() + given.map_or(0, Constant::steps))?;
+    let number = |number: i32| Constant::Word(number.to_string());
 
-    let value = match (of, given) {
+    Ok(match (of, given) {
         (Type::Message(..), _) => None,
         (Type::Enum(_, declared), None) => {
-            declared.fields.first().map(|value| DefaultValue::Integer(value.number.into()))
+            declared.fields.first().map(|value| number(value.number))
         }
         (Type::Enum(_, declared), Some(Constant::Word(name))) => {
             budget.spend(steps(name) * declared.fields.len() / 16)?;
-            let value = declared.fields.iter().find(|value| value.name == *name);
-            value.map(|value| DefaultValue::Integer(value.number.into()))
+            let named = declared.fields.iter().find(|value| value.name == *name);
+            named.map(|value| number(value.number))
         }
-        (Type::Scalar("string" | "bytes"), None) => Some(DefaultValue::Bytes(&[])),
-        (Type::Scalar(_), Some(Constant::Bytes(bytes))) => {
-            budget.spend(bytes.len() / BYTES_PER_STEP)?;
-            Some(DefaultValue::Bytes(bytes))
-        }
-        (Type::Scalar(name), None) => number(name, "0"),
-        (Type::Scalar(name), Some(Constant::Word(word))) => {
-            budget.spend(steps(word))?;
-            number(name, word)
-        }
-        _ => None,
-    };
-    Ok(value.unwrap_or(DefaultValue::Other(given)))
-}
-
-fn number<'a>(scalar: &str, word: &str) -> Option<DefaultValue<'a>> {
-    let real = || integer(word).map(|whole| whole as f64).or_else(|| word.parse().ok());
-    let float = || real()?.to_string().parse::<f32>().ok();
-
-    Some(match (scalar, word) {
-        ("double", _) => DefaultValue::Real(real()?.to_bits()),
-        ("float", _) => DefaultValue::Real(f64::from(float()?).to_bits()),
-        (_, "false") => DefaultValue::Integer(0),
-        (_, "true") => DefaultValue::Integer(1),
-        _ => DefaultValue::Integer(integer(word)?),
+        (Type::Scalar("string" | "bytes"), None) => Some(Constant::Bytes(Vec::new())),
+        (Type::Scalar(_), None) => Some(number(0)),
+        (_, Some(given)) => Some(match plain_default(of, given) {
+            Constant::Word(word) if word == "false" => number(0),
+            Constant::Word(word) if word == "true" => number(1),
+            plain => plain,
+        }),
     })
 }
