@@ -34,10 +34,8 @@ fn assert_change(old: &Value, new: &Value, reason: &str) {
 
 /// A topic whose subject `s` has this text as version 1 and id 7, as an earlier release stored it.
 fn stored(text: &str) -> Topic {
-    let key = r#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
-    let value = json!({ "subject": "s", "version": 1, "id": 7, "schema": text, "deleted": false });
     let mut topic = Topic::default();
-    topic.append((key.into(), Some(value.to_string().into())));
+    topic.store("s", 1, 7, json!({ "schema": text }));
     topic
 }
 
