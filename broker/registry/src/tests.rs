@@ -1,8 +1,13 @@
 //! The rules, through the API.
 
+mod avro;
+mod avro_promise;
+mod choices;
 mod contracts;
 mod identity;
 mod languages;
+mod protobuf_changes;
+mod protobuf_promise;
 mod takeovers;
 mod work;
 
