@@ -14,9 +14,6 @@ pub mod references;
 mod rules;
 mod validity;
 
-#[cfg(test)]
-mod tests;
-
 use std::{collections::BTreeMap, ptr};
 
 use serde_json::Value;

@@ -5,6 +5,8 @@ mod avro_promise;
 mod choices;
 mod contracts;
 mod identity;
+mod json_schema;
+mod json_schema_promise;
 mod languages;
 mod protobuf_changes;
 mod protobuf_promise;

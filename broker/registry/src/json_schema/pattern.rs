@@ -4,6 +4,8 @@
 //! its ranges. The `regex` crate's automaton is over bytes and copies each class, and its matches cannot be interrupted.
 
 mod syntax;
+#[cfg(test)]
+mod tests;
 
 use std::{collections::BTreeMap, mem, ptr};
 

@@ -1,1 +1,0 @@
-//! The validity and compatibility of JSON Schemas.
