@@ -29,6 +29,9 @@ const GOAL_DEPTH_MAX: usize = 8;
 /// The choices that are split into cases within each other.
 const CASE_DEPTH_MAX: usize = 16;
 
+/// Up to this many pairs of branches, one branch of the reader may cover all cases of the writer.
+const BRANCH_PAIRS_MAX: usize = 256;
+
 /// The claim that `reader` accepts each value that all `writers` accept.
 struct Goal {
     reader: Id,
@@ -231,9 +234,18 @@ impl<'a> Comparison<'a> {
             return self.prove_unevaluated(owner, *types, facts);
         }
         for known in &facts.rules {
-            if self.equality.of_rules(rule, known)? {
+            // Comparing a whole choice in each of its cases would take quadratic time.
+            if !facts.has_chosen_in(known) && self.equality.of_rules(rule, known)? {
                 return Ok(());
             }
+        }
+
+        // So would trying each branch of the reader on each of the writer's. The caller splits the cases only once.
+        let written_branches: usize = facts.open.iter().map(|choice| choice.branches.len()).sum();
+        if matches!(rule, Rule::AnyOf(_) | Rule::OneOf(_))
+            && rule.width().saturating_mul(written_branches) > BRANCH_PAIRS_MAX
+        {
+            return self.prove_directly(owner, rule, &Facts { open: Vec::new(), ..facts.clone() });
         }
 
         match rule {

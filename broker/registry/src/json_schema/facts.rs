@@ -1,6 +1,9 @@
 //! What is known of a value that passes some subschemas, and whether such a value can exist.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ptr,
+};
 
 use super::{
     graph::Graph,
@@ -60,6 +63,12 @@ impl<'a> Facts<'a> {
             values.retain(|value| types.contains(value.types()));
             self.types = values.iter().fold(Types::NONE, |all, value| all.or(value.types()));
         }
+    }
+
+    /// Whether the rule is a choice whose branch is known.
+    pub(super) fn has_chosen_in(&self, rule: &Rule<'a>) -> bool {
+        let (Rule::AnyOf(branches) | Rule::OneOf(branches)) = rule else { return false };
+        self.chosen.iter().any(|(choice, _)| ptr::eq(choice.branches, branches.as_slice()))
     }
 
     /// The work of copying them.

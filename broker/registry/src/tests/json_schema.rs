@@ -244,6 +244,9 @@ fn wide_schemas_evolve_within_the_budget() {
         json!({ "oneOf": branches })
     };
     assert_change(&events(1000), &events(1001), "");
+    let mut loosened = events(1000);
+    loosened["oneOf"][999]["properties"]["kind"] = json!({ "enum": ["0", "zero"] });
+    assert_change(&events(1000), &loosened, "");
 
     let tuple = json!({ "prefixItems": vec![json!({}); 20_000] });
     assert_change(&tuple, &json!({ "items": { "$id": "#".repeat(900_000) } }), "");

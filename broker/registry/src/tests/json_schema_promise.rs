@@ -223,7 +223,7 @@ fn verdicts(schema: &Value, records: &[Value]) -> Vec<bool> {
 #[test]
 fn compatible_schema_accepts_every_old_record() {
     const CASES: u32 = 1500;
-    let old_records = Cell::new(0);
+    let old_records = Cell::new(0_u32);
 
     check_verdicts(CASES, |choices| {
         let scope = Scope { levels_left: 2, may_refer: false, is_draft_7: choices.one_in(2) };
