@@ -3,17 +3,20 @@
 mod avro;
 mod avro_promise;
 mod choices;
+mod contracts;
+mod identity;
 mod languages;
 mod protobuf_changes;
 mod protobuf_promise;
 mod takeovers;
+mod work;
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::{RawRecord, Registry, Request, Right, SchemaId, Strategy};
+use crate::{RawRecord, Registry, Request, Right, SchemaId, Strategy, record::Key};
 
 #[derive(Default)]
 struct Topic {
@@ -25,6 +28,12 @@ impl Topic {
     fn append(&mut self, record: RawRecord) {
         assert!(self.registry.replay(self.log.len().try_into().unwrap(), &record));
         self.log.push(record);
+    }
+
+    /// Appends a version without any check, as an older release or another registry has stored it.
+    fn store(&mut self, subject: &str, number: i32, id: i32, mut fields: Value) {
+        (fields["version"], fields["id"]) = (number.into(), id.into());
+        self.append(Key::Schema(subject.to_owned(), number).record(fields));
     }
 
     /// `line` is the method and the target. An error is its body.
