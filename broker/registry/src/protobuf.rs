@@ -3,8 +3,8 @@
 //! The stored text keeps the order and the aggregate values of options, which protox drops, and prost-reflect does
 //! not bound its work on untrusted descriptors. Hence a syntax tree of our own.
 //!
-//! Reading is lenient, because stored text may come from an older release or another registry. Only
-//! [`Protobuf::validate`] applies protoc's rules, and refuses a schema that would lose a part on its way through.
+//! Reading is lenient, because stored text may come from an older release or another registry. Only a new schema
+//! is printed and validated, which refuse one that would lose a part or that breaks protoc's rules.
 
 mod built_in;
 mod compatibility;
@@ -15,11 +15,10 @@ mod normalize;
 mod options;
 mod parse;
 mod print;
+mod round_trip;
 mod scalar;
 mod serialize;
 mod symbols;
-#[cfg(test)]
-mod tests;
 mod tokens;
 mod validate;
 mod wire;
@@ -30,10 +29,11 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use crate::{
     error::{Result, refuse, require},
-    limits::{BYTES_PER_STEP, Budget, SCHEMA_BYTES_MAX},
+    limits::{BYTES_PER_STEP, Budget},
 };
 pub use layout::{MessageIndexes, ProtoLayout};
 use normalize::Form;
+pub use round_trip::fuzz_protobuf;
 use symbols::Symbols;
 
 /// The scalar types, at the position of their number in a descriptor. The gaps are group, message and enum.
@@ -65,7 +65,7 @@ struct File {
     /// The top-level options and definitions, under the package's name.
     body: Message,
     services: Vec<Service>,
-    /// Describes the first part of the source that this tree lacks. A new schema must have none.
+    /// Describes the first part of the source that this tree lacks. Such a file is never stored.
     loss: Option<String>,
 }
 
@@ -286,28 +286,24 @@ impl Protobuf {
         positions
     }
 
-    /// Refuses a new schema that protoc would refuse, or that its stored text or its descriptor would not hold whole.
+    /// Refuses a new schema that protoc would refuse, or that has an option which its descriptor would lack.
     pub(crate) fn validate(&self, budget: &Budget) -> Result {
-        if let Some(loss) = &self.root.loss {
-            refuse!(InvalidSchema, "it cannot be stored without losing {loss}");
-        }
-
         let symbols = self.symbols(budget)?;
         validate::schema(self, &symbols)?;
         if let Some(loss) = serialize::file(&self.root, &symbols)?.losses.first() {
             refuse!(InvalidSchema, "{} {}", loss.option, loss.reason);
         }
 
-        let bytes = self.root.to_string().len();
-        require!(
-            bytes <= SCHEMA_BYTES_MAX,
-            TooLarge,
-            "it is stored indented, with a line for each field, which takes {bytes} bytes; the limit is {SCHEMA_BYTES_MAX}"
-        );
+        require!(!self.root.to_string().is_empty(), InvalidSchema, "it is empty");
         Ok(())
     }
 
+    /// The text to store. Fails if that would lack a part of the source.
     pub(crate) fn print(&self, normalizes: bool, budget: &Budget) -> Result<String> {
+        if let Some(loss) = &self.root.loss {
+            refuse!(InvalidSchema, "it cannot be stored without losing {loss}");
+        }
+
         Ok(if normalizes {
             normalize::file(&self.root, &self.symbols(budget)?, Form::Normal)?.to_string()
         } else {
@@ -319,6 +315,12 @@ impl Protobuf {
     pub(crate) fn canonical_text(&self, budget: &Budget) -> Result<String> {
         let file = normalize::file(&self.root, &self.symbols(budget)?, Form::Canonical)?;
         Ok(format!("{file}{:?}", self.message_positions()))
+    }
+
+    /// The names of the outer messages' fields.
+    pub(crate) fn field_names(&self) -> Vec<String> {
+        let fields = self.root.body.messages.iter().flat_map(|message| &message.fields);
+        fields.map(|field| field.name.clone()).collect()
     }
 
     pub(crate) fn serialize(&self, budget: &Budget) -> Result<String> {

@@ -210,9 +210,7 @@ impl Parsed {
         Ok(digest(&match self {
             Self::Avro(it) => it.print(true, true, budget)?,
             Self::Json(it) => it.print(true),
-            Self::Protobuf(it) => {
-                format!("{}{:?}", it.print(true, budget)?, it.message_positions())
-            }
+            Self::Protobuf(it) => it.canonical_text(budget)?,
         }))
     }
 

@@ -7,6 +7,8 @@ mod contracts;
 mod identity;
 mod languages;
 mod protobuf_changes;
+mod protobuf_forms;
+mod protobuf_oracle;
 mod protobuf_promise;
 mod takeovers;
 mod work;

@@ -1,7 +1,8 @@
 //! Protobuf, in the proto3 JSON mapping with the field names of the `.proto` file.
 //!
-//! protox parses a schema, and prost-reflect links it. Their `DynamicMessage` is not used: its size
-//! has no bound, each nested `Any` restarts its recursion limit, and its JSON drops unknown fields.
+//! The registry's parser reads a schema, and prost-reflect links it. Its `DynamicMessage` is not used:
+//! its size has no bound, each nested `Any` restarts its recursion limit, and its JSON drops unknown
+//! fields.
 
 mod budget;
 
@@ -13,14 +14,12 @@ mod prune;
 mod scalar;
 #[cfg(test)]
 mod tests;
-mod text;
 mod well_known;
 
 use std::collections::BTreeMap;
 
-use prost_reflect::{
-    MessageDescriptor, prost::encoding::encode_varint, prost_types::DescriptorProto,
-};
+use prost_reflect::{MessageDescriptor, prost::encoding::encode_varint};
+use registry::ProtoLayout;
 
 use self::fields::{unzigzag, varint};
 pub(crate) use self::prune::declared_name;
@@ -44,6 +43,8 @@ pub(crate) struct ProtobufSchema {
     messages: Messages,
     /// Counted the other way.
     alternatives: Messages,
+    /// Whether that form says nothing about how the producer counted.
+    is_count_unknown: bool,
 }
 
 /// Splits the message indexes off the front.
@@ -59,16 +60,20 @@ pub(crate) fn split_indexes(mut bytes: &[u8]) -> Result<(Vec<usize>, &[u8]), Str
 
 impl ProtobufSchema {
     pub(crate) fn compile(source: &Source) -> Result<Self, String> {
-        let parsed = imports::parse(imports::ROOT, &source.text)?;
-        let declared = parsed.message_type.clone();
-        let file = imports::link(parsed, &source.references)?;
-        let is_serialized = imports::serialized(&source.text).is_some();
-        let [messages, alternatives] = [is_serialized, !is_serialized].map(|counts_entries| {
-            let mut messages = Messages::new();
-            index(&declared, file.messages().collect(), counts_entries, &[], &mut messages);
-            messages
-        });
-        Ok(Self { messages, alternatives })
+        let references: Vec<(&str, &str)> =
+            source.references.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();
+        let layout = ProtoLayout::read(&source.text, &references).map_err(|error| error.message)?;
+        let pool = imports::link(&layout.files)?;
+
+        let (mut messages, mut alternatives) = (Messages::new(), Messages::new());
+        for indexes in layout.messages {
+            let name = &indexes.full_name;
+            let message =
+                pool.get_message_by_name(name).ok_or_else(|| format!("{name} is not a message"))?;
+            messages.insert(indexes.usual, message.clone());
+            alternatives.insert(indexes.alternative, message);
+        }
+        Ok(Self { messages, alternatives, is_count_unknown: layout.may_lack_entries })
     }
 
     /// The indexes of the message with this full name, or with a unique end of it.
@@ -120,9 +125,17 @@ impl ProtobufSchema {
         let mut document = decode::decode(message, bytes);
         let fits =
             |it: &Result<decode::Document, _>| it.as_ref().is_ok_and(|it| !it.has_unknown_fields);
-        if let Some(other) = other.filter(|it| *it != message && !fits(&document))
+        let has_doubt = self.is_count_unknown || !fits(&document);
+        if let Some(other) = other.filter(|it| *it != message && has_doubt)
             && let Some(fitting) = Some(decode::decode(other, bytes)).filter(fits)
         {
+            if fits(&document) {
+                return Err(format!(
+                    "the indexes {indexes:?} name {} if map entries are not counted, as in Java, or {} if they are, as in Python, and the data fits both",
+                    message.full_name(),
+                    other.full_name()
+                ));
+            }
             (message, document) = (other, fitting);
         }
         document.map(|it| (it.json, message.full_name().to_owned()))
@@ -149,25 +162,4 @@ impl ProtobufSchema {
 
 fn no_message(indexes: &[usize]) -> String {
     format!("the schema has no message at the indexes {indexes:?}")
-}
-
-/// Adds sibling messages and their descendants. The parser of text sets `map_entry` only in the
-/// entry types that it generates, so `declared` tells them from those that are spelled out.
-fn index(
-    declared: &[DescriptorProto],
-    linked: Vec<MessageDescriptor>,
-    counts_entries: bool,
-    parent: &[usize],
-    messages: &mut Messages,
-) {
-    let is_implied = |it: &DescriptorProto| it.options.as_ref().is_some_and(|it| it.map_entry());
-    let counted = declared.iter().zip(linked).filter(|it| counts_entries || !is_implied(it.0));
-    for (position, (declared, message)) in counted.enumerate() {
-        if !message.is_map_entry() {
-            let indexes = [parent, &[position]].concat();
-            let children = message.child_messages().collect();
-            index(&declared.nested_type, children, counts_entries, &indexes, messages);
-            messages.insert(indexes, message);
-        }
-    }
 }

@@ -43,6 +43,10 @@ impl ProtoLayout {
     /// Reads `.proto` text or a base64 descriptor, within the limits of one request. `references` has the path and the
     /// text of each file that it may import.
     pub fn read(text: &str, references: &[(&str, &str)]) -> Result<Self> {
+        Self::from_source(text, references).map_err(|error| error.explained("invalid Protobuf"))
+    }
+
+    fn from_source(text: &str, references: &[(&str, &str)]) -> Result<Self> {
         require!(
             references.len() <= REFERENCES_MAX,
             TooLarge,

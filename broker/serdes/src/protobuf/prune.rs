@@ -1,20 +1,18 @@
-//! Reduces an untrusted file descriptor to the parts that a record's JSON depends on.
-//!
-//! prost-reflect trusts its descriptors. It parses options recursively, compares each field with
-//! each reserved range, stores the full name of each definition, and panics on some malformed ones.
+//! Bounds and adapts a file descriptor for prost-reflect, which trusts its descriptors: it stores the full name of each
+//! definition, and panics on some malformed ones. The registry's parser has already left out what records do not depend on.
 
 use std::collections::BTreeMap;
 
 use prost_reflect::prost_types::{
-    DescriptorProto, EnumDescriptorProto, EnumOptions, FieldDescriptorProto, FieldOptions,
-    FileDescriptorProto, MessageOptions, UninterpretedOption,
+    DescriptorProto, EnumDescriptorProto, EnumOptions, FieldDescriptorProto, FileDescriptorProto,
+    MessageOptions,
     field_descriptor_proto::{Label, Type},
 };
 
 use crate::limits::DEPTH_MAX;
 
 /// The length of a name, with its package and its enclosing messages.
-pub(super) const NAME_BYTES_MAX: usize = 512;
+const NAME_BYTES_MAX: usize = 512;
 
 /// The messages, fields, oneofs, enums and enum values of a schema and its imports.
 const DEFINITIONS_MAX: usize = 30_000;
@@ -25,22 +23,11 @@ pub(super) struct Pruner {
 }
 
 impl Pruner {
-    /// The file without its name and imports.
-    pub(super) fn file(
-        &mut self,
-        file: FileDescriptorProto,
-    ) -> Result<FileDescriptorProto, String> {
-        let FileDescriptorProto { package, syntax, mut message_type, mut enum_type, .. } = file;
-        let syntax = syntax.filter(|it| !it.is_empty());
-        if !matches!(syntax.as_deref(), None | Some("proto2" | "proto3")) {
-            return Err("its syntax is not proto2 or proto3".to_owned());
-        }
-        let package = package.filter(|it| !it.is_empty());
-        let mut parts = package.iter().flat_map(|it| it.split('.'));
+    pub(super) fn file(&mut self, file: &mut FileDescriptorProto) -> Result<(), String> {
+        let mut parts = file.package.iter().flat_map(|package| package.split('.'));
         let scope = parts.try_fold(0, |scope, part| self.define(scope, part))?;
-        message_type.iter_mut().try_for_each(|it| self.message(it, scope, 1))?;
-        enum_type.iter_mut().try_for_each(|it| self.enumeration(it, scope))?;
-        Ok(FileDescriptorProto { package, syntax, message_type, enum_type, ..Default::default() })
+        file.message_type.iter_mut().try_for_each(|message| self.message(message, scope, 1))?;
+        file.enum_type.iter_mut().try_for_each(|enumeration| self.enumeration(enumeration, scope))
     }
 
     /// Counts a definition, and returns the length of its full name. `scope` is its parent's.
@@ -68,48 +55,33 @@ impl Pruner {
             return Err(format!("its messages are nested more than {DEPTH_MAX} deep"));
         }
         let scope = self.define(scope, message.name())?;
-        let options = message.options.take().unwrap_or_default();
-        let is_entry =
-            options.map_entry.or_else(|| flag(&options.uninterpreted_option, "map_entry"));
-        if is_entry == Some(true) {
-            if !has_key_and_value(message) {
-                return Err(format!("{} is not a valid map entry", message.name()));
-            }
-            message.options = Some(MessageOptions { map_entry: is_entry, ..Default::default() });
+        let is_entry = message.options.as_ref().is_some_and(MessageOptions::map_entry);
+        if is_entry && !has_key_and_value(message) {
+            return Err(format!("{} is not a valid map entry", message.name()));
         }
-        (message.extension, message.extension_range) = Default::default();
-        (message.reserved_name, message.reserved_range) = Default::default();
+
         for oneof in &mut message.oneof_decl {
             self.define(scope, oneof.name())?;
             oneof.options = None;
         }
-        message.field.iter_mut().try_for_each(|it| self.field(it, scope))?;
+        message.field.iter().try_for_each(|it| self.field(it, scope))?;
         separate_similar_names(&mut message.field);
         message.enum_type.iter_mut().try_for_each(|it| self.enumeration(it, scope))?;
         message.nested_type.iter_mut().try_for_each(|it| self.message(it, scope, depth + 1))
     }
 
-    fn field(&mut self, field: &mut FieldDescriptorProto, scope: usize) -> Result<(), String> {
+    fn field(&mut self, field: &FieldDescriptorProto, scope: usize) -> Result<(), String> {
         self.define(scope, field.name())?;
         if field.label() == Label::Repeated && field.oneof_index.is_some() {
             return Err(format!("the repeated field {} is in a oneof", field.name()));
         }
-        let options = field.options.take().unwrap_or_default();
-        let packed = options.packed.or_else(|| flag(&options.uninterpreted_option, "packed"));
-        field.options = packed.map(|_| FieldOptions { packed, ..Default::default() });
-        (field.extendee, field.default_value) = (None, None);
         Ok(())
     }
 
     fn enumeration(&mut self, it: &mut EnumDescriptorProto, scope: usize) -> Result<(), String> {
         self.define(scope, it.name())?;
         it.options = Some(EnumOptions { allow_alias: Some(true), ..Default::default() });
-        (it.reserved_name, it.reserved_range) = Default::default();
-        for value in &mut it.value {
-            self.define(scope, value.name())?;
-            value.options = None;
-        }
-        Ok(())
+        it.value.iter().try_for_each(|value| self.define(scope, value.name()).map(drop))
     }
 }
 
@@ -132,15 +104,6 @@ fn separate_similar_names(fields: &mut [FieldDescriptorProto]) {
 /// A field's name in the `.proto` file.
 pub(crate) fn declared_name(field: &prost_reflect::FieldDescriptor) -> &str {
     field.name().split('#').next().unwrap_or_default()
-}
-
-/// A boolean option of `.proto` text.
-fn flag(options: &[UninterpretedOption], name: &str) -> Option<bool> {
-    let is_named = |it: &&UninterpretedOption| match &it.name[..] {
-        [part] => part.name_part == name && !part.is_extension,
-        _ => false,
-    };
-    options.iter().find(is_named).map(|it| it.identifier_value() == "true")
 }
 
 fn has_key_and_value(entry: &DescriptorProto) -> bool {

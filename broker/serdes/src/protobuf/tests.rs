@@ -4,7 +4,7 @@ mod limits;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use proptest::{collection::vec, prelude::*};
-use prost_reflect::{DynamicMessage, prost::Message};
+use prost_reflect::{DynamicMessage, prost::Message, prost_types::FileDescriptorProto};
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
@@ -40,9 +40,13 @@ fn proto3(body: &str) -> String {
     format!("syntax = 'proto3'; {body}")
 }
 
+fn descriptor(text: &str) -> FileDescriptorProto {
+    protox::file::File::from_source("any.proto", text).unwrap().into()
+}
+
 /// The form in which Python registers a schema.
 fn serialized(text: &str) -> String {
-    BASE64_STANDARD.encode(imports::parse("any.proto", text).unwrap().encode_to_vec())
+    BASE64_STANDARD.encode(descriptor(text).encode_to_vec())
 }
 
 /// The first message, without its index.
@@ -205,6 +209,20 @@ fn map_entries_count_as_in_java_or_python() {
 }
 
 #[test]
+fn normal_form_without_entries_reports_a_record_that_fits_both_counts() {
+    let normal = "syntax = \"proto3\";\n\nmessage A {\n  map<string, int32> m = 1;\n\n  \
+        message B {\n    int32 b = 1;\n  }\n  message C {\n    int32 c = 1;\n    int32 d = 2;\n  }\n}\n";
+    let schema = compile(normal, &[]).unwrap();
+    let error = schema.decode(&[0, 1], b"\x08\x01").unwrap_err();
+    assert_contains(&error, "A.C if map entries are not counted, as in Java, or A.B");
+    assert_eq!(schema.decode(&[0, 1], b"\x10\x01").unwrap(), r#"{"c":0,"d":1}"#);
+
+    // Other text never came from a descriptor, which would have its entries spelled out.
+    let schema = compile(&normal.replace('\n', " "), &[]).unwrap();
+    assert_eq!(schema.decode(&[0, 1], b"\x08\x01").unwrap(), r#"{"c":1,"d":0}"#);
+}
+
+#[test]
 fn text_and_descriptors_import_each_other() {
     let inner = proto3("package a; message Inner { int32 n = 1; }");
     let (middle, outer) = (proto3("import public 'a/inner.proto';"), proto3("import public 'm';"));
@@ -237,13 +255,13 @@ fn built_in_files_need_no_reference() {
 #[test]
 fn unusable_schemas_are_refused_with_the_reason() {
     for (text, error) in [
-        ("import 'Cargo.toml';", "\"Cargo.toml\", which is not among its references"),
+        ("import 'Cargo.toml';", "Cargo.toml, which is not among its references"),
         ("import 'loop';", "loop imports itself"),
-        ("/* é */\nmessage M { int32 = 1; }", "schema:2:19"),
-        ("message M { optional Nope n = 1; }", "'Nope' is not defined"),
+        ("/* é */\nmessage M { int32 = 1; }", "line 2: expected a name"),
+        ("message M { optional Nope n = 1; }", "the type Nope is not defined"),
         ("message M { option map_entry = true; }", "not a valid map entry"),
-        ("AAAA", "not a valid FileDescriptorProto"),
-        (&BASE64_STANDARD.encode(delimited(12, b"editions")), "not proto2 or proto3"),
+        ("AAAA", "no FileDescriptorProto"),
+        (&BASE64_STANDARD.encode(delimited(12, b"editions")), "the edition"),
         (&BASE64_STANDARD.encode(delimited(4, &delimited(1, b"\""))), "not a valid name"),
     ] {
         assert_contains(&compile(text, &[("loop", "import public 'loop';")]).unwrap_err(), error);
@@ -328,7 +346,7 @@ proptest! {
         (place, byte) in any::<(usize, u8)>(),
         bytes in vec(any::<u8>(), 0..40),
     ) {
-        let mut descriptor = imports::parse("", ALL_TYPES).unwrap();
+        let mut descriptor = descriptor(ALL_TYPES);
         descriptor.source_code_info = None;
         let damaged = |mut bytes: Vec<u8>| {
             let place = place % bytes.len();

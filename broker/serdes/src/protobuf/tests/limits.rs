@@ -26,9 +26,11 @@ fn deep_or_large_schemas_are_refused() {
         (nested("message M {", "", "}", 5000), "nest"),
         (format!("message M {{ {} }}", nested("oneof o { group G = 1 {", "", "}}", 5000)), "nest"),
         (descriptor(DEPTH_MAX + 1), "nested more than 64 deep"),
-        (descriptor(2000), "not a valid FileDescriptorProto"),
-        (format!("message {} {{}}", "M".repeat(100_000)), "more than 512 bytes"),
-        (format!("package {}a;", "a.".repeat(1000)), "more than 512 bytes"),
+        (descriptor(110), "nested too deeply"),
+        (descriptor(2000), "nested more than 128 levels"),
+        (format!("option (a) = {{ {} }};", nested("a {", "", "}", 20_000)), "nest"),
+        (format!("message {} {{}}", "M".repeat(100_000)), "expected a name"),
+        (format!("package {}a;", "a.".repeat(1000)), "expected a name"),
         (BASE64_STANDARD.encode(delimited(5, &values)), "more than 30000 definitions"),
     ] {
         assert_contains(&compile(&text, &[]).unwrap_err(), error);
@@ -36,14 +38,13 @@ fn deep_or_large_schemas_are_refused() {
 }
 
 #[test]
-fn unused_parts_of_a_schema_cost_nothing() {
+fn unused_parts_of_a_schema_are_not_linked() {
     let fields = repeated(3000, |it| format!("optional int32 f{it} = {it};"));
     let ranges = repeated(3000, |it| format!("{it},"));
     for text in [
-        format!("option (a) = {{ {} }};", nested("a {", "", "}", 20_000)),
-        format!("option (a) = {{ {} }};", nested("a <", "", ">", 20_000)),
+        format!("option (a) = {{ {} }};", nested("a <", "", ">", 100)),
         format!("option (a) = '{0}'; // {0}\n /* {0} */", "é".repeat(50_000)),
-        format!("extend {}a {{ {fields} }}", "a.".repeat(20_000)),
+        format!("extend {}a {{ {fields} }}", "a.".repeat(200)),
         format!("message M {{ extensions {ranges} 9000 [{} a = 1]; }}", "a = 1,".repeat(3000)),
         format!("message M {{ {} }}", "\n".repeat(100_000)),
     ] {
@@ -66,7 +67,7 @@ fn import_chains_are_bounded() {
         ProtobufSchema::compile(&Source { text, references })
     };
     chain(REFERENCES_MAX).unwrap();
-    assert_contains(&chain(1000).unwrap_err(), "imports are nested more than");
+    assert_contains(&chain(1000).unwrap_err(), "refers to more than 100 schemas");
 }
 
 #[test]
