@@ -62,7 +62,8 @@ impl ProtobufSchema {
     pub(crate) fn compile(source: &Source) -> Result<Self, String> {
         let references: Vec<(&str, &str)> =
             source.references.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();
-        let layout = ProtoLayout::read(&source.text, &references).map_err(|error| error.message)?;
+        let layout = ProtoLayout::read(&source.text, &references)
+            .map_err(|error| excerpt(&error.message))?;
         let pool = imports::link(&layout.files)?;
 
         let (mut messages, mut alternatives) = (Messages::new(), Messages::new());

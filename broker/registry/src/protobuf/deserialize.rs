@@ -109,11 +109,16 @@ impl Reader<'_> {
             fields: run.iter().map(|(_, field)| field.clone()).collect(),
             ..Message::default()
         };
+        // A group is printed at the place of its type, and takes its block there.
+        let share_block = |(first_of, first): &(String, Field),
+                           (next_of, next): &(String, Field)| {
+            first_of == next_of && !first.is_group && !next.is_group
+        };
         Ok(Message {
             messages: parent
                 .messages(messages, |nested| self.budget.nested(|| self.message(nested, scope)))?,
             enums: parent.messages(enums, |enumeration| self.enumeration(enumeration, scope))?,
-            extends: extensions.chunk_by(|a, b| a.0 == b.0).map(extend).collect(),
+            extends: extensions.chunk_by(share_block).map(extend).collect(),
             ..Message::default()
         })
     }

@@ -50,6 +50,8 @@ struct Member<'a> {
     scope: &'a str,
     /// The full name, if it is an extension.
     extension: Option<&'a str>,
+    /// Zero and absent are the same, as in a plain field of proto3 or in a map entry.
+    lacks_presence: bool,
 }
 
 impl Holder<'_> {
@@ -58,18 +60,25 @@ impl Holder<'_> {
             self.name.starts_with("google.protobuf.") && self.name.ends_with("Options");
         let field = self.message.fields.iter().find(|field| is_wanted(field))?;
         let is_unusable = is_options && UNUSABLE.contains(&field.name.as_str());
-        (!is_unusable).then_some(Member { field, scope: self.name, extension: None })
+        let lacks_presence =
+            field.label.is_empty() && field.oneof.is_none() || self.message.is_map_entry();
+        (!is_unusable).then_some(Member {
+            field,
+            scope: self.name,
+            extension: None,
+            lacks_presence,
+        })
     }
 }
 
-impl Member<'_> {
-    fn is_list(self) -> bool {
-        self.field.label == "repeated" || self.field.key.is_some()
+impl<'a> Member<'a> {
+    fn extension(full_name: &'a str, field: &'a Field) -> Self {
+        let scope = parent_scope(full_name);
+        Self { field, scope, extension: Some(full_name), lacks_presence: false }
     }
 
-    /// Whether zero and absent are the same, as in a plain field of proto3.
-    fn lacks_presence(self) -> bool {
-        self.extension.is_none() && self.field.label.is_empty() && self.field.oneof.is_none()
+    fn is_list(self) -> bool {
+        self.field.label == "repeated" || self.field.key.is_some()
     }
 }
 
@@ -215,10 +224,8 @@ impl<'a> Codec<'a> {
         };
 
         let found = self.symbols.find(&self.symbols.extensions, scope, name)?;
-        Ok(found.filter(|(_, found)| found.extendee == holder.name).map(|(name, found)| {
-            let (scope, extension) = (parent_scope(name), Some(name.as_str()));
-            (Member { field: found.field, scope, extension }, rest)
-        }))
+        let found = found.filter(|(_, found)| found.extendee == holder.name);
+        Ok(found.map(|(name, found)| (Member::extension(name, found.field), rest)))
     }
 
     fn encode_value(
@@ -281,7 +288,7 @@ impl<'a> Codec<'a> {
             budget.spend(run.len() + holder.message.fields.len() / 16)?;
             let extension = || {
                 let (name, field) = self.symbols.extension_numbered(holder.name, number)?;
-                Some(Member { field, scope: parent_scope(name), extension: Some(name) })
+                Some(Member::extension(name, field))
             };
             let Some(member) = holder.field(|field| field.number == number).or_else(extension)
             else {
@@ -355,7 +362,7 @@ impl<'a> Codec<'a> {
             let Some(values) = scalar::unpack(of, occurrence) else { return Ok(None) };
             for value in values {
                 self.charge_scalar(of)?;
-                if self.is_canonical && member.lacks_presence() && value.is_zero() {
+                if self.is_canonical && member.lacks_presence && value.is_zero() {
                     constants.clear();
                 } else {
                     // Each value is printed on a line of its own, at this depth.
