@@ -9,6 +9,8 @@ mod json_schema;
 mod json_schema_promise;
 mod languages;
 mod protobuf_changes;
+mod protobuf_forms;
+mod protobuf_oracle;
 mod protobuf_promise;
 mod takeovers;
 mod work;
