@@ -2,14 +2,17 @@
 #![allow(clippy::missing_errors_doc, missing_docs, reason = "the crate is internal to the broker")]
 
 mod api;
-mod avro;
+pub mod avro;
+mod contract;
 mod error;
+mod id_conflicts;
 pub mod json;
-mod json_schema;
+pub mod json_schema;
 mod json_tree;
 pub mod limits;
 mod protobuf;
 mod record;
+mod references;
 mod schema;
 mod snapshot;
 mod state;
@@ -21,7 +24,8 @@ mod validation;
 
 pub use api::{Access, Decision, Request, Right};
 pub use error::{Code, Error};
-pub use protobuf::built_in::text as built_in_proto;
+pub use limits::Work;
+pub use protobuf::{MessageIndexes, ProtoLayout, fuzz_protobuf};
 pub use record::{RawRecord, topic_configs};
 pub use schema::{SchemaId, hyphenated, parse_uuid};
 pub use state::Registry;
