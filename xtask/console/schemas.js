@@ -11,7 +11,7 @@ function register(subject, name, fields, ...flags) {
   return run(['schema', 'register', subject, '-', ...flags], JSON.stringify({ type: 'record', name, fields }))
 }
 
-test(async (tab) => {
+async function browse(tab) {
   const { page } = tab
   await tab.visit('')
   await tab.click('Schemas')
@@ -30,7 +30,10 @@ test(async (tab) => {
   await tab.check('difference')
   await tab.click('money')
   await tab.shows('"cents"')
+}
 
+async function produce(tab) {
+  const { page } = tab
   await run(['topic', 'create', 'orders', '--config', 'confluent.value.schema.validation=true'])
   await tab.visit('topic', { name: 'orders', tab: 'records' })
   await tab.click('Produce', 'button')
@@ -41,4 +44,18 @@ test(async (tab) => {
   await tab.click('Open the record')
   await tab.shows('schema 4', /\d\d:\d\d\.\d{3}[+-]\d\d:\d\d/)
   await tab.check('decoded')
+}
+
+async function internalTopic(tab) {
+  await tab.visit('topics')
+  await tab.hasColumn(0, ['orders'])
+  await tab.click('All')
+  await tab.shows('_schemas internal')
+  await tab.click('_schemas')
+  await tab.shows('Topic id')
+  assert.equal(await tab.page.locator('button.action').count(), 0)
+}
+
+test(async (tab) => {
+  for (const step of [browse, produce, internalTopic]) await step(tab)
 })

@@ -10,11 +10,14 @@ use std::{
 use base::security::{Operation, Resource};
 use client::{Endpoint, connection::api_versions_request};
 use controller::join::join_all;
-use metadata::{ClusterImage, Topic};
-use protocol::{BrokerId, ErrorCode, Request, TopicPartition, sync::Mutex};
+use metadata::{ClusterImage, SCHEMAS_TOPIC, Topic};
+use protocol::{BrokerId, ErrorCode, Request, TopicName, TopicPartition, sync::Mutex};
 
 use super::{error::ApiError, peers::Peers};
-use crate::{admin::viewer::Viewer, api::Broker};
+use crate::{
+    admin::viewer::Viewer,
+    api::{Broker, is_internal},
+};
 
 const WARNINGS_MAX: usize = 10;
 
@@ -56,6 +59,16 @@ impl<'a> Source<'a> {
     pub(super) fn cluster_registry(&self) -> Option<Arc<serdes::Registry>> {
         (self.broker.config.roles.broker && self.image.has_registry())
             .then(|| Arc::new(super::schemas::client(&self.viewer)))
+    }
+
+    /// The topic of the cluster's registry. While that is off, the name is free for another registry.
+    pub(super) fn registry_topic(&self) -> Option<&'static str> {
+        self.image.has_registry().then_some(SCHEMAS_TOPIC)
+    }
+
+    /// Whether only the brokers write to a topic.
+    pub(super) fn is_internal(&self, topic: &TopicName) -> bool {
+        is_internal(topic) || topic.as_str() == SCHEMAS_TOPIC && self.image.has_registry()
     }
 
     /// The unfenced brokers that did not respond while no controller was active to fence them.

@@ -26,9 +26,6 @@ use super::{
     replication::{MinIsr, PartitionCounts, state_of},
     source::Source,
 };
-use crate::coordinators::{
-    group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
-};
 
 #[derive(Serialize)]
 struct TopicRow<'a> {
@@ -60,8 +57,7 @@ impl<'a> TopicRow<'a> {
         Self {
             topic,
             name: topic.name.as_str(),
-            is_internal: [OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC]
-                .contains(&topic.name.as_str()),
+            is_internal: source.is_internal(&topic.name),
             is_read_only: source.image.mirrors().is_read_only(topic.id),
             partitions,
             replication_factor,

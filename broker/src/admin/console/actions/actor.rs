@@ -19,12 +19,7 @@ use protocol::{
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Actions, audit_entry::AuditEntry, failure::Failure};
-use crate::{
-    admin::{console::source::Source, http},
-    coordinators::{
-        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
-    },
-};
+use crate::admin::{console::source::Source, http};
 
 /// The client id of the enclosed requests, which quotas can name.
 const CLIENT_ID: &str = "ottla-console";
@@ -51,7 +46,18 @@ impl Actor<'_> {
     pub(super) fn target(&self, name: &str) -> Result<TopicName, Failure> {
         let topic = TopicName::from(name);
         self.entry.set_resource(Resource::Topic(&topic));
-        check_name(name).map(|()| topic)
+        self.check_name(name).map(|()| topic)
+    }
+
+    /// Refuses an invalid name, and that of an internal topic.
+    pub(super) fn check_name(&self, name: &str) -> Result<(), Failure> {
+        metadata::validate_topic_name(name).map_err(Failure::invalid)?;
+        match self.source.is_internal(&name.into()) {
+            true => {
+                Err(Failure::invalid(format!("{name} is an internal topic, which has no actions")))
+            }
+            false => Ok(()),
+        }
     }
 
     /// Looks up a topic, which needs Describe as in a Metadata request.
@@ -177,15 +183,6 @@ impl Actor<'_> {
             true => format!("broker {broker} {state}: {cause}"),
             false => format!("broker {broker} {state}"),
         }
-    }
-}
-
-/// Refuses an invalid name, and that of an internal topic.
-pub(super) fn check_name(name: &str) -> Result<(), Failure> {
-    metadata::validate_topic_name(name).map_err(Failure::invalid)?;
-    match [OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC].contains(&name) {
-        true => Err(Failure::invalid(format!("{name} is an internal topic, which has no actions"))),
-        false => Ok(()),
     }
 }
 

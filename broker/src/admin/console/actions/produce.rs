@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use serdes::Registry;
 
 use super::{
-    actor::{Actor, WRITE_TIMEOUT_MS, check_name, no_result},
+    actor::{Actor, WRITE_TIMEOUT_MS, no_result},
     check_limit,
     failure::Failure,
     payload::Payload,
@@ -112,7 +112,7 @@ fn encode(action: Produce, registry: Option<&Registry>) -> Result<Content, Failu
 /// The copy has the record's key, value and headers, and a new timestamp.
 pub(super) async fn resend(actor: &Actor<'_>, action: Resend) -> Result<Value, Failure> {
     let (name, from) = (actor.target(&action.topic)?, action.from);
-    check_name(&from.topic)?;
+    actor.check_name(&from.topic)?;
     actor.entry.add(format!("from={}-{}@{}", from.topic, from.partition, from.offset.0));
     // A copy in another topic would get around the rule for reading records.
     let access = actor.source.broker.config.console.records_access;

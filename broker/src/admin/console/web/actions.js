@@ -19,6 +19,11 @@ export function setOwnNode(node) {
   document.body.classList.toggle('may-act', Boolean(node?.may_act))
 }
 
+/** @param {string} topic */
+function isInternal(topic) {
+  return INTERNAL_TOPICS.includes(topic) || topic === own?.registry_topic
+}
+
 /**
  * Until the node has responded, the style sheet hides the button: a record's dialog is rendered once.
  * @param {string} label
@@ -27,7 +32,7 @@ export function setOwnNode(node) {
  * @returns {Child}
  */
 function button(label, open, { topic = '', kind, name } = {}) {
-  if (own?.may_act === false || INTERNAL_TOPICS.includes(topic)) return null
+  if (own?.may_act === false || isInternal(topic)) return null
   const attributes = { 'type': 'button', 'class': kind, 'aria-haspopup': 'dialog', 'aria-label': name, 'data-key': label }
   return h('button.action', { ...attributes, onclick: () => own && open(own) }, label)
 }
@@ -65,7 +70,7 @@ export function configureButton(topic) {
 
 /** Adds a button to each row of a topic's configuration. @param {string} topic @param {Layout<Config>} layout */
 export function withEditButtons(topic, layout) {
-  if (!own?.may_act || INTERNAL_TOPICS.includes(topic)) return layout
+  if (!own?.may_act || isInternal(topic)) return layout
   /** @param {Config} config */
   const cell = (config) =>
     button('Edit', (node) => configure(topic, config, node.destructive_keys), { kind: 'small', name: `Edit ${config.name}` })

@@ -26,6 +26,8 @@ export interface OwnNode extends Response {
   /** False without Describe on the cluster. */
   has_mirrors: boolean
   has_schemas: boolean
+  /** The internal topic of the cluster's registry. Null while that is off. */
+  registry_topic: string | null
   /** Whether `ottla.console.actions.access` admits this client. Its user's rights apply on top. */
   may_act: boolean
   /** The keys of a topic whose change needs a confirmation. */
