@@ -1,42 +1,13 @@
 // Uses every action of the console, with markup in every field.
 
 const assert = require('node:assert/strict')
+const { Dialog } = require('./dialog')
 const { run, test } = require('./harness')
 
 const markup = (name) => `<img src=//example.com/${name} onerror=alert(1)><script>alert(2)</script>`
 const [GROUP, KEY, VALUE, HEADER] = ['group', 'key', 'value', 'header'].map(markup)
 const TOPIC = 'acted-on'
 const COPIES = 'acted-on-copies'
-
-/** The open dialog of an action. */
-class Dialog {
-  static async open(tab, button) {
-    await tab.click(button, 'button')
-    return Object.assign(new Dialog(), { root: tab.page.locator('.action-dialog') })
-  }
-
-  field(label) {
-    return this.root.getByLabel(label, { exact: true }).last()
-  }
-
-  async fill(fields) {
-    for (const [label, text] of Object.entries(fields)) await this.field(label).fill(text)
-  }
-
-  /** Clicks a button, and waits for a text in the dialog. */
-  async press(name, text) {
-    await this.root.getByRole('button', { name, exact: true }).click()
-    if (text) await this.root.getByText(text).first().waitFor()
-  }
-
-  /** Checks that a wrong name does not submit the form, and then confirms it. */
-  async confirm(noun, name) {
-    const field = this.field(`Type the ${noun}'s name to confirm`)
-    await field.fill(markup('name'))
-    assert.equal(await field.evaluate((it) => it.form.checkValidity()), false)
-    await field.fill(name)
-  }
-}
 
 async function create(tab) {
   await tab.visit('topics')

@@ -1,6 +1,8 @@
-// Visits the pages of the cluster's registry, with markup in a subject and a schema, and produces by a schema.
+// Visits the pages of the cluster's registry, with markup in a subject and a schema. It also produces by a
+// schema, and registers schemas.
 
 const assert = require('node:assert/strict')
+const { Dialog } = require('./dialog')
 const { run, test } = require('./harness')
 
 const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>'
@@ -56,6 +58,63 @@ async function internalTopic(tab) {
   assert.equal(await tab.page.locator('button.action').count(), 0)
 }
 
+async function newSubject(tab) {
+  await tab.visit('schemas')
+  const dialog = await Dialog.open(tab, 'Register schema')
+  await dialog.field('Type').selectOption('Protobuf')
+  await dialog.fill({ Subject: `new ${MARKUP}`, Schema: MARKUP })
+  await dialog.press('Preview', 'The registry refuses this schema')
+  assert.equal(await dialog.offers('Register'), false)
+  await tab.check('invalid-schema')
+
+  await dialog.press('Back')
+  await dialog.fill({ Schema: 'syntax = "proto3";\nmessage Click { int64 at = 1; }' })
+  await dialog.press('Preview', 'the subject is new')
+  await dialog.press('Register', 'Registered version 1')
+  await tab.click('Open the version')
+  await tab.shows('Protobuf', 'int64 at = 1;')
+}
+
+async function newVersion(tab) {
+  const order = (...fields) => JSON.stringify({ type: 'record', name: 'Order', fields: [ID, NOTE, ...fields] })
+  const [required, optional] = [{ name: 'count', type: 'int' }, { name: 'count', type: 'int', doc: MARKUP, default: 0 }]
+
+  // The form starts with the shown version and its reference.
+  await tab.visit('subject', { name: 'orders-value' })
+  await tab.shows('"note"')
+  const dialog = await Dialog.open(tab, 'New version')
+  await tab.check('register-schema')
+  await dialog.press('Preview', 'already has this schema, as version 2')
+  assert.equal(await dialog.offers('Register'), false)
+
+  await dialog.press('Back')
+  await dialog.fill({ Schema: order(required) })
+  await dialog.press('Preview', 'The registry refuses this schema')
+  await dialog.root.getByRole('alert').getByText(/BACKWARD.*count/).waitFor()
+  await dialog.root.locator('ins', { hasText: '"count"' }).waitFor()
+  assert.equal(await dialog.offers('Register'), false)
+  await tab.check('incompatible-schema')
+
+  await dialog.press('Back')
+  await dialog.fill({ Schema: order(optional) })
+  await dialog.press('Preview', "compatible at the subject's level, BACKWARD")
+  await dialog.root.locator('ins', { hasText: MARKUP }).waitFor()
+  assert.equal(await dialog.root.locator('ins, del').filter({ hasText: '"id"' }).count(), 0)
+  await tab.check('compatible-schema')
+
+  // Another version arrives between the preview and its confirmation.
+  tab.expectedFailures = /status of 409/
+  await register('orders-value', 'Order', [ID, NOTE, { name: 'gift', type: 'boolean', default: false }], '--reference', 'Money=money')
+  await dialog.press('Register', 'another latest version than in the preview')
+  await dialog.press('Back')
+  await dialog.press('Preview', 'Changes since version 3')
+  await dialog.root.locator('del', { hasText: '"gift"' }).waitFor()
+  await dialog.press('Register', 'Registered version 4')
+  await tab.click('Open the version')
+  await tab.page.locator('main ins', { hasText: '"count"' }).waitFor()
+  await tab.check('registered-schema')
+}
+
 test(async (tab) => {
-  for (const step of [browse, produce, internalTopic]) await step(tab)
+  for (const step of [browse, produce, internalTopic, newSubject, newVersion]) await step(tab)
 })

@@ -225,7 +225,7 @@ impl Console {
             "sees_configs": viewer.sees_configs(),
             "has_mirrors": !source.image.mirrors().is_empty() && viewer.sees_cluster(),
             "has_registry": source.registry().is_some(),
-            "has_schemas": source.cluster_registry().is_some(),
+            "has_schemas": source.has_cluster_registry(),
             "registry_topic": source.registry_topic(),
             "may_act": guard::admits(access, &request.head, request.peer.ip()),
             "destructive_keys": actions::DESTRUCTIVE_KEYS,

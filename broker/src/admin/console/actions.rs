@@ -1,4 +1,4 @@
-//! `POST /api/actions/NAME`: changes topics, records and offsets for the console's user.
+//! `POST /api/actions/NAME`: changes topics, records, offsets and schemas for the console's user.
 //!
 //! The node decides no right to change anything. It sends the Kafka request in an Envelope with the
 //! user's principal and address, so the broker that serves it authorizes it like a client's. Lookups
@@ -11,6 +11,7 @@ mod offsets;
 mod payload;
 mod produce;
 mod repeats;
+mod schemas;
 mod throttles;
 mod topics;
 
@@ -48,8 +49,8 @@ const RESENDS_MAX: usize = 2;
 /// The time that an action keeps for reporting the results that it has, before its timeout.
 const REPORT_TIME: Duration = Duration::from_millis(500);
 
-/// The one route that changes nothing, and so has no line in the audit log.
-const PREVIEW: &str = "preview-offsets";
+/// The routes that change nothing, and so have no line in the audit log.
+const PREVIEWS: [&str; 2] = ["preview-offsets", "preview-schema"];
 
 /// The state that actions share.
 pub(super) struct Actions {
@@ -81,7 +82,7 @@ impl Console {
             return http::method_not_allowed("POST");
         }
         let (host, started) = (request.peer.ip(), Instant::now());
-        let audit = (name != PREVIEW).then_some(&*self.broker.audit);
+        let audit = (!PREVIEWS.contains(&name)).then_some(&*self.broker.audit);
         if let Err(refusal) = guard::check_action(&request.head, host, &self.broker.config.console)
         {
             let refused = Err(ApiError::from(refusal).into());
@@ -141,8 +142,10 @@ fn start<'a>(
         "add-partitions" => topics::add_partitions(actor, parse(body)?).boxed(),
         "empty-topic" => topics::empty(actor, parse(body)?).boxed(),
         "delete-topic" => topics::delete(actor, parse(body)?).boxed(),
-        PREVIEW => offsets::preview(actor, parse(body)?).boxed(),
+        "preview-offsets" => offsets::preview(actor, parse(body)?).boxed(),
         "reset-offsets" => offsets::reset(actor, parse(body)?).boxed(),
+        "preview-schema" => schemas::preview(actor, parse(body)?).boxed(),
+        "register-schema" => schemas::register(actor, parse(body)?).boxed(),
         _ => return Err(ApiError::not_found("no such action").into()),
     })
 }

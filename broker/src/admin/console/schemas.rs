@@ -59,14 +59,12 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         (query.number::<i32>("version")?.unwrap_or(-1), query.number::<i32>("base")?);
     with(source.cluster_registry(), move |registry| {
         let read = |version| get(registry, &format!("/subjects/{name}/versions/{version}"));
-        let text = |it: &Value| registry::json::indented(it["schema"].as_str().unwrap_or_default());
         let shown = read(version)?;
-        let (old, new) = (text(&base.map_or_else(|| Ok(shown.clone()), read)?), text(&shown));
-        let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_lines(&old, &new);
-        let lines: Vec<_> = diff
-            .iter_all_changes()
-            .map(|it| format!("{} {}", it.tag(), it.value().trim_end()))
-            .collect();
+        let compared = base.map_or_else(|| Ok(shown.clone()), read)?;
+        let [old, new] =
+            [&compared, &shown].map(|version| version["schema"].as_str().unwrap_or_default());
+        let lines = difference(old, new);
+
         Ok(json!({
             "version": shown["version"],
             "id": shown["id"],
@@ -77,6 +75,16 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         }))
     })
     .await
+}
+
+/// The lines of two schemas, each after `+`, `-` or a space. JSON is indented alike first. It blocks.
+pub(super) fn difference(old: &str, new: &str) -> Vec<String> {
+    let [old, new] = [old, new].map(registry::json::indented);
+    let [old, new] =
+        [&old, &new].map(|text| text.trim_end().lines().map(str::trim_end).collect::<Vec<_>>());
+
+    let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_slices(&old, &new);
+    diff.iter_all_changes().map(|change| format!("{} {}", change.tag(), change.value())).collect()
 }
 
 /// The subjects of a topic's keys and values, each with an example, for the dialog that produces.
@@ -96,11 +104,14 @@ async fn with(
     registry: Option<Arc<Registry>>,
     work: impl FnOnce(&Registry) -> Result<Value, ApiError> + Send + 'static,
 ) -> Result<Value, ApiError> {
-    let registry =
-        registry.ok_or_else(|| ApiError::not_found("this node has no schema registry"))?;
+    let registry = registry.ok_or_else(no_registry)?;
     blocking::spawn(move || work(&registry))
         .await
         .map_err(|_| ApiError::unavailable("the request was interrupted"))?
+}
+
+pub(super) fn no_registry() -> ApiError {
+    ApiError::not_found("this node has no schema registry")
 }
 
 fn get(registry: &Registry, path: &str) -> Result<Value, ApiError> {
@@ -113,5 +124,20 @@ fn get(registry: &Registry, path: &str) -> Result<Value, ApiError> {
             status: StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY),
             message: error["message"].as_str().unwrap_or_default().trim_end_matches('.').to_owned(),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn difference_ignores_line_ends_and_the_layout_of_json() {
+        assert_eq!(difference("", "a\n"), ["+ a"]);
+        assert_eq!(difference("a \r\nb", "a\nb\nc\n\n"), ["  a", "  b", "+ c"]);
+        assert_eq!(
+            difference(r#"{"type":"int"}"#, "{ \"type\" :\n \"long\" }"),
+            ["  {", r#"-   "type": "int""#, r#"+   "type": "long""#, "  }"]
+        );
     }
 }

@@ -55,10 +55,14 @@ impl<'a> Source<'a> {
         self.broker.schema_registry.clone().or_else(|| self.cluster_registry())
     }
 
-    /// The cluster's registry, with the viewer's rights. Only a broker has it.
+    /// The cluster's registry, with the viewer's rights.
     pub(super) fn cluster_registry(&self) -> Option<Arc<serdes::Registry>> {
-        (self.broker.config.roles.broker && self.image.has_registry())
-            .then(|| Arc::new(super::schemas::client(&self.viewer)))
+        self.has_cluster_registry().then(|| Arc::new(super::schemas::client(&self.viewer)))
+    }
+
+    /// Whether the cluster's registry is on, and this node is a broker, which has a copy of it.
+    pub(super) fn has_cluster_registry(&self) -> bool {
+        self.broker.config.roles.broker && self.image.has_registry()
     }
 
     /// The topic of the cluster's registry. While that is off, the name is free for another registry.

@@ -38,10 +38,14 @@ pub(crate) struct Console<'a> {
 }
 
 impl Console<'_> {
-    fn request(self, headers: &str, action: &str, body: &Value) -> String {
+    /// The Authorization header, if there is a user.
+    fn login(self) -> String {
         let login = self.user.map(|user| STANDARD.encode(format!("{user}:{}", password_of(user))));
-        let login = login.map(|it| format!("Authorization: Basic {it}\r\n")).unwrap_or_default();
-        let body = body.to_string();
+        login.map(|it| format!("Authorization: Basic {it}\r\n")).unwrap_or_default()
+    }
+
+    fn request(self, headers: &str, action: &str, body: &Value) -> String {
+        let (login, body) = (self.login(), body.to_string());
         let length = format!("Content-Length: {}", body.len());
         format!("POST /api/actions/{action} HTTP/1.1\r\n{headers}{login}{length}\r\n\r\n{body}")
     }
@@ -63,6 +67,14 @@ impl Console<'_> {
         .await
     }
 
+    /// Reads a route of `/api/`, which must succeed.
+    pub(crate) async fn get(self, route: &str) -> Value {
+        let request = format!("GET /api/{route} HTTP/1.1\r\n{HEADERS}{}\r\n", self.login());
+        let response = http(self.port, &request).await;
+        assert_eq!(&response[9..12], "200", "{route}: {response}");
+        serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+    }
+
     pub(crate) async fn refuses(self, action: &str, body: &Value, status: u16, part: &str) {
         let response = self.post(action, body).await;
         assert!(response.0 == status && response.1.contains(part), "{action} {body}: {response:?}");
@@ -80,7 +92,7 @@ pub(crate) fn reset(group: &str, topic: &Topic, offset: &str) -> Value {
     json!({ "group": group, "confirm": group, "offsets": offsets })
 }
 
-fn with(mut body: Value, field: &str, value: impl Into<Value>) -> Value {
+pub(crate) fn with(mut body: Value, field: &str, value: impl Into<Value>) -> Value {
     body[field] = value.into();
     body
 }
@@ -167,6 +179,8 @@ async fn guards_refuse_before_the_body_is_read(console: Console<'_>, node: &Test
         let node = http(console.port, &format!("GET /api/node HTTP/1.1\r\n{headers}\r\n")).await;
         assert!(node.contains(&format!(r#""may_act":{may_act}"#)), "{node}");
     }
+    let schema = json!({ "subject": "t-value", "schema": "\"int\"" });
+    console.refuses("register-schema", &schema, 404, "no schema registry").await;
     console.refuses("no-such-action", &json!({}), 404, "no such action").await;
 }
 

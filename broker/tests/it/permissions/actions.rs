@@ -18,9 +18,9 @@ use super::{
     world::{CONSUMER_GROUP, EMPTY_SHARE_GROUP, GROUP, TOPIC, World},
 };
 use crate::{
-    admin_port::actions::{ACTIONS_ON, Console, destroy, reset},
+    admin_port::actions::{ACTIONS_ON, Console, destroy, reset, with},
     client::{Topic, encode},
-    cluster::{find_topic, produce_until_acknowledged},
+    cluster::{find_topic, produce_until_acknowledged, wait_for},
     node::TestNode,
     operators::open_admin_port,
     security_fixture::ADMIN,
@@ -131,6 +131,57 @@ async fn each_action_needs_the_right_of_its_api() {
     assert_eq!(node.log().to_string().matches("outcome=done").count(), 12);
 
     only_a_node_may_enclose_a_request_of_an_action(&node).await;
+}
+
+/// Alice has no right, Bob may read the subject, and Carol may write it.
+#[tokio::test]
+async fn schema_is_registered_as_previewed() {
+    let mut host = host(&[
+        ACTIONS_ON,
+        "ottla.registry.listener=127.0.0.1:0",
+        "offsets.topic.replication.factor=1",
+    ]);
+    let port = open_admin_port(&mut host);
+    let node = host.start().await;
+    let [admin, alice, bob, carol] =
+        [ADMIN, "alice", "bob", "carol"].map(|user| Console { port, user: Some(user) });
+    let acls = vec![on_topic("bob", Read, "orders"), on_topic("carol", Write, "orders")];
+    grant(&mut node.connect().await, acls).await;
+    wait_for("the registry is on", async || {
+        (admin.get("node").await["registry_topic"] == "_schemas").then_some(())
+    })
+    .await;
+
+    let offer = |schema: &str| json!({ "subject": "orders-value", "schema": schema });
+    let [int, long, string] = [r#""int""#, r#""long""#, r#""string""#].map(offer);
+    alice.refuses("preview-schema", &int, 403, "Read on the topic orders").await;
+    bob.refuses("register-schema", &int, 403, "Write on the topic orders").await;
+    node.log().wait_for_line(&["register-schema", "User:bob", "outcome=denied"]).await;
+    carol.refuses("preview-schema", &with(int.clone(), "subject", ""), 400, "is empty").await;
+
+    let first = bob.act("preview-schema", &int).await;
+    assert_eq!(json!([first["latest"], first["lines"]]), json!([null, [r#"+ "int""#]]));
+    assert_eq!(json!([first["is_compatible"], first["level"]]), json!([true, null]));
+    assert_eq!(carol.act("register-schema", &int).await["version"], 1);
+    node.log().wait_for_line(&["User:carol", "outcome=done", "orders-value", "version=1"]).await;
+    assert_eq!(carol.act("preview-schema", &int).await["registered_as"], 1);
+
+    for (refused, part) in [(&string, "BACKWARD"), (&offer("{"), "invalid schema")] {
+        let preview = carol.act("preview-schema", refused).await;
+        assert_eq!(preview["is_compatible"], false);
+        assert!(preview["problems"][0].as_str().unwrap().contains(part), "{preview}");
+    }
+    carol.refuses("register-schema", &with(string, "latest", 1), 409, "BACKWARD").await;
+
+    let second = admin.act("preview-schema", &long).await;
+    assert_eq!(second["lines"], json!([r#"- "int""#, r#"+ "long""#]));
+    assert_eq!(json!([second["latest"], second["level"]]), json!([1, "BACKWARD"]));
+    carol.refuses("register-schema", &long, 409, "another latest version").await;
+    assert_eq!(carol.act("register-schema", &with(long, "latest", 1)).await["version"], 2);
+
+    assert_eq!(admin.get("topics").await["total"], 0);
+    assert_eq!(admin.get("topic?name=_schemas").await["topic"]["is_internal"], true);
+    admin.refuses("produce", &json!({ "topic": "_schemas" }), 400, "internal topic").await;
 }
 
 async fn only_a_node_may_enclose_a_request_of_an_action(node: &TestNode) {

@@ -130,6 +130,16 @@ impl Actor<'_> {
         Ok(response)
     }
 
+    /// Precedes a request that changes something. Fails if too little time is left for its response.
+    pub(super) fn begin_change(&self) -> Result<(), Failure> {
+        if Instant::now() + WRITE_TIME_MIN > self.deadline {
+            return Err(Failure::unsent("the lookups have taken too long"));
+        }
+
+        self.entry.mark_sent();
+        Ok(())
+    }
+
     /// Fails while a quota throttles the user.
     pub(super) fn check_throttle(&self) -> Result<(), Failure> {
         let user = &self.source.viewer.principal;
@@ -160,10 +170,7 @@ impl Actor<'_> {
         connection: &Connection,
         envelope: &EnvelopeRequest,
     ) -> Result<EnvelopeResponse, Failure> {
-        if Instant::now() + WRITE_TIME_MIN > self.deadline {
-            return Err(Failure::unsent("the lookups have taken too long"));
-        }
-        self.entry.mark_sent();
+        self.begin_change()?;
         let silent = |cause: &str| Failure::unknown(&self.about(to, "has not responded", cause));
         let called = timeout_at(self.deadline, connection.call(envelope)).await;
         let called = called.map_err(|_| silent("the request has timed out"))?;

@@ -1,10 +1,11 @@
 // The buttons that open the dialogs of the actions. Each is empty unless the node allows actions.
 
 /** @import { Child } from './dom.js' */
-/** @import { Config, GroupDetail, LogRecord, OwnNode, TopicDetail } from './responses' */
+/** @import { Config, GroupDetail, LogRecord, OwnNode, SubjectVersion, TopicDetail } from './responses' */
 /** @import { Layout } from './table.js' */
 import { resetOffsets } from './actions/offsets.js'
 import { produce, resend } from './actions/produce.js'
+import { registerSchema } from './actions/schemas.js'
 import { addPartitions, configure, createTopic, deleteTopic, emptyTopic } from './actions/topics.js'
 import { h } from './dom.js'
 
@@ -80,6 +81,15 @@ export function withEditButtons(topic, layout) {
 /** @param {GroupDetail<unknown>['group']} group */
 export function resetOffsetsButton(group) {
   return atEnd(button('Reset offsets', () => resetOffsets(group)))
+}
+
+export function registerSchemaButton() {
+  return atEnd(button('Register schema', () => registerSchema(), { kind: 'primary' }))
+}
+
+/** @param {string} subject @param {SubjectVersion} shown */
+export function newVersionButton(subject, shown) {
+  return atEnd(button('New version', () => registerSchema({ subject, shown })))
 }
 
 /** Places buttons at the end of a heading or a toolbar. @param {Child[]} buttons */

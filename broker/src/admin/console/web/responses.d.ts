@@ -470,9 +470,28 @@ export interface SubjectVersion extends Response {
   versions: number[]
   id: number
   type: string
-  references: { name: string, subject: string, version: number }[] | null
+  references: SchemaReference[] | null
   /** Each starts with +, - or a space. */
   lines: string[]
+}
+
+export interface SchemaReference {
+  name: string
+  subject: string
+  version: number
+}
+
+export interface SchemaPreview extends Response {
+  /** The version that `lines` compare with. Null for a new subject. */
+  latest: number | null
+  lines: string[]
+  /** The version that already has the schema. */
+  registered_as: number | null
+  /** False for an invalid schema too. */
+  is_compatible: boolean
+  problems: string[]
+  /** The subject's compatibility level. Null without DescribeConfigs on its topic. */
+  level: string | null
 }
 
 export interface Sample {

@@ -3,17 +3,13 @@
 /** @import { Paged, SubjectVersion } from '../responses' */
 /** @import { Layout } from '../table.js' */
 /** @import { Page } from '../widgets.js' */
+import { newVersionButton, registerSchemaButton } from '../actions.js'
 import { Resource } from '../api.js'
 import { h } from '../dom.js'
 import { href, replaceParams, route } from '../route.js'
+import { SCHEMA_TYPES, schemaLines } from '../schema.js'
 import { pagedTable, tableParams } from '../table.js'
 import { emptyList, figures, filterField, heading, loaded, name, section, toolbar } from '../widgets.js'
-
-/** @type {Record<string, string | undefined>} */
-const TYPES = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' }
-
-/** The element of a line, by its first character. @type {Record<string, string | undefined>} */
-const CHANGES = { '+': 'ins', '-': 'del' }
 
 /** @type {Layout<string>} */
 const SUBJECTS = {
@@ -31,7 +27,11 @@ export function subjectsPage() {
   return {
     title: 'Schemas',
     load: () => subjects.load(tableParams()),
-    view: () => [heading('Schemas'), toolbar(filterField('Filter by subject')), loaded(subjects, (data) => pagedTable(SUBJECTS, data, none()))],
+    view: () => [
+      heading('Schemas', null, subjects.data && registerSchemaButton()),
+      toolbar(filterField('Filter by subject')),
+      loaded(subjects, (data) => pagedTable(SUBJECTS, data, none())),
+    ],
   }
 }
 
@@ -42,7 +42,10 @@ export function subjectPage(subject) {
   return {
     title: subject,
     load: () => shown.load({ name: subject, version: route().params.version, base: route().params.base }),
-    view: () => [heading(subject, ['Schemas', href('schemas')]), loaded(shown, (data) => versionView(subject, data))],
+    view: () => [
+      heading(subject, ['Schemas', href('schemas')], shown.data && newVersionButton(subject, shown.data)),
+      loaded(shown, (data) => versionView(subject, data)),
+    ],
   }
 }
 
@@ -53,9 +56,9 @@ function versionView(subject, { version, versions, id, type, references, lines }
   const links = references?.map((it) => h('li', {}, h('code', {}, it.name), ` is version ${it.version} of `,
     name(it.subject, href('subject', { name: it.subject.startsWith(':.') ? it.subject : context + it.subject, version: it.version }))))
   return [
-    figures([['Type', TYPES[type] ?? type], ['Id', id], ['Versions', versions.length]]),
+    figures([['Type', SCHEMA_TYPES[type] ?? type], ['Id', id], ['Versions', versions.length]]),
     toolbar(picker('Version', 'version', versions, String(version)), picker('Changes since', 'base', ['', ...versions], route().params.base ?? '')),
-    h('pre.schema', { 'tabindex': 0, 'role': 'region', 'aria-label': 'Schema' }, lines.map((line) => h(CHANGES[line[0]] ?? 'span', {}, line))),
+    schemaLines('Schema', lines),
     links && section('References', '', h('ul', {}, links)),
   ]
 }
