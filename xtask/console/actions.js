@@ -1,4 +1,4 @@
-// Uses every action of the console, with markup in every field.
+// Uses the console's actions on records, topics and groups, with markup in every field.
 
 const assert = require('node:assert/strict')
 const { Dialog } = require('./dialog')
@@ -77,6 +77,15 @@ async function resetOffsets(tab) {
   await tab.hasColumn(3, ['1', '0'])
 }
 
+async function deleteGroup(tab) {
+  await tab.visit('group', { id: GROUP })
+  const dialog = await Dialog.open(tab, 'Delete')
+  await dialog.confirm('group', GROUP)
+  await tab.check('delete-group')
+  await dialog.finish('Delete the group', 'Deleted the group')
+  await tab.shows('No groups to show')
+}
+
 async function configure(tab) {
   await tab.visit('topic', { name: TOPIC, tab: 'configuration' })
   const dialog = await Dialog.open(tab, 'Edit retention.ms')
@@ -120,5 +129,5 @@ async function extendEmptyAndDelete(tab) {
 test(async (tab) => {
   tab.expectedFailures = /status of 40[04]/
   await Promise.all([create(tab), run(['topic', 'create', COPIES, '--partitions', '1'])])
-  for (const step of [produce, resend, resetOffsets, configure, extendEmptyAndDelete]) await step(tab)
+  for (const step of [produce, resend, resetOffsets, deleteGroup, configure, extendEmptyAndDelete]) await step(tab)
 })

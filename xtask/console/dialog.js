@@ -4,8 +4,9 @@ const assert = require('node:assert/strict')
 
 /** The open dialog of an action. */
 class Dialog {
-  static async open(tab, button) {
-    await tab.click(button, 'button')
+  /** `within` is the part of the page that has the button, such as a row. */
+  static async open(tab, button, within = tab.page) {
+    await within.getByRole('button', { name: button, exact: true }).first().click()
     return Object.assign(new Dialog(), { root: tab.page.locator('.action-dialog') })
   }
 
@@ -21,6 +22,12 @@ class Dialog {
   async press(name, text) {
     await this.root.getByRole('button', { name, exact: true }).click()
     if (text) await this.root.getByText(text).first().waitFor()
+  }
+
+  /** Submits the form, waits for a text in the result, and closes the dialog. */
+  async finish(name, text) {
+    await this.press(name, text)
+    await this.press('Close')
   }
 
   /** Whether the current step has a button. */

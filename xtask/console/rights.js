@@ -123,6 +123,10 @@ async function actOnOneTopic(tab) {
   await tab.click('Reset 1 offset', 'button')
   await tab.shows(`User:reader lacks Read on Group ${GROUP}`)
   await tab.check('refused-reset-offsets')
+  await tab.click('Cancel', 'button')
+
+  const groupName = { "Type the group's name to confirm": GROUP }
+  await isRefused(tab, ['Delete', 'Delete the group'], groupName, `User:reader lacks Delete on Group ${GROUP}`)
 }
 
 /** The topics, configuration and offsets that the actions would change. */
@@ -147,4 +151,4 @@ async function limitedUsers(admin) {
   assert.deepEqual(await state(admin), before)
 }
 
-module.exports = { limitedUsers }
+module.exports = { isRefused, limitedUsers }

@@ -1,9 +1,11 @@
 // Uses the pages for configuration, ACLs, users, quotas and reassignments on three nodes of
-// `ottla dev --secure`, with markup in every text that a client chooses. It runs rights.js too.
+// `ottla dev --secure`, with markup in every text that a client chooses. It runs rights.js and
+// security_actions.js too.
 
 const assert = require('node:assert/strict')
 const { kill, run, test } = require('./harness')
 const { limitedUsers } = require('./rights')
+const { securityActions } = require('./security_actions')
 
 const markup = (name) => `<img src=//example.com/${name} onerror=alert(1)><script>alert(2)</script>`
 const [USER, CLIENT, GROUP, VALUE] = ['user', 'client', 'group', 'value'].map(markup)
@@ -107,5 +109,5 @@ async function brokerDown(tab) {
 
 test(async (tab) => {
   await Promise.all([fillCluster(), tab.visit('')])
-  for (const step of [configuration, security, reassignments, limitedUsers, brokerDown]) await step(tab)
+  for (const step of [configuration, security, securityActions, reassignments, limitedUsers, brokerDown]) await step(tab)
 })

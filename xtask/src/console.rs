@@ -98,7 +98,8 @@ pub(crate) fn schemas(context: &mut StepContext<'_>) -> Result<Outcome> {
     Script::new("schemas", 1).step(context)
 }
 
-/// Visits the pages of configuration, security and reassignments, and acts as users who lack rights.
+/// Visits the pages of configuration, security and reassignments, manages users, ACLs and quotas,
+/// and acts as users who lack rights.
 pub(crate) fn settings(context: &mut StepContext<'_>) -> Result<Outcome> {
     Script { is_secure: true, ..Script::new("settings", NODES) }.step(context)
 }

@@ -270,7 +270,7 @@ fn fingerprint(credential: &Credential, password: &Secret<String>) -> Secret<Byt
 }
 
 /// Whether a password in the request is hidden from the network.
-fn is_private(request: &Request) -> bool {
+pub(super) fn is_private(request: &Request) -> bool {
     request.is_tls || request.peer.ip().to_canonical().is_loopback()
 }
 

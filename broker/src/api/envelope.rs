@@ -25,7 +25,7 @@ use super::shared::active_controller::controller_for_cluster_action;
 use crate::api::{Broker, RequestContext, dispatch::Call, table::Api};
 
 /// The APIs that a broker accepts in an Envelope: those of the console's actions.
-const ACTION_APIS: [ApiKey; 8] = [
+const ACTION_APIS: [ApiKey; 13] = [
     ApiKey::Produce,
     ApiKey::OffsetCommit,
     ApiKey::CreateTopics,
@@ -34,6 +34,11 @@ const ACTION_APIS: [ApiKey; 8] = [
     ApiKey::CreatePartitions,
     ApiKey::IncrementalAlterConfigs,
     ApiKey::AlterShareGroupOffsets,
+    ApiKey::DeleteGroups,
+    ApiKey::AlterUserScramCredentials,
+    ApiKey::CreateAcls,
+    ApiKey::DeleteAcls,
+    ApiKey::AlterClientQuotas,
 ];
 
 /// Whether a request's listener serves Envelope. Its sender can name any principal, so a broker does

@@ -56,6 +56,7 @@ pub use error::Error;
 pub use kafka::KafkaCommand;
 pub use mirror::ComparisonView;
 pub use printable::printable;
+pub use quota::parse_limit as parse_quota_limit;
 pub use restore::{RestoreFlags, RestoreTarget, TargetLogs};
 pub use time::rfc3339;
 pub use units::expand_units;

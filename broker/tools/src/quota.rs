@@ -8,6 +8,7 @@ mod list;
 use clap::{Args, Subcommand};
 use protocol::{ErrorCode, quota::QuotaKey};
 
+pub use self::change::parse_limit;
 use crate::{Context, Error, output::ignore_broken_pipe};
 
 #[derive(Debug, Args)]

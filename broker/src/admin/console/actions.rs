@@ -1,19 +1,24 @@
-//! `POST /api/actions/NAME`: changes topics, records, offsets and schemas for the console's user.
+//! `POST /api/actions/NAME`: changes topics, records, groups, schemas, users, ACLs and quotas for the
+//! console's user.
 //!
 //! The node decides no right to change anything. It sends the Kafka request in an Envelope with the
 //! user's principal and address, so the broker that serves it authorizes it like a client's. Lookups
 //! before that need the rights that a client's lookups need, such as Describe on the topic.
 
+mod acls;
 mod actor;
 mod audit_entry;
 mod failure;
+mod groups;
 mod offsets;
 mod payload;
 mod produce;
+mod quotas;
 mod repeats;
 mod schemas;
 mod throttles;
 mod topics;
+mod users;
 
 use std::time::Duration;
 
@@ -42,6 +47,9 @@ pub(super) use topics::DESTRUCTIVE_KEYS;
 
 /// The size limit of a body, with space for a record of the default `max.message.bytes` in hex.
 const BODY_BYTES_MAX: usize = 4 << 20;
+
+/// The length limit of a string in Kafka's protocol.
+const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// The limit on concurrent reads of a record to resend, each of which may hold tens of megabytes.
 const RESENDS_MAX: usize = 2;
@@ -144,8 +152,14 @@ fn start<'a>(
         "delete-topic" => topics::delete(actor, parse(body)?).boxed(),
         "preview-offsets" => offsets::preview(actor, parse(body)?).boxed(),
         "reset-offsets" => offsets::reset(actor, parse(body)?).boxed(),
+        "delete-group" => groups::delete(actor, parse(body)?).boxed(),
         "preview-schema" => schemas::preview(actor, parse(body)?).boxed(),
         "register-schema" => schemas::register(actor, parse(body)?).boxed(),
+        "set-user" => users::set(actor, parse(body)?).boxed(),
+        "delete-user" => users::delete(actor, parse(body)?).boxed(),
+        "create-acls" => acls::create(actor, parse(body)?).boxed(),
+        "delete-acls" => acls::delete(actor, parse(body)?).boxed(),
+        "alter-quotas" => quotas::alter(actor, parse(body)?).boxed(),
         _ => return Err(ApiError::not_found("no such action").into()),
     })
 }

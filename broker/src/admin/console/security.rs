@@ -11,7 +11,7 @@ use base::{
 use metadata::ClusterImage;
 use protocol::{
     ScramMechanism,
-    acl::{Acl, PatternType, Permission},
+    acl::{Acl, PatternType, Permission, ResourceType},
     quota::{EntityName, QuotaEntity, QuotaKey},
 };
 use serde::Serialize;
@@ -83,7 +83,17 @@ pub(super) async fn acls(source: &Source<'_>, query: &Query) -> Result<Value, Ap
     body["authorizer"] = json!(settings.filter(|_| source.viewer.sees_configs()).map(|it| {
         json!({ "super_users": it.super_users, "allows_without_acls": it.allows_without_acls })
     }));
+    body["operations"] = json!(operations_by_resource_type());
     Ok(body)
+}
+
+/// The operations that the dialog for a new ACL offers.
+fn operations_by_resource_type() -> Vec<(&'static str, Vec<&'static str>)> {
+    let names = |kind: &ResourceType| {
+        let operations = kind.operations().iter().chain([&Operation::All]);
+        (kind.name(), operations.map(|operation| operation.name()).collect::<Vec<_>>())
+    };
+    ResourceType::VALUES.iter().map(names).collect()
 }
 
 #[derive(Serialize)]

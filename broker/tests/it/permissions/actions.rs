@@ -10,11 +10,11 @@ use protocol::{
     },
     api::{envelope::EnvelopeRequest, fetch::FetchRequest},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     requests,
-    support::{grant, host, on_group, on_topic},
+    support::{grant, host, on_cluster, on_group, on_topic},
     world::{CONSUMER_GROUP, EMPTY_SHARE_GROUP, GROUP, TOPIC, World},
 };
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
     cluster::{find_topic, produce_until_acknowledged, wait_for},
     node::TestNode,
     operators::open_admin_port,
-    security_fixture::ADMIN,
+    security_fixture::{ADMIN, password_of},
 };
 
 protocol::stored! {
@@ -67,6 +67,7 @@ async fn each_action_needs_the_right_of_its_api() {
         on_topic("carol", Delete, "doomed"),
         on_topic("carol", Read, TOPIC),
         Acl::allow("User:carol", Read, ResourceType::Group, "table-").prefixed(),
+        Acl::allow("User:carol", Delete, ResourceType::Group, "table-").prefixed(),
     ];
     grant(&mut admin, acls).await;
 
@@ -114,6 +115,7 @@ async fn each_action_needs_the_right_of_its_api() {
             ("delete-topic", destroy(topic)),
             ("preview-offsets", json!({ "group": group, "to": "latest" })),
             ("reset-offsets", reset(group, topic, "0")),
+            ("delete-group", delete_group(group)),
         ]
     };
     let missing = bodies(&World::missing().topic, "table-missing");
@@ -123,6 +125,8 @@ async fn each_action_needs_the_right_of_its_api() {
         assert_eq!((status, alice.post(action, missing).await), (403, (403, renamed)), "{action}");
     }
 
+    groups_are_deleted(&node, bob, carol).await;
+
     // The rate limit, of ten lines for one source, drops no line of a change.
     node.log().clear();
     for _ in 0..12 {
@@ -131,6 +135,129 @@ async fn each_action_needs_the_right_of_its_api() {
     assert_eq!(node.log().to_string().matches("outcome=done").count(), 12);
 
     only_a_node_may_enclose_a_request_of_an_action(&node).await;
+}
+
+fn delete_group(group: &str) -> Value {
+    json!({ "group": group, "confirm": group })
+}
+
+async fn groups_are_deleted(node: &TestNode, bob: Console<'_>, carol: Console<'_>) {
+    bob.refuses("delete-group", &delete_group(GROUP), 403, "lacks Delete on Group").await;
+    carol.refuses("delete-group", &json!({ "group": GROUP }), 400, "confirm must repeat").await;
+    carol.refuses("delete-group", &delete_group(CONSUMER_GROUP), 409, "NON_EMPTY_GROUP").await;
+
+    for group in [GROUP, EMPTY_SHARE_GROUP] {
+        node.log().clear();
+        carol.act("delete-group", &delete_group(group)).await;
+        node.log().wait_for_line(&["delete-group", group, "outcome=done", "table-topic-0=1"]).await;
+        carol.refuses("delete-group", &delete_group(group), 404, "does not exist").await;
+    }
+}
+
+/// Bob may see the security settings, and Carol may change them.
+#[tokio::test]
+async fn users_acls_and_quotas_are_changed_with_rights_on_the_cluster() {
+    let mut host = host(&[ACTIONS_ON]);
+    let port = open_admin_port(&mut host);
+    let node = host.start().await;
+    let [bob, carol] = ["bob", "carol"].map(|user| Console { port, user: Some(user) });
+    let rights = [("bob", Describe), ("carol", Alter), ("carol", AlterConfigs)];
+    let acls = rights.map(|(user, operation)| on_cluster(user, operation));
+    grant(&mut node.connect().await, acls.to_vec()).await;
+
+    let user = json!({ "user": "dave", "password": password_of("dave") });
+    let acls = json!({
+        "principal": "User:dave", "host": "*", "operations": ["Read", "Write"], "is_allowed": true,
+        "resource_type": "Topic", "is_prefixed": false, "resource_name": "*", "confirm": "User:dave",
+    });
+    let quotas = json!({
+        "entity": { "user": "dave", "client-id": null },
+        "quotas": { "producer_byte_rate": "1MiB", "request_percentage": "50" },
+    });
+    for (action, body, right) in [
+        ("set-user", &user, "Alter"),
+        ("create-acls", &acls, "Alter"),
+        ("alter-quotas", &quotas, "AlterConfigs"),
+    ] {
+        node.log().clear();
+        bob.refuses(action, body, 403, &format!("User:bob lacks {right} on the cluster")).await;
+        node.log().wait_for_line(&["console action", "User:bob", action, "outcome=denied"]).await;
+        carol.act(action, body).await;
+        node.log().wait_for_line(&["User:carol", action, "dave", "outcome=done"]).await;
+        assert_eq!(node.log().find_line(&[password_of("dave").as_str()]), None);
+    }
+    assert_eq!(Console { port, user: Some("dave") }.get("node").await["user"], "User:dave");
+
+    acls_are_checked_and_deleted_exactly(bob, carol, &acls).await;
+    quotas_are_checked_and_deleted(&node, carol, &quotas).await;
+    users_are_checked_and_deleted(bob, carol, &user).await;
+}
+
+async fn acls_are_checked_and_deleted_exactly(bob: Console<'_>, carol: Console<'_>, acls: &Value) {
+    let changed = |field: &str, value: Value| with(acls.clone(), field, value);
+    for (body, part) in [
+        (changed("confirm", json!("dave")), "confirm must repeat"),
+        (changed("operations", json!([])), "no operation"),
+        (changed("operations", json!(["Any"])), "is not an operation"),
+        (changed("operations", json!(["ClusterAction"])), "no request needs"),
+        (changed("resource_type", json!("Any")), "is not a type"),
+        (changed("host", json!("client.example")), "is neither"),
+        (changed("resource_name", json!("")), "should not be empty"),
+    ] {
+        carol.refuses("create-acls", &body, 400, part).await;
+    }
+    carol.act("create-acls", &changed("resource_name", json!("orders"))).await;
+
+    // The name `*` deletes only the ACL that has this name, and a missing ACL is reported.
+    let deletion = changed("operations", json!(["Read", "Delete"]));
+    bob.refuses("delete-acls", &deletion, 403, "lacks Alter on the cluster").await;
+    let report = carol.act("delete-acls", &deletion).await;
+    assert_eq!(json!([report["changed"], report["failures"][0]["name"]]), json!([1, "Delete"]));
+    assert_eq!(carol.get("acls?principal=User:dave").await["total"], 3);
+    carol.refuses("delete-acls", &deletion, 404, "does not exist").await;
+}
+
+async fn quotas_are_checked_and_deleted(node: &TestNode, carol: Console<'_>, quotas: &Value) {
+    let changed = |field: &str, value: Value| with(quotas.clone(), field, value);
+    for (body, part) in [
+        (changed("quotas", json!({})), "no quota is changed"),
+        (changed("quotas", json!({ "rate": null })), "is not a quota"),
+        (changed("quotas", json!({ "consumer_byte_rate": "fast" })), "bytes per second"),
+        (changed("quotas", json!({ "consumer_byte_rate": "0" })), "greater than 0"),
+        (changed("entity", json!({ "group": "dave" })), "entity type"),
+        (changed("entity", json!({})), "empty client quota entity"),
+    ] {
+        carol.refuses("alter-quotas", &body, 400, part).await;
+    }
+
+    carol.act("alter-quotas", &changed("quotas", json!({ "request_percentage": null }))).await;
+    node.log().wait_for_line(&["outcome=done", "request_percentage=50->none"]).await;
+    let left =
+        json!({ "entity": quotas["entity"], "values": { "producer_byte_rate": 1_048_576.0 } });
+    assert_eq!(carol.get("quotas").await["rows"], json!([left]));
+}
+
+async fn users_are_checked_and_deleted(bob: Console<'_>, carol: Console<'_>, user: &Value) {
+    let changed = |field: &str, value: Value| with(user.clone(), field, value);
+    for (body, status, part) in [
+        (user.clone(), 409, "exists already"),
+        (changed("confirm", json!("Dave")), 400, "confirm must repeat"),
+        (changed("user", json!("")), 400, "name is empty"),
+        (changed("password", json!("")), 400, "a password needs"),
+        (changed("iterations", json!(i32::MAX)), 400, "iterations must be"),
+        (changed("mechanism", json!("PLAIN")), 400, "the mechanism must be"),
+    ] {
+        carol.refuses("set-user", &body, status, part).await;
+    }
+
+    let deletion = json!({ "user": "dave", "confirm": "dave" });
+    bob.refuses("delete-user", &deletion, 403, "lacks Alter on the cluster").await;
+    carol.refuses("delete-user", &json!({ "user": "dave" }), 400, "confirm must repeat").await;
+    carol.act("delete-user", &with(deletion.clone(), "mechanism", "SCRAM-SHA-256")).await;
+    assert_eq!(carol.get("users").await["rows"][0]["iterations"], json!({ "SCRAM-SHA-512": 4096 }));
+
+    assert_eq!(carol.act("delete-user", &deletion).await["changed"], 1);
+    carol.refuses("delete-user", &deletion, 404, "has no SCRAM credential").await;
 }
 
 /// Alice has no right, Bob may read the subject, and Carol may write it.

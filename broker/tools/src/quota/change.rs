@@ -178,8 +178,11 @@ fn parse_key(name: &str, entity: &QuotaEntity) -> Result<QuotaKey, Error> {
     }
 }
 
-/// Parses a number. The cluster validates its range.
-fn parse_limit(key: QuotaKey, text: &str) -> Result<f64, String> {
+/// Parses a quota's limit. A byte rate may have a unit, such as `10MiB`. The cluster validates its range.
+///
+/// # Errors
+/// A message for the user, which says what the key takes.
+pub fn parse_limit(key: QuotaKey, text: &str) -> Result<f64, String> {
     let is_bytes = matches!(key, QuotaKey::ProducerByteRate | QuotaKey::ConsumerByteRate);
     let mut units = BYTE_UNITS.iter().filter(|_| is_bytes);
     let scaled = units.find_map(|(unit, bytes)| {

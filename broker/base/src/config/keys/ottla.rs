@@ -43,10 +43,10 @@ metadata::config_keys! {
     /// The clients that may read records in the console: `loopback` for those on this machine that
     /// use no proxy, `all` for every client that reaches the admin port, or `none`.
     "ottla.console.records.access": String = "loopback", one_of(&["loopback", "all", "none"]);
-    /// The clients that may produce records, change topics and reset offsets in the console, within
-    /// the rights of their user: `none`, `loopback` for those on this machine that use no proxy, or
-    /// `all` for every client that reaches the admin port. A broker with `none` also refuses the actions
-    /// of other nodes' consoles.
+    /// The clients that may produce records, register schemas, and change topics, groups, users, ACLs
+    /// and quotas in the console, within the rights of their user: `none`, `loopback` for those on
+    /// this machine that use no proxy, or `all` for every client that reaches the admin port. A broker
+    /// with `none` also refuses the actions that other nodes' consoles send to it.
     "ottla.console.actions.access": String = "none", one_of(&["none", "loopback", "all"]);
     /// The limit on the bytes that all searches of this node's console fetch from the leaders. Lower it
     /// if searches would fill the network or the disks.

@@ -99,6 +99,20 @@ impl Actor<'_> {
         }
     }
 
+    /// Like [`Self::check`], for a request that needs `operation` on the cluster.
+    pub(super) fn check_on_cluster(
+        &self,
+        code: ErrorCode,
+        message: Option<&str>,
+        operation: Operation,
+    ) -> Result<(), Failure> {
+        match code {
+            ErrorCode::None => Ok(()),
+            ErrorCode::ClusterAuthorizationFailed => Err(self.denied(operation, Resource::Cluster)),
+            _ => Err(Failure::of_code(code, message)),
+        }
+    }
+
     pub(super) fn denied(&self, operation: Operation, on: Resource<'_>) -> Failure {
         Failure::new(StatusCode::FORBIDDEN, self.source.viewer.lacks(operation, on))
     }
@@ -180,6 +194,10 @@ impl Actor<'_> {
             ErrorCode::ClusterAuthorizationFailed => Err(Failure::unsent(&format!(
                 "broker {to} denies ClusterAction to the principal of this node"
             ))),
+            ErrorCode::InvalidRequest => Err(Failure::unsent(&format!(
+                "broker {to} has refused the Envelope (INVALID_REQUEST); its version may be too \
+                 old for this action"
+            ))),
             code => Err(Failure::unsent(&format!("broker {to} has refused the Envelope ({code})"))),
         }
     }
@@ -199,7 +217,7 @@ pub(super) fn replaced(topic: &TopicName) -> Failure {
     ))
 }
 
-/// The failure for a response that lacks the result of a topic or a partition.
+/// The failure for a response that lacks a result.
 pub(super) fn no_result() -> Failure {
     Failure::unknown("the broker's response has no result")
 }

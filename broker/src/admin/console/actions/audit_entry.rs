@@ -72,7 +72,7 @@ impl<'a> AuditEntry<'a> {
     }
 }
 
-/// The outcome of an action that may have failed in some partitions.
+/// The outcome of an action that may have failed in some of its parts.
 fn outcome_of(body: &Value) -> (ActionOutcome, Option<String>) {
     let Some(failures) = body["failures"].as_array().filter(|it| !it.is_empty()) else {
         return (ActionOutcome::Done, None);
@@ -85,7 +85,7 @@ fn outcome_of(body: &Value) -> (ActionOutcome, Option<String>) {
     };
     let describe = |failure: &Value| {
         let text = |field: &str| failure[field].as_str().unwrap_or_default();
-        format!("{}-{} {}", text("topic"), failure["partition"], text("outcome"))
+        format!("{} {}", text("name"), text("outcome"))
     };
     (outcome, Some(failures.iter().map(describe).collect::<Vec<_>>().join(", ")))
 }

@@ -1,6 +1,6 @@
-//! The reason that an action, or its part for one partition, has failed.
+//! The reason that an action, or one of its parts, such as a partition, has failed.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Display};
 
 use base::security::ActionOutcome;
 use hyper::StatusCode;
@@ -106,25 +106,39 @@ impl From<ApiError> for Failure {
 /// The result of an action in each partition.
 pub(super) type Results = BTreeMap<TopicPartition, Result<(), Failure>>;
 
-/// The body for an action on several partitions, or its failure if all have failed alike. A body
-/// with `failures` makes the action a partial one.
+/// [`report_parts`] for partitions. Each failure also has its topic and its index.
 pub(super) fn report(results: &Results) -> Result<Value, Failure> {
+    report_with(results, |at| json!({ "topic": at.topic.as_str(), "partition": at.partition.0 }))
+}
+
+/// The body for an action with several parts, or its failure if all have failed alike. A body with
+/// `failures` makes the action a partial one.
+pub(super) fn report_parts<P: Display>(
+    results: &BTreeMap<P, Result<(), Failure>>,
+) -> Result<Value, Failure> {
+    report_with(results, |_| json!({}))
+}
+
+fn report_with<P: Display>(
+    results: &BTreeMap<P, Result<(), Failure>>,
+    fields_of: impl Fn(&P) -> Value,
+) -> Result<Value, Failure> {
     let failed: Vec<_> =
-        results.iter().filter_map(|(at, result)| Some((at, result.as_ref().err()?))).collect();
+        results.iter().filter_map(|(part, result)| Some((part, result.as_ref().err()?))).collect();
     if let Some((_, first)) = failed.first()
         && failed.len() == results.len()
         && failed.iter().all(|(_, failure)| failure == first)
     {
         return Err((*first).clone());
     }
-    let row = |(at, failure): &(&TopicPartition, &Failure)| {
-        json!({
-            "topic": at.topic.as_str(),
-            "partition": at.partition.0,
-            "outcome": failure.outcome().name(),
-            "error": failure.message,
-        })
-    };
-    let failures: Vec<_> = failed.iter().map(row).collect();
+
+    let mut failures = Vec::new();
+    for &(part, failure) in &failed {
+        let mut row = fields_of(part);
+        row["name"] = json!(part.to_string());
+        row["outcome"] = json!(failure.outcome().name());
+        row["error"] = json!(failure.message);
+        failures.push(row);
+    }
     Ok(json!({ "changed": results.len() - failed.len(), "failures": failures }))
 }

@@ -22,10 +22,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
+    STRING_BYTES_MAX,
     actor::{Actor, no_result},
     check_confirmation, check_limit,
     failure::{Failure, Results, report},
-    topics::STRING_BYTES_MAX,
 };
 use crate::admin::console::{
     groups::{self, Found},

@@ -25,6 +25,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
+    STRING_BYTES_MAX,
     actor::{Actor, WRITE_TIMEOUT_MS, no_result, replaced},
     check_confirmation, check_limit,
     failure::{Failure, Results, report},
@@ -51,9 +52,6 @@ const KEYS_MAX: usize = 100;
 
 /// The limit on the characters of one value in the audit log.
 const LOGGED_CHARS_MAX: usize = 200;
-
-/// The length limit of a string in Kafka's protocol.
-pub(super) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Stands for the broker's default number of partitions or replicas.
 const DEFAULT: i16 = -1;

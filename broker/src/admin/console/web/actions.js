@@ -1,12 +1,16 @@
 // The buttons that open the dialogs of the actions. Each is empty unless the node allows actions.
 
 /** @import { Child } from './dom.js' */
-/** @import { Config, GroupDetail, LogRecord, OwnNode, SubjectVersion, TopicDetail } from './responses' */
+/** @import { Acl, Acls, Config, GroupDetail, LogRecord, OwnNode, Quota, SubjectVersion, TopicDetail, User } from './responses' */
 /** @import { Layout } from './table.js' */
+import { createAcls, deleteAcl } from './actions/acls.js'
+import { deleteGroup } from './actions/groups.js'
 import { resetOffsets } from './actions/offsets.js'
 import { produce, resend } from './actions/produce.js'
+import { createQuotas, deleteQuotas, editQuotas } from './actions/quotas.js'
 import { registerSchema } from './actions/schemas.js'
 import { addPartitions, configure, createTopic, deleteTopic, emptyTopic } from './actions/topics.js'
+import { changePassword, createUser, deleteUser } from './actions/users.js'
 import { h } from './dom.js'
 
 const INTERNAL_TOPICS = ['__consumer_offsets', '__share_group_state', '__transaction_state']
@@ -71,16 +75,14 @@ export function configureButton(topic) {
 
 /** Adds a button to each row of a topic's configuration. @param {string} topic @param {Layout<Config>} layout */
 export function withEditButtons(topic, layout) {
-  if (!own?.may_act || isInternal(topic)) return layout
-  /** @param {Config} config */
-  const cell = (config) =>
-    button('Edit', (node) => configure(topic, config, node.destructive_keys), { kind: 'small', name: `Edit ${config.name}` })
-  return { ...layout, columns: [...layout.columns, { label: 'Action', cell }] }
+  if (isInternal(topic)) return layout
+  return withButtons(layout, (config) =>
+    button('Edit', (node) => configure(topic, config, node.destructive_keys), { kind: 'small', name: `Edit ${config.name}` }))
 }
 
 /** @param {GroupDetail<unknown>['group']} group */
-export function resetOffsetsButton(group) {
-  return atEnd(button('Reset offsets', () => resetOffsets(group)))
+export function groupButtons(group) {
+  return atEnd(button('Reset offsets', () => resetOffsets(group)), button('Delete', () => deleteGroup(group), { kind: 'critical' }))
 }
 
 export function registerSchemaButton() {
@@ -90,6 +92,53 @@ export function registerSchemaButton() {
 /** @param {string} subject @param {SubjectVersion} shown */
 export function newVersionButton(subject, shown) {
   return atEnd(button('New version', () => registerSchema({ subject, shown })))
+}
+
+/** @param {Acls} list @param {string} [principal] */
+export function createAclsButton(list, principal) {
+  return atEnd(button('Add ACLs', () => createAcls(list, principal), { kind: 'primary' }))
+}
+
+/** @param {Layout<Acl>} layout @param {Acls} list */
+export function withAclButtons(layout, list) {
+  return withButtons(layout, (acl) => button('Delete', () => deleteAcl(acl, list), { kind: 'small critical' }))
+}
+
+export function createUserButton() {
+  return atEnd(button('Create user', createUser, { kind: 'primary' }))
+}
+
+/** @param {Layout<User>} layout */
+export function withUserButtons(layout) {
+  return withButtons(layout, (user) => [
+    button('Change password', () => changePassword(user), { kind: 'small' }),
+    button('Delete', () => deleteUser(user), { kind: 'small critical' }),
+  ])
+}
+
+/** @param {string} [user] */
+export function createQuotasButton(user) {
+  return atEnd(button('Set quotas', () => createQuotas(user), { kind: 'primary' }))
+}
+
+/** @param {Layout<Quota>} layout */
+export function withQuotaButtons(layout) {
+  return withButtons(layout, (quota) => [
+    button('Edit', () => editQuotas(quota), { kind: 'small' }),
+    button('Delete', () => deleteQuotas(quota), { kind: 'small critical' }),
+  ])
+}
+
+/**
+ * Adds a column of buttons to a table, if the node allows actions.
+ * @template Row
+ * @param {Layout<Row>} layout
+ * @param {(row: Row) => Child} buttons
+ * @returns {Layout<Row>}
+ */
+function withButtons(layout, buttons) {
+  if (!own?.may_act) return layout
+  return { ...layout, columns: [...layout.columns, { label: 'Action', cell: (row) => h('div.row-actions', {}, buttons(row)) }] }
 }
 
 /** Places buttons at the end of a heading or a toolbar. @param {Child[]} buttons */

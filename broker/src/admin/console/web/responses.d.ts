@@ -209,6 +209,8 @@ export interface Acls extends Paged<Acl> {
   has_authorizer: boolean
   /** Null too without DescribeConfigs on the cluster. */
   authorizer: { super_users: string[]; allows_without_acls: boolean } | null
+  /** Each resource type, with the operations that an ACL on it can name. */
+  operations: [string, string[]][]
 }
 
 export interface User {
@@ -445,10 +447,10 @@ export interface Produced extends Response {
   offset: Long
 }
 
-/** The result of an action on several partitions. */
+/** The result of an action with several parts: partitions, credentials or ACLs. */
 export interface ActionReport extends Response {
   changed: number
-  failures: { topic: string; partition: number; outcome: 'denied' | 'failed' | 'unknown'; error: string }[]
+  failures: { name: string; outcome: 'denied' | 'failed' | 'unknown'; error: string }[]
 }
 
 export interface OffsetPreview extends Response {

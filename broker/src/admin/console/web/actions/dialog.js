@@ -142,22 +142,37 @@ export function openDialog(title, first) {
   show(first)
 }
 
+/**
+ * Leaves the page of something that was deleted. A navigation would close the dialog, and keep that
+ * page in the history.
+ * @param {string} link
+ */
+export function replacePage(link) {
+  history.replaceState(null, '', link)
+  dispatchEvent(new Event('hashchange'))
+}
+
 /** @param {Child[]} text @returns {Step} */
 export function done(...text) {
   return { content: notice('good', text) }
 }
 
-/** The result of an action on several partitions. @param {string} verb @param {ActionReport} report @returns {Step} */
-export function reported(verb, { changed, failures }) {
-  const summary = `${verb} ${count(changed, 'partition')}.`
+/**
+ * The result of an action with several parts.
+ * @param {string} verb
+ * @param {ActionReport} report
+ * @param {string} noun The name of a part.
+ * @returns {Step}
+ */
+export function reported(verb, { changed, failures }, noun = 'partition') {
+  const summary = `${verb} ${count(changed, noun)}.`
   if (failures.length === 0) return done(summary)
-  const lines = failures.slice(0, FAILURES_SHOWN_MAX).map(({ topic, partition, error }) =>
-    h('li', {}, name(`${topic}-${partition}`), ': ', error))
+  const lines = failures.slice(0, FAILURES_SHOWN_MAX).map((failure) => h('li', {}, name(failure.name), ': ', failure.error))
   const rest = failures.length - lines.length
   return {
     content: notice('critical', [
-      h('strong', {}, `${summary} ${count(failures.length, 'partition')} reported an error.`),
-      h('ul', {}, lines, rest > 0 && h('li', {}, `and ${count(rest, 'more partition')}`)),
+      h('strong', {}, `${summary} ${count(failures.length, noun)} reported an error.`),
+      h('ul', {}, lines, rest > 0 && h('li', {}, `and ${count(rest, `more ${noun}`)}`)),
     ]),
   }
 }

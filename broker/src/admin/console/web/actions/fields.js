@@ -96,3 +96,15 @@ export function confirmation(noun, name) {
     read: () => matches() ? name : null,
   }
 }
+
+/** A group of checkboxes, whose choices can be replaced. @param {string} title */
+export function checkboxes(title) {
+  const list = h('div.checkboxes')
+  const read = () => [...list.querySelectorAll('input')].filter((box) => box.checked).map((box) => box.value)
+  /** A choice that is offered again stays checked. @param {string[]} choices */
+  const offer = (choices) => {
+    const checked = read()
+    list.replaceChildren(...choices.map((value) => h('label', {}, input({ type: 'checkbox', value, checked: checked.includes(value) }), value)))
+  }
+  return { element: h('fieldset', {}, h('legend', {}, title), list), offer, read }
+}

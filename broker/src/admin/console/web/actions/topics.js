@@ -5,7 +5,7 @@ import { h } from '../dom.js'
 import { count, integer } from '../format.js'
 import { href } from '../route.js'
 import { name, notice } from '../widgets.js'
-import { done, openDialog, post, reported } from './dialog.js'
+import { done, openDialog, post, replacePage, reported } from './dialog.js'
 import { confirmation, field, input, numberInput, numberOf, row, rowList, select, setShown } from './fields.js'
 
 /** Suggestions only: any key of a topic can be typed. */
@@ -107,9 +107,7 @@ export function deleteTopic({ topic, topic_id }) {
   const confirmed = confirmation('topic', topic.name)
   const run = async () => {
     await post('delete-topic', { topic: topic.name, topic_id, confirm: confirmed.read() })
-    // A navigation would close the dialog, and keep the deleted topic's page in the history.
-    history.replaceState(null, '', href('topics'))
-    dispatchEvent(new Event('hashchange'))
+    replacePage(href('topics'))
     return done('Deleted the topic.')
   }
   openDialog(['Delete ', name(topic.name)], {

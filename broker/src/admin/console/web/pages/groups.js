@@ -5,7 +5,7 @@
 /** @import { Child } from '../dom.js' */
 /** @import { Column, Layout } from '../table.js' */
 /** @import { Page } from '../widgets.js' */
-import { resetOffsetsButton } from '../actions.js'
+import { groupButtons } from '../actions.js'
 import { Resource } from '../api.js'
 import { h } from '../dom.js'
 import { NONE, count, duration, integer } from '../format.js'
@@ -186,7 +186,7 @@ function groupTab(id, view, layout, filterLabel, whenEmpty) {
       detail.load({ id, view, ...tableParams() }, detail.data ? undefined : history?.load)
     },
     view: () => [
-      heading(id, ['Groups', href('groups')], detail.data && [stateBadge(detail.data.group.state), resetOffsetsButton(detail.data.group)]),
+      heading(id, ['Groups', href('groups')], detail.data && [stateBadge(detail.data.group.state), groupButtons(detail.data.group)]),
       tabs([
         link('Offsets', 'offsets'),
         link('Members', 'members'),

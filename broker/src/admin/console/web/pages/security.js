@@ -4,9 +4,13 @@
 /** @import { Child } from '../dom.js' */
 /** @import { Column, Layout } from '../table.js' */
 /** @import { Page } from '../widgets.js' */
+import {
+  createAclsButton, createQuotasButton, createUserButton, withAclButtons, withQuotaButtons, withUserButtons,
+} from '../actions.js'
 import { Resource } from '../api.js'
 import { h } from '../dom.js'
-import { count, integer, limitBytes } from '../format.js'
+import { count, integer } from '../format.js'
+import { QUOTA_KEYS, entityName } from '../quota.js'
 import { mayOpen } from '../rights.js'
 import { href, hrefWith, route } from '../route.js'
 import { pagedTable, tableParams } from '../table.js'
@@ -14,7 +18,7 @@ import {
   badge, choices, empty, filterField, heading, loaded, muted, name, notice, tabs, toolbar,
 } from '../widgets.js'
 
-/** @typedef {Omit<Page, 'title'>} Tab */
+/** @typedef {Omit<Page, 'title'> & { button: () => Child }} Tab */
 
 /** @type {Record<string, [string, (node: Resource<OwnNode>) => Tab]>} */
 const TABS = { acls: ['ACLs', aclList], users: ['Users', userList], quotas: ['Quotas', quotaList] }
@@ -41,28 +45,13 @@ const ACLS = {
   ],
 }
 
-/** @type {Record<string, string>} */
-const ENTITY_TYPES = { 'user': 'User', 'client-id': 'Client id', 'ip': 'IP address' }
-
-/** @param {number} value */
-const byteRate = (value) => `${limitBytes(value)}/s`
-
-/** Each key's label and format. @type {Record<string, [string, (value: number) => string]>} */
-const QUOTA_KEYS = {
-  producer_byte_rate: ['Produce', byteRate],
-  consumer_byte_rate: ['Fetch', byteRate],
-  request_percentage: ['Request time', (it) => `${it}%`],
-  controller_mutation_rate: ['Mutations', (it) => `${it}/s`],
-  connection_creation_rate: ['Connections', (it) => `${it}/s`],
-}
-
 /** @type {Layout<Quota>} */
 const QUOTAS = {
   label: 'Quotas',
   key: (quota) => JSON.stringify(quota.entity),
   defaultSort: 'entity',
   columns: [
-    { label: 'Entity', sort: 'entity', kind: 'wide', cell: entity },
+    { label: 'Entity', sort: 'entity', kind: 'wide', cell: entityName },
     ...Object.entries(QUOTA_KEYS).map(([key, [label, format]]) => /** @type {Column<Quota>} */ ({
       label,
       sort: key,
@@ -82,7 +71,7 @@ export function securityPage(path, node) {
     title,
     load: content.load,
     view: () => [
-      heading('Security'),
+      heading('Security', null, content.button()),
       tabs(offered().map((it) => [TABS[it][0], href(it), it === path])),
       content.view(),
     ],
@@ -99,6 +88,7 @@ function aclList(node) {
   ])
   return {
     load: () => acls.load({ principal: route().params.principal, ...tableParams() }),
+    button: () => acls.data?.has_authorizer && createAclsButton(acls.data, route().params.principal),
     view: () => acls.data?.has_authorizer === false ? h('div.card', {}, off()) : [
       acls.data?.authorizer && authorizer(acls.data.authorizer, node.data),
       toolbar(
@@ -107,7 +97,7 @@ function aclList(node) {
         acls.data && muted(count(acls.data.total, 'ACL')),
       ),
       scope('principal', (it) => ['The ACLs of ', name(it), ', with those of User:*.']),
-      loaded(acls, (data) => pagedTable(ACLS, data, none())),
+      loaded(acls, (data) => pagedTable(withAclButtons(ACLS, data), data, none())),
     ],
   }
 }
@@ -151,9 +141,10 @@ function userList(node) {
   const none = () => empty('No SCRAM users', ['Create one with ', h('code', {}, 'ottla user set NAME')])
   return {
     load: () => users.load(tableParams()),
+    button: () => users.data && createUserButton(),
     view: () => [
       toolbar(filterField('Filter by name'), muted('Only SCRAM users are stored in the cluster, not those of PLAIN, OAuth or certificates.')),
-      loaded(users, (data) => pagedTable(layout, data, none())),
+      loaded(users, (data) => pagedTable(withUserButtons(layout), data, none())),
     ],
   }
 }
@@ -165,22 +156,13 @@ function quotaList() {
   const none = () => empty('No quotas', ['Set one with ', h('code', {}, 'ottla quota set')])
   return {
     load: () => quotas.load({ user: route().params.user, ...tableParams() }),
+    button: () => quotas.data && createQuotasButton(route().params.user),
     view: () => [
       toolbar(filterField('Filter by name'), muted('The most specific entity applies. Rates are per broker, except for mutations.')),
       scope('user', (it) => ['The quotas that can apply to user ', name(it), '.']),
-      loaded(quotas, (data) => pagedTable(QUOTAS, data, none())),
+      loaded(quotas, (data) => pagedTable(withQuotaButtons(QUOTAS), data, none())),
     ],
   }
-}
-
-/** A default is a badge, so that no name can pass for it. @param {Quota} quota */
-function entity({ entity }) {
-  const parts = Object.entries(ENTITY_TYPES).filter(([type]) => type in entity).map(([type, label]) => {
-    const text = entity[type]
-    const meaning = `Each ${label.toLowerCase()} without a quota of its own`
-    return h('span', {}, muted(`${label} `), text === null ? badge('info', 'default', meaning) : name(text))
-  })
-  return h('span.partition-set', {}, parts)
 }
 
 /** A notice that a parameter narrows the list. @param {string} param @param {(value: string) => Child} describe */
