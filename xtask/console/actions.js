@@ -1,42 +1,13 @@
-// Uses every action of the console, with markup in every field.
+// Uses the console's actions on records, topics and groups, with markup in every field.
 
 const assert = require('node:assert/strict')
+const { Dialog } = require('./dialog')
 const { run, test } = require('./harness')
 
 const markup = (name) => `<img src=//example.com/${name} onerror=alert(1)><script>alert(2)</script>`
 const [GROUP, KEY, VALUE, HEADER] = ['group', 'key', 'value', 'header'].map(markup)
 const TOPIC = 'acted-on'
 const COPIES = 'acted-on-copies'
-
-/** The open dialog of an action. */
-class Dialog {
-  static async open(tab, button) {
-    await tab.click(button, 'button')
-    return Object.assign(new Dialog(), { root: tab.page.locator('.action-dialog') })
-  }
-
-  field(label) {
-    return this.root.getByLabel(label, { exact: true }).last()
-  }
-
-  async fill(fields) {
-    for (const [label, text] of Object.entries(fields)) await this.field(label).fill(text)
-  }
-
-  /** Clicks a button, and waits for a text in the dialog. */
-  async press(name, text) {
-    await this.root.getByRole('button', { name, exact: true }).click()
-    if (text) await this.root.getByText(text).first().waitFor()
-  }
-
-  /** Checks that a wrong name does not submit the form, and then confirms it. */
-  async confirm(noun, name) {
-    const field = this.field(`Type the ${noun}'s name to confirm`)
-    await field.fill(markup('name'))
-    assert.equal(await field.evaluate((it) => it.form.checkValidity()), false)
-    await field.fill(name)
-  }
-}
 
 async function create(tab) {
   await tab.visit('topics')
@@ -106,6 +77,15 @@ async function resetOffsets(tab) {
   await tab.hasColumn(3, ['1', '0'])
 }
 
+async function deleteGroup(tab) {
+  await tab.visit('group', { id: GROUP })
+  const dialog = await Dialog.open(tab, 'Delete')
+  await dialog.confirm('group', GROUP)
+  await tab.check('delete-group')
+  await dialog.finish('Delete the group', 'Deleted the group')
+  await tab.shows('No groups to show')
+}
+
 async function configure(tab) {
   await tab.visit('topic', { name: TOPIC, tab: 'configuration' })
   const dialog = await Dialog.open(tab, 'Edit retention.ms')
@@ -149,5 +129,5 @@ async function extendEmptyAndDelete(tab) {
 test(async (tab) => {
   tab.expectedFailures = /status of 40[04]/
   await Promise.all([create(tab), run(['topic', 'create', COPIES, '--partitions', '1'])])
-  for (const step of [produce, resend, resetOffsets, configure, extendEmptyAndDelete]) await step(tab)
+  for (const step of [produce, resend, resetOffsets, deleteGroup, configure, extendEmptyAndDelete]) await step(tab)
 })

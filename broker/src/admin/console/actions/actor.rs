@@ -19,12 +19,7 @@ use protocol::{
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Actions, audit_entry::AuditEntry, failure::Failure};
-use crate::{
-    admin::{console::source::Source, http},
-    coordinators::{
-        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
-    },
-};
+use crate::admin::{console::source::Source, http};
 
 /// The client id of the enclosed requests, which quotas can name.
 const CLIENT_ID: &str = "ottla-console";
@@ -51,7 +46,18 @@ impl Actor<'_> {
     pub(super) fn target(&self, name: &str) -> Result<TopicName, Failure> {
         let topic = TopicName::from(name);
         self.entry.set_resource(Resource::Topic(&topic));
-        check_name(name).map(|()| topic)
+        self.check_name(name).map(|()| topic)
+    }
+
+    /// Refuses an invalid name, and that of an internal topic.
+    pub(super) fn check_name(&self, name: &str) -> Result<(), Failure> {
+        metadata::validate_topic_name(name).map_err(Failure::invalid)?;
+        match self.source.is_internal(&name.into()) {
+            true => {
+                Err(Failure::invalid(format!("{name} is an internal topic, which has no actions")))
+            }
+            false => Ok(()),
+        }
     }
 
     /// Looks up a topic, which needs Describe as in a Metadata request.
@@ -93,6 +99,20 @@ impl Actor<'_> {
         }
     }
 
+    /// Like [`Self::check`], for a request that needs `operation` on the cluster.
+    pub(super) fn check_on_cluster(
+        &self,
+        code: ErrorCode,
+        message: Option<&str>,
+        operation: Operation,
+    ) -> Result<(), Failure> {
+        match code {
+            ErrorCode::None => Ok(()),
+            ErrorCode::ClusterAuthorizationFailed => Err(self.denied(operation, Resource::Cluster)),
+            _ => Err(Failure::of_code(code, message)),
+        }
+    }
+
     pub(super) fn denied(&self, operation: Operation, on: Resource<'_>) -> Failure {
         Failure::new(StatusCode::FORBIDDEN, self.source.viewer.lacks(operation, on))
     }
@@ -122,6 +142,16 @@ impl Actor<'_> {
             self.shared.throttles.add(principal, delay, Instant::now());
         }
         Ok(response)
+    }
+
+    /// Precedes a request that changes something. Fails if too little time is left for its response.
+    pub(super) fn begin_change(&self) -> Result<(), Failure> {
+        if Instant::now() + WRITE_TIME_MIN > self.deadline {
+            return Err(Failure::unsent("the lookups have taken too long"));
+        }
+
+        self.entry.mark_sent();
+        Ok(())
     }
 
     /// Fails while a quota throttles the user.
@@ -154,10 +184,7 @@ impl Actor<'_> {
         connection: &Connection,
         envelope: &EnvelopeRequest,
     ) -> Result<EnvelopeResponse, Failure> {
-        if Instant::now() + WRITE_TIME_MIN > self.deadline {
-            return Err(Failure::unsent("the lookups have taken too long"));
-        }
-        self.entry.mark_sent();
+        self.begin_change()?;
         let silent = |cause: &str| Failure::unknown(&self.about(to, "has not responded", cause));
         let called = timeout_at(self.deadline, connection.call(envelope)).await;
         let called = called.map_err(|_| silent("the request has timed out"))?;
@@ -166,6 +193,10 @@ impl Actor<'_> {
             ErrorCode::None | ErrorCode::UnknownServerError => Ok(response),
             ErrorCode::ClusterAuthorizationFailed => Err(Failure::unsent(&format!(
                 "broker {to} denies ClusterAction to the principal of this node"
+            ))),
+            ErrorCode::InvalidRequest => Err(Failure::unsent(&format!(
+                "broker {to} has refused the Envelope (INVALID_REQUEST); its version may be too \
+                 old for this action"
             ))),
             code => Err(Failure::unsent(&format!("broker {to} has refused the Envelope ({code})"))),
         }
@@ -180,22 +211,13 @@ impl Actor<'_> {
     }
 }
 
-/// Refuses an invalid name, and that of an internal topic.
-pub(super) fn check_name(name: &str) -> Result<(), Failure> {
-    metadata::validate_topic_name(name).map_err(Failure::invalid)?;
-    match [OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC].contains(&name) {
-        true => Err(Failure::invalid(format!("{name} is an internal topic, which has no actions"))),
-        false => Ok(()),
-    }
-}
-
 pub(super) fn replaced(topic: &TopicName) -> Failure {
     Failure::conflict(format!(
         "topic {topic} has another id now, so it was deleted and created again; nothing was changed"
     ))
 }
 
-/// The failure for a response that lacks the result of a topic or a partition.
+/// The failure for a response that lacks a result.
 pub(super) fn no_result() -> Failure {
     Failure::unknown("the broker's response has no result")
 }

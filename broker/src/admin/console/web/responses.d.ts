@@ -26,6 +26,8 @@ export interface OwnNode extends Response {
   /** False without Describe on the cluster. */
   has_mirrors: boolean
   has_schemas: boolean
+  /** The internal topic of the cluster's registry. Null while that is off. */
+  registry_topic: string | null
   /** Whether `ottla.console.actions.access` admits this client. Its user's rights apply on top. */
   may_act: boolean
   /** The keys of a topic whose change needs a confirmation. */
@@ -207,6 +209,8 @@ export interface Acls extends Paged<Acl> {
   has_authorizer: boolean
   /** Null too without DescribeConfigs on the cluster. */
   authorizer: { super_users: string[]; allows_without_acls: boolean } | null
+  /** Each resource type, with the operations that an ACL on it can name. */
+  operations: [string, string[]][]
 }
 
 export interface User {
@@ -443,10 +447,10 @@ export interface Produced extends Response {
   offset: Long
 }
 
-/** The result of an action on several partitions. */
+/** The result of an action with several parts: partitions, credentials or ACLs. */
 export interface ActionReport extends Response {
   changed: number
-  failures: { topic: string; partition: number; outcome: 'denied' | 'failed' | 'unknown'; error: string }[]
+  failures: { name: string; outcome: 'denied' | 'failed' | 'unknown'; error: string }[]
 }
 
 export interface OffsetPreview extends Response {
@@ -468,9 +472,28 @@ export interface SubjectVersion extends Response {
   versions: number[]
   id: number
   type: string
-  references: { name: string, subject: string, version: number }[] | null
+  references: SchemaReference[] | null
   /** Each starts with +, - or a space. */
   lines: string[]
+}
+
+export interface SchemaReference {
+  name: string
+  subject: string
+  version: number
+}
+
+export interface SchemaPreview extends Response {
+  /** The version that `lines` compare with. Null for a new subject. */
+  latest: number | null
+  lines: string[]
+  /** The version that already has the schema. */
+  registered_as: number | null
+  /** False for an invalid schema too. */
+  is_compatible: boolean
+  problems: string[]
+  /** The subject's compatibility level. Null without DescribeConfigs on its topic. */
+  level: string | null
 }
 
 export interface Sample {
