@@ -61,6 +61,8 @@ def broker_is_removed_only_after_its_decommission(root, cleanup):
     release.apply({"replicas": 4})
     client = release.client()
     client.run("topic", "create", "orders", "--partitions=8")
+    # Its description exceeds the 64 KiB that bash passes without a temporary file.
+    client.run("topic", "create", "wide" * 60, "--partitions=240", "--replication-factor=1")
     client.produce()
     assert "decommissioned" in release.try_apply({"replicas": 3})
     assert "ottla cluster decommission 3" in Container("hook").log()

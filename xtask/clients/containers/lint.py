@@ -138,6 +138,52 @@ def invalid_values_are_refused(_root, _cleanup):
         assert refused.returncode != 0 and message in refused.stderr, refused
 
 
+def run_script(root, name, programs, *arguments):
+    """Runs a script of the chart with mock programs. It can write no file."""
+    for program, text in programs.items():
+        (root / program).write_text(f"#!/bin/bash\n{text}\n")
+        (root / program).chmod(0o755)
+    script = f"trap '' XFSZ; ulimit -f 0\n{(shipped.CHART / 'scripts' / name).read_text()}"
+    variables = [f"PATH={root}:{os.environ['PATH']}", "KUBERNETES_SERVICE_HOST=127.0.0.1"]
+    return attempt("env", *variables, "bash", "-c", script, name, *arguments)
+
+
+def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
+    def topic(replicas, count=2000, listed=2000):
+        header = f"Topic: t\\tTopicId: x\\tPartitionCount: {count}\\tReplicationFactor: 2"
+        partition = f"\\tTopic: t\\tPartition: %s\\tLeader: 0\\tReplicas: {replicas}\\tIsr: 0"
+        return f"printf '{header}\\n'; printf '{partition}\\n' $(seq {listed})"
+
+    only_remaining_pods = "[[ $2 == ottla-1 ]] || exit 2"
+    for described, lookup, error in [
+        (topic("0,2"), "exit 0", None),
+        ("exit 0", "exit 0", None),
+        (topic("0,3"), "exit 0", "broker 3 still has replicas"),
+        (topic("10,0"), "exit 0", "broker 10 still has replicas"),
+        (topic("0,2", listed=1999), "exit 0", "cannot read the replicas"),
+        ("echo another format", "exit 0", "cannot read the replicas"),
+        ("exit 1", only_remaining_pods, None),
+        ("exit 1", "exit 0", "does not respond"),
+        ("exit 1", "exit 2", "does not respond"),
+        ("exit 1", "exit 127", "does not respond"),
+    ]:
+        programs = {"kafka-topics": described, "getent": lookup}
+        arguments = ["3", "ottla-0:9092,ottla-1:9092", "ottla-3"]
+        done = run_script(root, "check-decommissioned.sh", programs, *arguments)
+        assert done.returncode == (1 if error else 0) and (error or "") in done.stderr, done
+
+
+def rack_that_cannot_be_written_stops_the_pod(root, _cleanup):
+    labels = """printf '    "labels": {\\n      "zone": "a"\\n    }\\n'"""
+    done = run_script(root, "read-rack.sh", {"curl": labels}, "machine", "zone")
+    assert done.returncode != 0 and "/run/rack/rack" in done.stderr, done
+
+    pod = render(EVERY_OPTION)["StatefulSet/ottla"]["spec"]["template"]["spec"]
+    (root / "ottla").symlink_to("/bin/true")
+    done = attempt("env", f"PATH={root}:{os.environ['PATH']}", *pod["containers"][0]["command"])
+    assert done.returncode != 0 and "/run/rack/rack" in done.stderr, done
+
+
 run_checks(
     [
         dockerfile_passes_hadolint,
@@ -150,5 +196,7 @@ run_checks(
         only_a_change_of_the_configuration_restarts_pods,
         cluster_id_is_stable_and_differs_between_releases,
         invalid_values_are_refused,
+        check_before_scaling_down_passes_only_on_evidence,
+        rack_that_cannot_be_written_stops_the_pod,
     ]
 )

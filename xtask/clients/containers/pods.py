@@ -152,6 +152,8 @@ class Release:
             f"--network-alias={name}.outside.test",
             "--read-only",
             "--read-only-tmpfs=false",
+            # Like CRI-O. Bash would otherwise put its temporary files in the working directory.
+            "--image-volume=ignore",
             "--cap-drop=ALL",
         ]
         return Container.run(name, *flags, command=map(expand, container.get("args", [])))

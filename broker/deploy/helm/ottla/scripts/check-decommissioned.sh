@@ -1,22 +1,56 @@
 #!/bin/bash
-# check-decommissioned.sh REPLICAS BOOTSTRAP NEXT_POD: fails if a broker that would be removed has replicas.
-flags=(--bootstrap-server "$2")
+# check-decommissioned.sh REPLICAS BOOTSTRAP NEXT_POD: passes only on evidence that no broker that
+# would be removed has replicas. Nothing is writable here, so it uses no here-string.
+set -uo pipefail
+replicas=$1 bootstrap=$2 next_pod=$3
+
+refuse() {
+    printf 'error: %s\n' "$@" >&2
+    echo "If helm status shows pending-rollback, only another rollback, such as to the running revision, clears it." >&2
+    exit 1
+}
+
+# A failed lookup looks like a missing name, so the name of a remaining pod must resolve.
+removes_no_pod() {
+    local address
+    getent hosts "$next_pod" >/dev/null
+    (($? == 2)) || return 1
+    for address in ${bootstrap//,/ }; do
+        getent hosts "${address%:*}" >/dev/null && return
+    done
+    return 1
+}
+
+flags=(--bootstrap-server "$bootstrap")
 if [[ -n ${CLIENT_PROPERTIES-} ]]; then
     exec 3< <(echo "$CLIENT_PROPERTIES")
     flags+=(--command-config /dev/fd/3)
 fi
 if ! described=$(kafka-topics "${flags[@]}" --describe); then
     # A rollback that removes no pod must work during an outage.
-    getent hosts "$3" >/dev/null || exit 0
-    echo "error: the cluster does not respond, so the brokers from $1 on may still have replicas" >&2
-    exit 1
+    removes_no_pod && exit 0
+    refuse "the cluster does not respond, so the brokers from $replicas on may still have replicas"
 fi
-status=0
-for id in $(grep -oP '\tReplicas: \K[0-9,]+' <<<"$described" | tr , '\n' | sort -nu); do
-    if ((id >= $1)); then
-        echo "error: broker $id still has replicas; before you lower replicas to $1, run: ottla cluster decommission $id" >&2
-        status=1
-    fi
+
+# Prints the brokers that have replicas. It fails unless it has read those of every partition.
+brokers=$(echo "$described" | awk -F '\t' '
+    {
+        is_read = 0
+        for (field = 1; field <= NF; field++) {
+            if ($field ~ /^PartitionCount: [0-9]+$/) { expected += substr($field, 17); is_read = 1 }
+            if ($field ~ /^Replicas: [0-9]+(,[0-9]+)*$/) {
+                partitions++; is_read = 1
+                for (count = split(substr($field, 11), ids, ","); count; count--) brokers[ids[count]]
+            }
+        }
+        if (NF && !is_read) unread++
+    }
+    END { for (id in brokers) print id; exit (unread || partitions != expected) }
+') || refuse "cannot read the replicas of every partition from kafka-topics --describe"
+
+errors=()
+for id in $brokers; do
+    ((id < replicas)) ||
+        errors+=("broker $id still has replicas; before you lower replicas to $replicas, run: ottla cluster decommission $id")
 done
-((status == 0)) || echo "If helm status shows pending-rollback, only another rollback, such as to the running revision, clears it." >&2
-exit $status
+((${#errors[@]} == 0)) || refuse "${errors[@]}"

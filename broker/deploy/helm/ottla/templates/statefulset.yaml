@@ -84,7 +84,7 @@ spec:
         - name: ottla
           {{- include "ottla.containerSettings" . | nindent 10 }}
           {{- if $hasRack }}
-          command: [bash, -c, 'OTTLA_BROKER_RACK=$(</run/rack/rack) exec ottla "$@"', ottla]
+          command: [bash, -c, 'rack=$(</run/rack/rack) && OTTLA_BROKER_RACK=$rack exec ottla "$@"', ottla]
           {{- end }}
           args: [start, --config, "/etc/ottla/$(POD_NAME).properties"]
           envFrom:
