@@ -14,6 +14,9 @@ const CLASS: &str = "authorizer.class.name";
 const SUPER_USERS: &str = "super.users";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+/// The authorizers that kept their ACLs in ZooKeeper. They have the same rules and keys.
+const ZOOKEEPER_AUTHORIZERS: [&str; 2] =
+    ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// The settings of a node's authorizer.
@@ -36,6 +39,13 @@ impl AuthorizerSettings {
     ) -> Result<Option<Self>, ConfigError> {
         match settings.text(CLASS).as_deref() {
             Some(STANDARD_AUTHORIZER) => {}
+            Some(class) if ZOOKEEPER_AUTHORIZERS.contains(&class) => {
+                let warning = format!(
+                    "Kafka 4 removed this class, so {STANDARD_AUTHORIZER} takes its place; ACLs in \
+                     ZooKeeper are not read"
+                );
+                settings.warn(CLASS, &warning);
+            }
             Some(_) => {
                 return Err(ConfigError::Rule(format!(
                     "{}: {PLUGINS_UNSUPPORTED}; the only authorizer is {STANDARD_AUTHORIZER}",
@@ -54,6 +64,9 @@ impl AuthorizerSettings {
         }
         let allows_without_acls = settings.boolean(ALLOW_EVERYONE);
         let authorizer = Self { super_users: super_users(settings)?, allows_without_acls };
+        if settings.names_zookeeper && settings.has_implied_controller_listener {
+            authorizer.check_broker_can_register(settings, endpoints)?;
+        }
         if has_other_voters {
             authorizer.check_quorum_can_form(settings, endpoints)?;
         } else if authorizer.super_users.is_empty() && !allows_without_acls {
@@ -62,6 +75,37 @@ impl AuthorizerSettings {
             settings.warn(SUPER_USERS, warning);
         }
         Ok(Some(authorizer))
+    }
+
+    /// A configuration for ZooKeeper grants nothing on the controller listener that the node adds.
+    fn check_broker_can_register(
+        &self,
+        settings: &mut Settings,
+        endpoints: &Endpoints,
+    ) -> Result<(), ConfigError> {
+        if self.allows_without_acls || self.super_users.contains(ANONYMOUS) {
+            return Ok(());
+        }
+        let Some(listener) = endpoints.listeners.iter().find(|listener| {
+            endpoints.is_controller_listener(listener)
+                && listener.protocol == SecurityProtocol::Plaintext
+        }) else {
+            return Ok(());
+        };
+
+        let message = format!(
+            "Ottla has a controller in place of ZooKeeper, and the broker registers there as \
+             {ANONYMOUS}, which needs ClusterAction; give the listener {} the login of a super \
+             user, with listener.security.protocol.map and sasl.mechanism.controller.protocol, or \
+             add {ANONYMOUS}, which gives every unauthenticated client full access",
+            listener.name
+        );
+        // A node with the standard class may have run before, and have an ACL for this.
+        if settings.text(CLASS).as_deref() == Some(STANDARD_AUTHORIZER) {
+            settings.warn(SUPER_USERS, &message);
+            return Ok(());
+        }
+        Err(ConfigError::Rule(format!("{}: {message}", settings.describe(SUPER_USERS))))
     }
 
     /// The ACLs are in the quorum's log, so they cannot authorize the messages that form the quorum.
@@ -137,6 +181,29 @@ mod tests {
         assert_eq!(Vec::from_iter(authorizer.super_users), ["User:CN=a,OU=b", "User:c"]);
         assert!(!authorizer.allows_without_acls && loaded.warnings.is_empty());
         assert!(load(&["super.users=alice"]).unwrap_err().contains("each entry needs its type"));
+    }
+
+    #[test]
+    fn authorizers_for_zookeeper_turn_acls_on() {
+        for class in ZOOKEEPER_AUTHORIZERS {
+            let class = format!("{CLASS}={class}");
+            let loaded = load(&[class.as_str(), "super.users=User:a"]).unwrap();
+            assert!(loaded.config.authorizer.unwrap().super_users.contains("User:a"));
+            assert!(loaded.warnings[0].contains("ACLs in ZooKeeper are not read"));
+        }
+    }
+
+    #[test]
+    fn broker_for_zookeeper_that_could_never_register_does_not_start() {
+        let class = format!("{CLASS}={}", ZOOKEEPER_AUTHORIZERS[0]);
+        let zookeeper = "zookeeper.connect=localhost:2181";
+        let with = |set: &str| load(&[class.as_str(), zookeeper, set]);
+
+        let error = with("super.users=User:a").unwrap_err();
+        assert!(error.contains("give the listener CONTROLLER the login"), "{error}");
+        with("super.users=User:ANONYMOUS").unwrap();
+        with("allow.everyone.if.no.acl.found=true").unwrap();
+        assert!(warnings(&[zookeeper, "super.users=User:a"]).contains("needs ClusterAction"));
     }
 
     #[test]

@@ -8,8 +8,8 @@ metadata::config_keys! {
     /// TLS, SASL and delegation tokens.
     pub(crate) SECURITY;
 
-    /// `org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on. Any other class stops
-    /// the node from starting.
+    /// `org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on, and so do the older
+    /// `AclAuthorizer` and `SimpleAclAuthorizer`. Any other class stops the node from starting.
     "authorizer.class.name": String = "", low;
     /// The principals that may do everything, separated by semicolons: `User:node;User:admin`. The
     /// controllers must be among them.
