@@ -63,9 +63,11 @@ LABEL org.opencontainers.image.title="Ottla" \
 
 # Selects a container's defaults, which any variable, file or flag overrides.
 ENV OTTLA_IN_CONTAINER=true
+# Copies of cp-kafka's start scripts build their paths from this variable.
+ENV COMPONENT=kafka
 # The user of the apache/kafka image. It is numeric, so that Kubernetes can verify runAsNonRoot.
 USER 1000:1000
-# The default log directory is ./data.
+# The default log directory is ./data. A further volume could hide the data that a user has there.
 WORKDIR /var/lib/ottla
 VOLUME ["/var/lib/ottla"]
 # Clients, controllers and the admin port.

@@ -21,23 +21,47 @@ for bin in /usr/bin /opt/kafka/bin /opt/bitnami/kafka/bin; do
     done <"$here/commands.txt"
     link /usr/local/bin/ottla "$bin"/kafka-server-start{,.sh}
 done
-link "$here/cub.sh" /usr/bin/{cub,ub}
-link "$here/entrypoint.sh" /opt/bitnami/scripts/kafka/entrypoint.sh /entrypoint.sh /__cacert_entrypoint.sh
+link "$here/cub.sh" /usr/bin/{cub,dub,ub}
+link "$here/keytool.sh" /usr/local/bin/keytool
+link "$here/entrypoint.sh" /__cacert_entrypoint.sh
 
-# Users' scripts edit these files, so each is a file of its own. The node reads its variables and
-# formats its directories itself, which leaves nothing to configure or to ensure.
+# script PATH LINE...: users edit or replace these files, so each is a file of its own. The entry
+# point and the node compare it with its original.
 script() {
-    local line=$1 path
-    for path in "${@:2}"; do
-        printf '#!/bin/bash\n%s\n' "$line" | install -D /dev/stdin "$path"
-    done
+    printf '%s\n' '#!/bin/bash' "${@:2}" | install -D /dev/stdin "$1"
+    install -D -m 644 "$1" "$here/originals$1"
+    echo "$1" >>"$here/scripts.txt"
 }
+# The node reads its variables and formats its directories itself, which leaves nothing to
+# configure or to ensure. As in Kafka's images, an added line that fails stops the start.
 for scripts in /etc/{kafka,confluent}/docker; do
-    script '' "$scripts"/{bash-config,configure,configureDefaults,ensure}
-    script "$scripts/configure && $scripts/ensure && exec $scripts/launch" "$scripts/run"
+    script "$scripts/bash-config"
+    script "$scripts/configureDefaults"
+    script "$scripts/configure" 'set -e'
+    script "$scripts/ensure" 'set -e'
+    script "$scripts/launch" "exec $here/entrypoint.sh --launch $scripts/launch"
+    script "$scripts/run" 'set -e' \
+        "export IMAGE_SCRIPTS=\"\${IMAGE_SCRIPTS-} $scripts\"" \
+        ". $scripts/bash-config" \
+        'for variable; do [[ $variable != *=* ]] || export "$variable"; done' \
+        ". $scripts/configureDefaults" \
+        ". $here/keep-exports.sh" \
+        "keep_exports $scripts/configure" \
+        "$scripts/ensure || exit" \
+        "exec $scripts/launch"
 done
-script '' /opt/bitnami/scripts/kafka/setup.sh
-script "exec $here/entrypoint.sh start" /etc/{kafka,confluent}/docker/launch /opt/bitnami/scripts/kafka/run.sh /run.sh
+scripts=/opt/bitnami/scripts
+script $scripts/kafka-env.sh
+script $scripts/kafka/setup.sh 'set -e'
+script $scripts/kafka/entrypoint.sh "exec $here/entrypoint.sh \"\$@\""
+script $scripts/kafka/run.sh 'set -e' \
+    "export IMAGE_SCRIPTS=\"\${IMAGE_SCRIPTS-} $scripts/kafka-env.sh $scripts/kafka/setup.sh\"" \
+    ". $scripts/kafka-env.sh" \
+    "$scripts/kafka/setup.sh || exit" \
+    "exec $here/entrypoint.sh --launch $scripts/kafka/run.sh"
+link $scripts/kafka/entrypoint.sh /entrypoint.sh
+link $scripts/kafka/run.sh /run.sh
+
 for file in /etc/kafka/{kafka,server,kraft/server}.properties /opt/{kafka/config{,/kraft},bitnami/kafka/config}/server.properties; do
     echo '# The node reads any keys in this file. Its variables override them.' | install -D -m 644 /dev/stdin "$file"
 done

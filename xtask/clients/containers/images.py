@@ -9,7 +9,7 @@ from pathlib import Path
 
 import engine
 import shipped
-from checks import Client, attempt, http_status, output_of, run_checks, steady_writes
+from checks import Client, attempt, http_status, output_of, run_checks, steady_writes, wait_until
 from engine import Container, podman
 
 HERE = Path(__file__).resolve().parent
@@ -73,9 +73,103 @@ def manuals_command_runs_a_node_with_a_console(root, cleanup):
     container.stop()
     Container.run("ottla", *flags, "--workdir=/opt/kafka/bin").wait_until_healthy()
     client.expect_acknowledged()
-    container = Container.run("other", "--volume=temporary:/tmp").wait_until_healthy()
-    assert "is not on the volume at /tmp" in container.log()
     assert podman("run", "--rm", engine.IMAGE, "--version").startswith("ottla ")
+
+
+def data_that_the_next_container_may_not_get_causes_a_warning(root, cleanup):
+    cleanup.callback(engine.remove_all, root)
+    kafka, named = "/var/lib/kafka/data", "--volume=data:/var/lib/ottla"
+    for flags, warning in [
+        ("", "/var/lib/ottla/data is on an anonymous volume"),
+        ("--volume=other:/tmp", "on the volume at /tmp"),
+        (f"-e KAFKA_LOG_DIRS={kafka}", f"{kafka} is on no volume"),
+        (f"{named} -e KAFKA_LOG_DIRS=data,{kafka}", f"{kafka} is on no volume"),
+        (f"{named} -e KAFKA_METADATA_LOG_DIR={kafka}", "set metadata.log.dir"),
+        (f"--tmpfs={kafka}:mode=1777", f"{kafka} is on a volume in memory"),
+    ]:
+        log = Container.run("node", *flags.split()).wait_until_healthy().log()
+        assert warning in log and log.count("WARN") == 1, flags
+        engine.remove_all(root)
+
+
+def edited_scripts_take_effect_on_every_way_to_start(root, cleanup):
+    cleanup.callback(engine.remove_all, root)
+    confluent, apache, bitnami = (
+        "/etc/confluent/docker",
+        "/etc/kafka/docker",
+        "/opt/bitnami/scripts",
+    )
+    export = "export KAFKA_NUM_PARTITIONS=4"
+    append = "echo num.partitions=4 >>/etc/kafka/kafka.properties"
+    start = "exec $COMPONENT-server-start /etc/kafka/kafka.properties --override num.partitions=4"
+    template = f"dub template {confluent}/kafka.properties.template /etc/kafka/kafka.properties"
+    for path, text, command in [
+        (f"{confluent}/bash-config", export, ""),
+        (f"{confluent}/bash-config", f"set -eu; {export}", f"{confluent}/run"),
+        (f"{confluent}/configure", f"sleep 600 & {export}; {template}; exit", "ottla start"),
+        (f"{confluent}/ensure", append, "kafka-server-start /etc/kafka/kafka.properties"),
+        (f"{confluent}/launch", start, ""),
+        (f"{confluent}/run", f"{export}; exec {confluent}/launch", ""),
+        (
+            f"{apache}/configureDefaults",
+            "export KAFKA_NUM_PARTITIONS=2",
+            "start --set num.partitions=4",
+        ),
+        (f"{bitnami}/kafka-env.sh", export, ""),
+        (f"{bitnami}/kafka/setup.sh", append, "/run.sh"),
+        (f"{bitnami}/kafka/entrypoint.sh", f'{export}; exec "$@"', ""),
+    ]:
+        (root / "script").write_text(f"#!/bin/bash\n{text}\n")
+        (root / "script").chmod(0o755)
+        mount = f"--volume={root}/script:{path}"
+        node = Container.run("node", mount, command=command.split()).wait_until_healthy()
+        node.shell(
+            "ottla topic create t; kafka-topics -b localhost:9092 --describe | grep 'Count: 4'"
+        )
+        assert "is edited" not in node.log(), path
+        node.stop()
+
+    own_start = ["bash", "-c", f"echo date >>{confluent}/ensure; exec ottla start"]
+    node = Container.run("node", command=own_start).wait_until_healthy()
+    assert f"{confluent}/ensure is edited" in node.log()
+
+
+def container_for_tools_is_healthy_and_has_confluents_helpers(root, cleanup):
+    cleanup.callback(engine.remove_all, root)
+    for flags, script in [
+        ([], "sleep 600; /etc/confluent/docker/run"),
+        (["--env=KAFKA_PROCESS_ROLES=broker"], "sleep 600"),
+    ]:
+        Container.run("later", *flags, command=["bash", "-c", script])
+        assert attempt("podman", "healthcheck", "run", "later").returncode == 1
+
+    mapped = "--env=KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092"
+    listeners = [
+        "--env=KAFKA_LISTENERS=PLAINTEXT://:9092",
+        "--env=OTTLA_REGISTRY_LISTENER=0.0.0.0:8081",
+    ]
+    node = Container.run("node", mapped, *listeners).wait_until_healthy()
+    wait_until("the log names the mapping", lambda: "ports 29092:9092" in node.log())
+    assert "will fail" not in node.log()
+
+    host = Container.run("node", listeners[1]).wait_until_healthy().address()
+    tools = Container.run("tools", command=["sleep", "600"]).wait_until_healthy()
+    for line, code in [
+        (f"cub sr-ready {host} 8081 30", 0),
+        (f"cub zk-ready {host}:1,{host}:9092/kafka 30", 0),
+        (f"cub zk-ready {host}:1 1", 1),
+        (f"dub wait {host} 9092 30", 0),
+        (f"ub http-ready http://{host}:9644/readyz 30", 0),
+        ("ub path /etc/kafka writable", 0),
+        ("dub path /usr writable", 1),
+        ("dub ensure COMPONENT", 0),
+        ("dub ensure CLUSTER_ID", 1),
+        ("dub template /etc/passwd /tmp/out", 1),
+        ("test $(cub listeners A://a:1,B://b:2) = A://0.0.0.0:1,B://0.0.0.0:2", 0),
+        ("cub kafka-ready -z zoo:2181 1 1", 2),
+        ("keytool -list 2>&1 | grep eclipse-temurin", 0),
+    ]:
+        assert attempt("podman", "exec", tools.name, "bash", "-c", line).returncode == code, line
 
 
 def dev_cluster_is_healthy_and_reachable(root, cleanup):
@@ -100,6 +194,17 @@ def unusable_definitions_stop_with_their_remedy(root, cleanup):
         (f"--volume={root}:/var/lib/kafka/data", "chown -R 1000:1000"),
         (f"--volume={root}:/docker-entrypoint-initdb.d", "init container"),
         (f"--volume={root}/kafka:/var/lib/kafka/data", "ottla import"),
+        (
+            f"--volume={root}/init.sh:/etc/confluent/docker/kafka.properties.template",
+            "remove the file",
+        ),
+        (
+            " ".join(
+                f"--volume={root}/init.sh:/etc/{it}/docker/bash-config"
+                for it in ["kafka", "confluent"]
+            ),
+            "only those of one image",
+        ),
         ("--volume=a:/bitnami --volume=b:/var/lib/kafka", "KAFKA_LOG_DIRS"),
         ("-e KAFKA_BROKER_ID=2 -e KAFKA_ZOOKEEPER_CONNECT=zoo:2181", "QUORUM_VOTERS"),
     ]:
@@ -228,6 +333,9 @@ engine.start()
 run_checks(
     [
         manuals_command_runs_a_node_with_a_console,
+        data_that_the_next_container_may_not_get_causes_a_warning,
+        edited_scripts_take_effect_on_every_way_to_start,
+        container_for_tools_is_healthy_and_has_confluents_helpers,
         dev_cluster_is_healthy_and_reachable,
         unusable_definitions_stop_with_their_remedy,
         small_volume_takes_records_and_survives_being_full,
