@@ -134,6 +134,11 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
         Box::pin(schema_registry::check(config)),
     );
     let mut findings = check_configuration(loaded);
+    if base::config::is_container(environment) {
+        let about = Finding::of("configuration", "");
+        let warning = |text| about.warning(text, "ignore this only if the data may be lost");
+        findings.extend(base::config::volume_warnings(config).iter().map(warning));
+    }
     findings.extend(limits::check(config, pid));
     for (directory, sync) in inspected.iter().zip(syncs) {
         findings.extend(directory.findings(config, &node).into_iter().chain(sync));

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 
 use base::{
-    config::{Address, BrokerConfig, Loaded, SecurityProtocol, is_container},
+    config::{
+        Address, BrokerConfig, Loaded, SecurityProtocol, check_image_edits, is_container,
+        volume_warnings,
+    },
     runtime::{Env, build_info},
 };
 use clap::Args;
@@ -62,8 +65,15 @@ impl Start {
         systemd: Systemd,
         fallback: &mut Option<Fallback>,
     ) -> Result<(), Error> {
-        let Loaded { config, warnings } = self.configuration.load(process)?;
+        let Loaded { config, mut warnings } = self.configuration.load(process)?;
         kafka_data::refuse(&config)?;
+        // An attached node belongs to `ottla dev` or a test, which chooses its files.
+        let is_image_node = is_container(&process.environment) && !self.attached;
+        if is_image_node {
+            let file = self.configuration.config.as_deref();
+            warnings.extend(check_image_edits(&process.environment, file)?);
+            warnings.extend(volume_warnings(&config));
+        }
         for warning in warnings {
             warn!("{warning}");
         }
@@ -100,7 +110,7 @@ impl Start {
             fallback.save();
         }
         systemd.ready(config.node_id, node.cluster_id());
-        if is_container(&process.environment) && !self.attached {
+        if is_image_node {
             // Testcontainers' modules and many scripts wait for one of these phrases of Kafka's log.
             info!(
                 "[KafkaServer id={}] started (Transitioning from RECOVERY to RUNNING; Kafka Server started)",
@@ -120,7 +130,7 @@ impl Start {
         let _ = process.output.flush();
         // The check of `advertised.listeners` runs in the background, and delays nothing.
         let check = async {
-            advertised_check::run(&config, &node, &Tcp).await;
+            advertised_check::run(&config, &node, &Tcp, is_image_node).await;
             std::future::pending().await
         };
         let failed = tokio::select! {
@@ -152,7 +162,11 @@ fn welcome(
         port => port,
     };
     let address = Address::new(&listener.host, port);
-    let data: Vec<_> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
+    let data: Vec<_> = config
+        .log_dirs
+        .iter()
+        .map(|dir| std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).display().to_string())
+        .collect();
     let console = admin.filter(|_| config.console.is_enabled).map(|admin| {
         let url = console_url(config, &Address::new(&admin.ip().to_string(), admin.port()));
         format!("Its console is on {url}\n")
@@ -217,6 +231,14 @@ mod tests {
         assert!(!text(&config, None).contains("console"));
         config.console.is_enabled = false;
         assert!(!text(&config, admin).contains("console"));
+    }
+
+    #[test]
+    fn welcome_names_the_absolute_path_of_the_data() {
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let data = std::env::current_dir().unwrap().join("data");
+        let text = welcome(&config, &[], None, "ottla").unwrap();
+        assert!(text.contains(&format!("with its data in {}.", data.display())), "{text}");
     }
 
     #[test]

@@ -5,10 +5,17 @@
 //! to itself as a client would, and logs a warning on failure. The check is only advisory, since in
 //! some networks only clients can reach that address.
 //!
+//! In a container, a loopback address leads to the container itself, while clients use it for a
+//! port that the host publishes. The node cannot check that mapping.
+//!
 //! A node has credentials only for the listeners between nodes. Of another secured listener, it checks
 //! only that the address accepts connections.
 
-use std::{fmt, io, net::SocketAddr, time::Duration};
+use std::{
+    fmt, io,
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use base::{
     cluster::PeerNets,
@@ -29,8 +36,9 @@ use client::{
         },
     },
 };
+use sasl::Mechanism;
 use tokio::time::{sleep, timeout};
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use crate::node::Node;
 
@@ -101,18 +109,40 @@ impl<'a> Access<'a> {
 }
 
 /// Checks each advertised listener, and warns about those that do not lead to this node.
-pub(crate) async fn run(config: &BrokerConfig, node: &Node, net: &dyn Net) {
+pub(crate) async fn run(config: &BrokerConfig, node: &Node, net: &dyn Net, is_container: bool) {
     if !config.roles.broker {
         return;
     }
     let identity = Identity { cluster_id: node.cluster_id().to_owned(), node_id: config.node_id };
     for (name, address) in addresses(config, node.addresses()) {
         let access = Access::of(config, &name, Some(&node.broker.peers), net);
-        match check(access, &address, &identity).await {
-            Ok(()) => debug!(listener = name, %address, "advertised listener is reachable"),
-            Err(failure) => warn!("{}", warning(&name, &address, &failure)),
+        let Err(failure) = check(access, &address, &identity).await else {
+            debug!(listener = name, %address, "advertised listener is reachable");
+            continue;
+        };
+
+        // Other brokers are in other containers, where no published port is on loopback.
+        let is_for_peers = name == config.inter_broker_listener_name && !config.is_quorum_of_one;
+        let bound = node.addresses().iter().find(|(own, _)| *own == name).map(|(_, bound)| *bound);
+        match bound.filter(|bound| is_container && may_be_published(&address, *bound, &failure)) {
+            Some(bound) if !is_for_peers => info!(
+                "advertised.listeners={name}://{address} cannot be checked from inside a \
+                 container; it serves the clients on a host that publishes the ports {}:{}",
+                address.port,
+                bound.port()
+            ),
+            _ => warn!("{}", warning(&name, &address, &failure, is_container)),
         }
     }
+}
+
+/// Whether a port that the host publishes for `bound` explains a failure inside the container.
+fn may_be_published(advertised: &Address, bound: SocketAddr, failure: &CheckFailure) -> bool {
+    let is_loopback = advertised.host.eq_ignore_ascii_case("localhost")
+        || advertised.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let missed_listener =
+        advertised.port != bound.port() || matches!(failure, CheckFailure::Refused);
+    is_loopback && missed_listener && !bound.ip().is_loopback()
 }
 
 /// The advertised address of each listener, with port 0 replaced by the bound port.
@@ -249,16 +279,38 @@ impl fmt::Display for CheckFailure {
     }
 }
 
+/// The fix for a failure of TLS, or of this node's login at its own listener.
+pub(crate) fn security_remedy(error: &client::Error) -> &'static str {
+    match error {
+        client::Error::Authentication { mechanism, .. } => login_remedy(mechanism),
+        client::Error::Tls { .. } => {
+            "give the node a certificate that names this host, and a trust store that accepts it"
+        }
+        _ => "use an address that leads to a listener with the same security protocol",
+    }
+}
+
+fn login_remedy(mechanism: &str) -> &'static str {
+    if mechanism == Mechanism::Gssapi.name() {
+        "create the Kerberos principal SERVICE/HOST for this host, with the service of \
+         sasl.kerberos.service.name, and put its current key in the node's keytab"
+    } else {
+        "give the node a login that the listener accepts"
+    }
+}
+
 /// The warning for the operator: the key, its value, the failure and the fix.
-fn warning(listener: &str, address: &Address, failure: &CheckFailure) -> String {
+fn warning(
+    listener: &str,
+    address: &Address,
+    failure: &CheckFailure,
+    is_container: bool,
+) -> String {
     let fix = match failure {
         CheckFailure::Unresolvable(_) => {
             "advertise a host name or an address that clients can resolve"
         }
-        CheckFailure::Security(_) => {
-            "give the node a certificate that names the advertised host, and a login that the \
-             listener accepts"
-        }
+        CheckFailure::Security(error) => security_remedy(error),
         CheckFailure::OtherCluster(_) | CheckFailure::OtherNode => {
             "advertise a different address on each node"
         }
@@ -271,6 +323,20 @@ fn warning(listener: &str, address: &Address, failure: &CheckFailure) -> String 
              node's port"
         }
     };
+
+    let is_network_failure = matches!(
+        failure,
+        CheckFailure::Unresolvable(_)
+            | CheckFailure::Refused
+            | CheckFailure::TimedOut
+            | CheckFailure::Unreachable(_)
+    );
+    if is_container && is_network_failure {
+        return format!(
+            "clients are sent to advertised.listeners={listener}://{address}, which fails from \
+             inside this container: {failure}. If it fails for clients or other brokers too, {fix}"
+        );
+    }
     format!(
         "clients are sent to advertised.listeners={listener}://{address} and will fail there: \
          {failure}. To fix it, {fix}"
@@ -304,13 +370,40 @@ mod tests {
 
     #[test]
     fn the_warning_names_the_key_the_value_and_the_fix() {
-        let line = warning("PLAINTEXT", &Address::new("kafka", 9092), &CheckFailure::Refused);
+        let address = Address::new("kafka", 9092);
+        let line =
+            |is_container| warning("PLAINTEXT", &address, &CheckFailure::Refused, is_container);
+        assert!(line(true).contains("fails from inside this container"));
         assert_eq!(
-            line,
+            line(false),
             "clients are sent to advertised.listeners=PLAINTEXT://kafka:9092 and will fail \
              there: connection refused. To fix it, advertise the address at which clients reach \
              this node, or forward it to this node's port"
         );
+    }
+
+    #[test]
+    fn published_port_explains_only_a_loopback_address_that_misses_the_listener() {
+        for (host, port, bound, failure, expected) in [
+            ("localhost", 29092, "0.0.0.0:9092", CheckFailure::Refused, true),
+            ("127.0.0.1", 9093, "0.0.0.0:9092", CheckFailure::OtherKind, true),
+            ("localhost", 9092, "10.0.0.2:9092", CheckFailure::Refused, true),
+            ("localhost", 9092, "0.0.0.0:9092", CheckFailure::OtherNode, false),
+            ("localhost", 29092, "127.0.0.1:9092", CheckFailure::Refused, false),
+            ("kafka", 29092, "0.0.0.0:9092", CheckFailure::Refused, false),
+        ] {
+            let found =
+                may_be_published(&Address::new(host, port), bound.parse().unwrap(), &failure);
+            assert_eq!(found, expected, "{host}:{port} {bound}");
+        }
+    }
+
+    #[test]
+    fn failed_login_does_not_advise_a_certificate() {
+        assert!(login_remedy("GSSAPI").contains("keytab"));
+        for mechanism in Mechanism::ALL {
+            assert!(!login_remedy(mechanism.name()).contains("certificate"));
+        }
     }
 
     #[tokio::test]

@@ -14,6 +14,7 @@ use super::{
     environment::{IN_CONTAINER, is_container},
     sources::Settings,
     system,
+    volumes::{MOUNT_TABLE, Mount},
 };
 
 /// The image has some of these files, without any key, for scripts that name or extend them.
@@ -54,6 +55,18 @@ pub fn is_image_log_dir(path: &Path, environment: &[(String, String)]) -> bool {
     is_container(environment) && LOG_DIRS.iter().any(|(_, top)| path.starts_with(top))
 }
 
+/// The path and the text of each of the image's configuration files that has keys.
+pub(super) fn files_with_keys(
+    read: &dyn Fn(&Path) -> io::Result<String>,
+) -> impl Iterator<Item = Result<(PathBuf, String), ConfigError>> {
+    FILES.into_iter().map(PathBuf::from).filter_map(move |path| match read(&path) {
+        Err(source) if source.kind() == io::ErrorKind::NotFound => None,
+        Err(source) => Some(Err(ConfigError::Read { path, source })),
+        Ok(text) if properties::parse(&text).is_ok_and(|keys| keys.is_empty()) => None,
+        Ok(text) => Some(Ok((path, text))),
+    })
+}
+
 /// The file system of a container.
 #[derive(Clone, Copy)]
 pub(super) struct Image<'a> {
@@ -67,25 +80,23 @@ impl Image<'_> {
     /// The path and the text of the one file that has keys.
     pub(super) fn mounted_file(self) -> Result<Option<(PathBuf, String)>, ConfigError> {
         let mut found: Option<(PathBuf, String)> = None;
-        for path in FILES.map(PathBuf::from) {
-            match ((self.read)(&path), &found) {
-                (Err(source), _) if source.kind() == io::ErrorKind::NotFound => {}
-                (Err(source), _) => return Err(ConfigError::Read { path, source }),
-                (Ok(text), _) if properties::parse(&text).is_ok_and(|keys| keys.is_empty()) => {}
-                (Ok(text), Some((other, own))) if text != *own => {
-                    return Err(ConfigError::Rule(format!(
-                        "both {} and {} have settings; mount only one of them",
-                        other.display(),
-                        path.display()
-                    )));
-                }
-                (Ok(text), _) => found = Some((path, text)),
+        for file in files_with_keys(self.read) {
+            let (path, text) = file?;
+            if let Some((other, own)) = &found
+                && text != *own
+            {
+                return Err(ConfigError::Rule(format!(
+                    "both {} and {} have settings; mount only one of them",
+                    other.display(),
+                    path.display()
+                )));
             }
+            found = Some((path, text));
         }
         Ok(found)
     }
 
-    /// Sets the default log directory, and checks the one in use against the volumes.
+    /// Sets the default log directory, and refuses a file that would leave earlier data behind.
     pub(super) fn apply_log_dir(self, settings: &mut Settings) -> Result<(), ConfigError> {
         let (mounts, key) = (self.mounts(), settings.log_dirs_key());
         let working = std::path::absolute(self.default_log_dir)
@@ -120,16 +131,15 @@ impl Image<'_> {
                 settings.describe(key)
             )));
         }
-        settings.warnings.extend(unused_volume_warning(&mounts, &used));
         Ok(())
     }
 
     /// The default log directory among the mounted volumes. One that has data wins.
     fn choose_volume<'a>(self, mounts: &[Mount], working: &'a str) -> Result<&'a str, ConfigError> {
         let is_on = |path: &str, top: &str| {
-            mounts.iter().any(|it| {
-                Path::new(path).starts_with(&it.point) && Path::new(&it.point).starts_with(top)
-            })
+            mounts
+                .iter()
+                .any(|it| Path::new(path).starts_with(&it.point) && it.point.starts_with(top))
         };
         let mounted: Vec<_> =
             LOG_DIRS.into_iter().filter(|(dir, top)| is_on(dir, top)).map(|it| it.0).collect();
@@ -153,42 +163,9 @@ impl Image<'_> {
             .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
     }
 
-    /// All but the root.
     fn mounts(self) -> Vec<Mount> {
-        let table = (self.read)(Path::new("/proc/self/mountinfo")).unwrap_or_default();
-        let parse = |line: &str| {
-            let mut fields = line.split(' ').skip(3);
-            let (source, point) = (fields.next()?, fields.next().filter(|it| *it != "/")?);
-            // Engines name an anonymous volume with 64 hexadecimal digits.
-            let is_anonymous = source.split('/').any(|it| it.len() == 64);
-            Some(Mount {
-                point: point.to_owned(),
-                is_lasting: !is_anonymous && !line.contains(" - tmpfs "),
-            })
-        };
-        table.lines().filter_map(parse).collect()
+        Mount::parse_table(&(self.read)(Path::new(MOUNT_TABLE)).unwrap_or_default())
     }
-}
-
-fn unused_volume_warning(mounts: &[Mount], used: &str) -> Option<String> {
-    let volume_of = |dir: &str| {
-        let dir = std::path::absolute(dir.trim()).ok()?;
-        mounts.iter().find(|it| it.is_lasting && dir.starts_with(&it.point))
-    };
-    let unused = LOG_DIRS.iter().map(|it| it.0).chain([OWN_LOG_DIR]).find_map(volume_of)?;
-    used.split(',').all(|dir| volume_of(dir).is_none()).then(|| {
-        format!(
-            "the data in {used} is not on the volume at {}, and may be removed with the container; set \
-             KAFKA_LOG_DIRS to a directory on a volume, and move any data there",
-            unused.point
-        )
-    })
-}
-
-struct Mount {
-    point: String,
-    /// Whether the next container probably gets the same volume.
-    is_lasting: bool,
 }
 
 #[cfg(test)]
@@ -205,38 +182,34 @@ mod tests {
         }
     }
 
-    /// The chosen directory, and the number of warnings.
-    fn log_dir(mounts: &str, formatted: &str) -> Option<(String, usize)> {
+    /// The chosen directory.
+    fn log_dir(mounts: &str, formatted: &str) -> Option<String> {
         let table = mounts.split(' ').map(|point| format!("1 2 0:3 / {point} rw\n")).collect();
         let files = [
-            ("/proc/self/mountinfo".to_owned(), table),
+            (MOUNT_TABLE.to_owned(), table),
             (format!("{formatted}/meta.properties"), String::new()),
         ];
         let mut settings = Settings::default();
         Image { read: &reader(&files), default_log_dir: "/opt/data" }
             .apply_log_dir(&mut settings)
             .ok()?;
-        Some((settings.overrides().remove("log.dir").unwrap_or_default(), settings.warnings.len()))
+        Some(settings.overrides().remove("log.dir").unwrap_or_default())
     }
 
     #[test]
     fn data_goes_to_the_mounted_volume_unless_it_is_elsewhere() {
         for (mounts, formatted, expected) in [
-            ("/ /tmp /var/lib /var/lib/ottla /bitnami/kafka/config", "", Some((OWN_LOG_DIR, 0))),
-            ("/var/lib/ottla /var/lib/kafka", "", Some(("/var/lib/kafka/data", 0))),
-            ("/bitnami/kafka", "", Some(("/bitnami/kafka/data", 0))),
-            ("/bitnami", OWN_LOG_DIR, Some((OWN_LOG_DIR, 1))),
-            ("/bitnami /tmp/kafka-logs", "/tmp/kafka-logs", Some(("/tmp/kafka-logs", 0))),
+            ("/ /tmp /var/lib /var/lib/ottla /bitnami/kafka/config", "", Some(OWN_LOG_DIR)),
+            ("/var/lib/ottla /var/lib/kafka", "", Some("/var/lib/kafka/data")),
+            ("/bitnami/kafka", "", Some("/bitnami/kafka/data")),
+            ("/bitnami", OWN_LOG_DIR, Some(OWN_LOG_DIR)),
+            ("/bitnami /tmp/kafka-logs", "/tmp/kafka-logs", Some("/tmp/kafka-logs")),
             ("/bitnami /tmp/kafka-logs", "", None),
             // The data of an earlier version, below the working directory: the key stays unset.
-            ("/opt /var/lib/ottla /var/lib/kafka", "/opt/data", Some(("", 0))),
-            ("/var/lib/ottla /bitnami /tmp/kafka-logs", "/opt/data", Some(("", 1))),
+            ("/opt /var/lib/ottla /var/lib/kafka", "/opt/data", Some("")),
+            ("/var/lib/ottla /bitnami /tmp/kafka-logs", "/opt/data", Some("")),
         ] {
-            assert_eq!(
-                log_dir(mounts, formatted),
-                expected.map(|(dir, warnings)| (dir.to_owned(), warnings)),
-                "{mounts}"
-            );
+            assert_eq!(log_dir(mounts, formatted).as_deref(), expected, "{mounts}");
         }
     }
 

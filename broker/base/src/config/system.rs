@@ -7,7 +7,7 @@ use std::{
     fs::File,
     io::{self, Read as _},
     net::{IpAddr, ToSocketAddrs as _},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use storage::properties;
@@ -24,6 +24,16 @@ pub fn read_text(path: &Path) -> io::Result<String> {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     Ok(properties::decode(&bytes))
+}
+
+/// The absolute path without links. Its last components need not exist yet.
+pub(super) fn resolve_path(path: &Path) -> PathBuf {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let resolved = absolute.ancestors().find_map(|ancestor| {
+        let missing = absolute.strip_prefix(ancestor).ok()?;
+        Some(ancestor.canonicalize().ok()?.iter().chain(missing).collect::<PathBuf>())
+    });
+    resolved.unwrap_or(absolute)
 }
 
 /// Resolves a host name to all of its addresses.

@@ -17,7 +17,7 @@ use super::{
     finding::{About, Finding, Status},
     resolver::{NETWORK_TIME_MAX, is_loopback, resolve},
 };
-use crate::node::advertised_check::{Access, CheckFailure, Identity, probe};
+use crate::node::advertised_check::{Access, CheckFailure, Identity, probe, security_remedy};
 
 pub(super) async fn check(
     config: &BrokerConfig,
@@ -116,10 +116,7 @@ fn judge_probe(about: &About, failure: &CheckFailure) -> Finding {
         CheckFailure::OtherCluster(_) | CheckFailure::OtherNode | CheckFailure::OtherKind => {
             about.failure(message, "give each listener of each node its own address")
         }
-        CheckFailure::Security(error) => about.failure(
-            error,
-            "give the node a certificate that names this host, and a login that the listener accepts",
-        ),
+        CheckFailure::Security(error) => about.failure(error, security_remedy(error)),
         // A broker accepts clients only once it is unfenced, and in some networks only clients
         // reach an advertised address.
         _ => about.warning(
