@@ -39,6 +39,14 @@ pub(super) fn precedence(variable: &str) -> u8 {
     2 * u8::from(variable.starts_with("OTTLA_")) + u8::from(variable.starts_with(BITNAMI_PREFIX))
 }
 
+/// Kafka's images write a variable's value into a properties file, where a backslash at the end of
+/// a line continues it. Compose files use that for long JAAS entries.
+pub(super) fn join_continued_lines(value: &str) -> String {
+    let mut lines = value.split("\\\n");
+    let first = lines.next().unwrap_or_default();
+    std::iter::once(first).chain(lines.map(|line| line.trim_start_matches([' ', '\t']))).collect()
+}
+
 /// The keys that a variable may stand for. After the prefix, one underscore is a dot, two are an
 /// underscore and three are a dash. `OTTLA_ADMIN_LISTENER` may also be `ottla.admin.listener`.
 ///
@@ -109,6 +117,15 @@ mod tests {
             let expected = expected.map(|key| format!("listener.name.{key}"));
             assert_eq!(with_listener_name(key, &listeners), expected);
         }
+    }
+
+    #[test]
+    fn only_a_backslash_at_the_end_of_a_line_continues_it() {
+        assert_eq!(
+            join_continued_lines("required \\\n  a=\"b\\c\" \\\n\td;\n"),
+            "required a=\"b\\c\" d;\n"
+        );
+        assert_eq!(join_continued_lines("-----BEGIN\nAAAA\\"), "-----BEGIN\nAAAA\\");
     }
 
     #[test]

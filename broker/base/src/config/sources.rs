@@ -228,7 +228,7 @@ impl Settings {
             if let Some(key) = candidates.iter().find(|key| keys::lookup(key).is_some()) {
                 assignments.push(Assignment::new(
                     key,
-                    value,
+                    &environment::join_continued_lines(value),
                     Origin::Environment(variable.clone()),
                 ));
             } else if let Some(meant) = candidates.iter().find_map(|key| meant_key(key)) {
