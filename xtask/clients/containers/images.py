@@ -144,15 +144,13 @@ def container_for_tools_is_healthy_and_has_confluents_helpers(root, cleanup):
         assert attempt("podman", "healthcheck", "run", "later").returncode == 1
 
     mapped = "--env=KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092"
-    listeners = [
-        "--env=KAFKA_LISTENERS=PLAINTEXT://:9092",
-        "--env=OTTLA_REGISTRY_LISTENER=0.0.0.0:8081",
-    ]
-    node = Container.run("node", mapped, *listeners).wait_until_healthy()
+    listeners = "--env=KAFKA_LISTENERS=PLAINTEXT://:9092"
+    node = Container.run("node", mapped, listeners).wait_until_healthy()
     wait_until("the log names the mapping", lambda: "ports 29092:9092" in node.log())
     assert "will fail" not in node.log()
 
-    host = Container.run("node", listeners[1]).wait_until_healthy().address()
+    registry = "--env=OTTLA_REGISTRY_LISTENER=0.0.0.0:8081"
+    host = Container.run("node", registry).wait_until_healthy().address()
     tools = Container.run("tools", command=["sleep", "600"]).wait_until_healthy()
     for line, code in [
         (f"cub sr-ready {host} 8081 30", 0),
