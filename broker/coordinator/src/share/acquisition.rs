@@ -177,9 +177,10 @@ impl SharePartition {
     }
 }
 
-/// The delivery count from which a record is not delivered together with healthy ones.
+/// The delivery count from which a record is not delivered together with healthy ones. The limit
+/// is at least 2, so a record is never suspect in its first attempt, and always in its last.
 fn suspect_from(config: &DeliveryConfig) -> i16 {
-    ((config.delivery_count_limit + 1) / 2).max(2)
+    (config.delivery_count_limit + 1) / 2
 }
 
 fn push(acquired: &mut Vec<AcquiredRecords>, range: &Range<Offset>, count: i16, batch_size: i64) {

@@ -46,7 +46,7 @@ const MEMBERS: [&str; 2] = ["one", "other"];
 pub(in crate::scenario) async fn share_partition_conforms_to_model(world: World) -> Result<()> {
     let settings = QueueSettings {
         lock: Duration::from_secs(3),
-        delivery_limit: task_rng().gen_range(3..=6),
+        delivery_limit: task_rng().gen_range(2..=6),
         backoff: Duration::from_millis(if task_rng().gen_bool(0.3) { 500 } else { 0 }),
         has_dead_letters: task_rng().gen_bool(0.4),
         ..QueueSettings::random()

@@ -80,6 +80,36 @@ fn poison_batch_is_delivered_in_shrinking_parts_until_the_limit() {
 }
 
 #[test]
+fn poison_record_takes_no_other_record_along_at_any_delivery_limit() {
+    const POISON: i64 = 40;
+
+    for limit in 2..=25 {
+        for (batches, size, is_exact) in [(1, 100, false), (10, 10, false), (1, 100, true)] {
+            let mut queue = Queue::new(batches, size);
+            queue.config.delivery_count_limit = limit;
+
+            // The consumer fails every record of a response that has the poison record.
+            let mut accepted = 0;
+            loop {
+                let acquired = queue.fetch_with("a", 500, is_exact);
+                if acquired.is_empty() {
+                    break;
+                }
+                let fails =
+                    acquired.iter().any(|(first, last, _)| (*first..=*last).contains(&POISON));
+                for (first, last, _) in acquired {
+                    queue.settle("a", first..last + 1, if fails { RELEASE } else { ACCEPT });
+                    accepted += if fails { 0 } else { last - first + 1 };
+                }
+            }
+
+            let outcome = (accepted, queue.partition.start_offset());
+            assert_eq!(outcome, (99, Offset(100)), "limit {limit}, batches of {size}");
+        }
+    }
+}
+
+#[test]
 fn one_unfinished_record_does_not_stop_the_partition() {
     let mut queue = Queue::new(1000, 10);
     queue.fetch("slow", 1);

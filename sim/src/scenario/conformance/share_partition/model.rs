@@ -85,7 +85,7 @@ impl Model {
 
     /// From this many failed deliveries on, records are delivered apart from others.
     fn suspect_from(&self) -> i16 {
-        ((self.settings.delivery_limit + 1) / 2).max(2)
+        (self.settings.delivery_limit + 1) / 2
     }
 
     /// Half as many with each attempt, and one in the last.
