@@ -10,6 +10,7 @@ mod marker;
 mod mirror;
 mod producer_state;
 mod read_bounds;
+mod refused_batches;
 mod replica;
 mod tier;
 mod verification;
@@ -28,6 +29,7 @@ pub use producer_state::{
     SequenceCheck, forget_transactional,
 };
 pub use read_bounds::{FetchIsolation, ReadBounds, ServedBy};
+pub use refused_batches::{ProducerPartition, RefusedBatches};
 pub use replica::{
     Acknowledgement, Advance, Appended, Assigned, Assignment, DropReason, Dropped, Fetch,
     FetchPosition, FetchSender, Follower, Hold, LogOffsets, MirrorLog, OffsetSpec, Operation,

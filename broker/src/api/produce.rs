@@ -247,19 +247,16 @@ impl Appender<'_> {
             destination.partition,
             header.producer_id,
         );
-        let refused = || self.context.connection_state.refused_batches.lock();
-        let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
+        let connection = &self.context.connection_state;
+        let refused = || connection.refused_batches.lock();
+        let follows_refused = refused().has_earlier_rejection(&key, &header, connection.age());
 
         let appended = self.try_append(destination, batch, verified, follows_refused).await;
         match &appended {
             Ok(_) => refused().clear(&key),
-            Err(refusal) if refusal.error.is_retriable() => {
-                refused().record_rejection(key, &header, Instant::now());
+            Err(refusal) => {
+                refused().record_rejection(key, &header, refusal.error, connection.age());
             }
-            // A batch rejected behind an earlier one will be retried. Other failed batches will not,
-            // and some clients continue with the next sequence.
-            Err(_) if follows_refused => {}
-            Err(_) => refused().clear(&key),
         }
         appended
     }

@@ -3,17 +3,16 @@
 use std::{
     net::IpAddr,
     sync::{Arc, OnceLock, atomic::AtomicBool},
+    time::Duration,
 };
 
 use ::metadata::config::ClientAttributes;
 use base::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid, sync::Mutex};
+use replica::RefusedBatches;
 use tokio::time::Instant;
 
-use super::shared::{
-    exceeded_limits::ExceededLimits, login::Login, refused_batches::RefusedBatches,
-    throttling::PendingMute,
-};
+use super::shared::{exceeded_limits::ExceededLimits, login::Login, throttling::PendingMute};
 
 /// State that handlers keep between the requests of one connection.
 #[derive(Debug, Default)]
@@ -39,6 +38,11 @@ pub(super) struct ConnectionState {
 }
 
 impl ConnectionState {
+    /// The time since the first request.
+    pub(super) fn age(&self) -> Duration {
+        self.used_since.get().map_or(Duration::ZERO, Instant::elapsed)
+    }
+
     /// A client sends the same id with every request.
     fn share_client_id(&self, id: &str) -> Arc<str> {
         let first = self.first_client_id.get_or_init(|| id.into());

@@ -12,7 +12,6 @@ pub(super) mod exceeded_limits;
 pub(super) mod group_access;
 pub(super) mod listing;
 pub(super) mod login;
-pub(super) mod refused_batches;
 pub(super) mod share_access;
 pub(super) mod stored_logins;
 pub(super) mod streams_access;

@@ -9,6 +9,7 @@ mod control;
 mod error_responses;
 mod network;
 mod observer;
+mod produce_order;
 mod proxy;
 mod request_faults;
 mod socket_owner;

@@ -89,12 +89,9 @@ pub(super) fn failure(header: &RequestHeader, rest: &Reader, error: ErrorCode) -
             respond(ErrorCode::FetchSessionIdNotFound).map(Failure::NewSession)
         }
         ApiKey::Metadata if error != ErrorCode::RebootstrapRequired => {
-            let (request, mut frame) =
-                (decode::<MetadataRequest>(header, rest.clone()).ok()?, BytesMut::new());
-            header.write::<MetadataRequest>(&mut frame);
-            MetadataRequest { allow_auto_topic_creation: false, ..request }
-                .write(header.api_version, &mut frame);
-            Some(Failure::Metadata(frame.freeze()))
+            let request: MetadataRequest = decode(header, rest.clone()).ok()?;
+            let request = MetadataRequest { allow_auto_topic_creation: false, ..request };
+            Some(Failure::Metadata(encode(header, &request)))
         }
         _ => respond(error)
             .filter(|it| Some(it) != respond(ErrorCode::None).as_ref())
@@ -104,16 +101,28 @@ pub(super) fn failure(header: &RequestHeader, rest: &Reader, error: ErrorCode) -
 
 /// Gives the error to each topic of a Metadata response. `None` if it has none.
 pub(super) fn fail_topics(frame: &Bytes, version: i16, error: ErrorCode) -> Option<Bytes> {
-    let (mut reader, mut failed) = (Reader::new(frame.clone()), BytesMut::new());
-    let header = ResponseHeader::read::<MetadataResponse>(&mut reader, version).ok()?;
-    let mut response =
-        MetadataResponse::read(&mut reader, version).ok().filter(|it| !it.topics.is_empty())?;
-    for topic in &mut response.topics {
-        (topic.error_code, topic.partitions) = (error, Vec::new());
-    }
-    header.write::<MetadataResponse>(version, &mut failed);
-    response.write(version, &mut failed);
-    Some(failed.freeze())
+    rewrite(frame, version, |mut response: MetadataResponse| {
+        for topic in &mut response.topics {
+            (topic.error_code, topic.partitions) = (error, Vec::new());
+        }
+        (!response.topics.is_empty()).then_some(response)
+    })
+}
+
+/// Changes a response of the node. `None` if it is malformed, or `change` returns none.
+pub(super) fn rewrite<Response: Message>(
+    frame: &Bytes,
+    version: i16,
+    change: impl FnOnce(Response) -> Option<Response>,
+) -> Option<Bytes> {
+    let mut reader = Reader::new(frame.clone());
+    let header = ResponseHeader::read::<Response>(&mut reader, version).ok()?;
+    let response = change(Response::read(&mut reader, version).ok()?)?;
+
+    let mut changed = BytesMut::new();
+    header.write::<Response>(version, &mut changed);
+    response.write(version, &mut changed);
+    Some(changed.freeze())
 }
 
 fn is_session_error(error: ErrorCode) -> bool {
@@ -134,6 +143,14 @@ pub(super) fn decode<R: Request>(
     R::read(&mut rest, header.api_version)
 }
 
+/// The frame of a request.
+pub(super) fn encode<R: Request>(header: &RequestHeader, request: &R) -> Bytes {
+    let mut frame = BytesMut::new();
+    header.write::<R>(&mut frame);
+    request.write(header.api_version, &mut frame);
+    frame.freeze()
+}
+
 fn respond<R: Request>(
     header: &RequestHeader,
     rest: Reader,
@@ -151,7 +168,7 @@ fn map<A, B>(items: impl IntoIterator<Item = A>, convert: impl FnMut(A) -> B) ->
     items.into_iter().map(convert).collect()
 }
 
-fn produce(request: ProduceRequest, error_code: ErrorCode) -> ProduceResponse {
+pub(super) fn produce(request: ProduceRequest, error_code: ErrorCode) -> ProduceResponse {
     let responses = map(request.topic_data, |topic| TopicProduceResponse {
         name: topic.name,
         topic_id: topic.topic_id,
@@ -309,10 +326,7 @@ mod tests {
         for api_version in R::VERSIONS {
             let (api_key, correlation_id) = (R::KEY as i16, CorrelationId(7));
             let header = RequestHeader { api_key, api_version, correlation_id, client_id: None };
-            let mut frame = BytesMut::new();
-            header.write::<R>(&mut frame);
-            request.write(api_version, &mut frame);
-            let mut rest = Reader::new(frame.freeze());
+            let mut rest = Reader::new(encode(&header, request));
             let header = RequestHeader::read(&mut rest).unwrap();
 
             let mut response = Reader::new(build(&header, rest, ERROR).unwrap());

@@ -6,7 +6,7 @@
 use std::{
     net::{self, SocketAddr},
     sync::{Arc, mpsc as blocking},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result};
@@ -32,6 +32,7 @@ use super::{
     error_responses,
     error_responses::Failure,
     network::{Link, Network, Peer},
+    produce_order::{ProduceOrder, Withheld},
     request_faults::{Effect, Hit},
 };
 use crate::{Listener, Node};
@@ -201,6 +202,13 @@ enum Expected {
     Own(Bytes, Option<Hit>),
     /// The node's Metadata response of this version, with an error for each topic.
     FailedTopics(i16, ErrorCode, Hit),
+    /// The node's Produce response of this version, with an error for each batch that it has not
+    /// seen, after this delay.
+    FailedBatches(i16, Withheld, Duration),
+}
+
+impl Expected {
+    const UNCHANGED: Self = Self::Relayed(Duration::ZERO);
 }
 
 async fn relay_requests(
@@ -210,11 +218,12 @@ async fn relay_requests(
     expected: mpsc::Sender<Expected>,
 ) -> Result<()> {
     let mut frames = FrameReader::new(REQUEST_BYTES_MAX);
+    let (mut order, opened_at) = (ProduceOrder::default(), Instant::now());
     loop {
         let frame = frames.next(&mut from).await;
         link.wait_until_connected().await;
         let Some(mut frame) = frame? else { return Ok(to.shutdown().await?) };
-        let response = expectation(link, &mut frame).await;
+        let response = expectation(link, &mut frame, &mut order, opened_at.elapsed()).await;
         let is_relayed = !matches!(response, Some(Expected::Own(..)));
         if let Some(response) = response {
             expected.send(response).await.ok().context("the responses have ended")?;
@@ -225,36 +234,69 @@ async fn relay_requests(
     }
 }
 
-/// Applies a fault to the request, if one waits for it. `None` if the request has no response.
-async fn expectation(link: &Link, frame: &mut Bytes) -> Option<Expected> {
-    const UNCHANGED: Expected = Expected::Relayed(Duration::ZERO);
-    let mut rest = Reader::new(frame.clone());
+/// Applies a fault, or the consequences of an earlier one, to a request. `None` if the request has
+/// no response.
+async fn expectation(
+    link: &Link,
+    frame: &mut Bytes,
+    order: &mut ProduceOrder,
+    now: Duration,
+) -> Option<Expected> {
     // The tokens after SaslHandshake v0 have no header. A malformed request is left to the node.
-    let Ok(header) = RequestHeader::read(&mut rest) else { return Some(UNCHANGED) };
-    if header.api_key == ApiKey::Produce as i16
-        && error_responses::decode(&header, rest.clone())
-            .is_ok_and(|it: ProduceRequest| it.acks == 0)
-    {
+    let mut rest = Reader::new(frame.clone());
+    let Ok(header) = RequestHeader::read(&mut rest) else { return Some(Expected::UNCHANGED) };
+
+    let produce = (header.api_key == ApiKey::Produce as i16)
+        .then(|| error_responses::decode::<ProduceRequest>(&header, rest.clone()));
+    let Some(Ok(mut produce)) = produce else {
+        return Some(apply_fault(link, &header, &rest, frame).await);
+    };
+    if produce.acks == 0 {
         return None;
     }
+
+    let expected = apply_fault(link, &header, &rest, frame).await;
+    if let Expected::Own(_, Some(Hit { effect: Effect::Fail(error), .. })) = &expected {
+        order.refuse(&produce, *error, now);
+        return Some(expected);
+    }
+
+    let Some(withheld) = order.withhold(&mut produce, now) else { return Some(expected) };
+    *frame = error_responses::encode(&header, &produce);
+    Some(match expected {
+        Expected::Relayed(delay) => Expected::FailedBatches(header.api_version, withheld, delay),
+        lost => lost,
+    })
+}
+
+/// Applies a fault to the request, if one waits for it.
+async fn apply_fault(
+    link: &Link,
+    header: &RequestHeader,
+    rest: &Reader,
+    frame: &mut Bytes,
+) -> Expected {
     let faults = &link.network.requests;
-    let is_hit = faults.has_match(&header) && link.peer().await == Peer::Client;
-    let Some(hit) = is_hit.then(|| faults.take(&header)).flatten() else { return Some(UNCHANGED) };
+    let is_hit = faults.has_match(header) && link.peer().await == Peer::Client;
+    let Some(hit) = is_hit.then(|| faults.take(header)).flatten() else {
+        return Expected::UNCHANGED;
+    };
+
     let Effect::Fail(error) = hit.effect else {
-        return Some(match hit.complete() {
+        return match hit.complete() {
             Effect::Delay(delay) => Expected::Relayed(delay),
             _ => Expected::Lost,
-        });
+        };
     };
-    Some(match error_responses::failure(&header, &rest, error) {
-        None => UNCHANGED,
+    match error_responses::failure(header, rest, error) {
+        None => Expected::UNCHANGED,
         Some(Failure::Response(response)) => Expected::Own(response, Some(hit)),
         Some(Failure::NewSession(response)) => Expected::Own(response, None),
         Some(Failure::Metadata(request)) => {
             *frame = request;
             Expected::FailedTopics(header.api_version, error, hit)
         }
-    })
+    }
 }
 
 async fn relay_responses(
@@ -280,6 +322,10 @@ async fn relay_responses(
                     let failed = frame.as_ref().and_then(|it| error_responses::fail_topics(it, version, error));
                     hit = failed.is_some().then_some(own);
                     (Ok(failed.or(frame)), Duration::ZERO)
+                }
+                Expected::FailedBatches(version, withheld, delay) => {
+                    let frame = frames.next(&mut from).await?;
+                    (Ok(frame.and_then(|frame| withheld.add_to(&frame, version))), delay)
                 }
             },
             // With no response due, this is the node closing the connection.

@@ -6,6 +6,16 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::{Bytes, BytesMut};
+use protocol::{
+    CorrelationId, ErrorCode, Message as _, PartitionIndex, Reader, Request, RequestHeader,
+    ResponseHeader, Sequence, Timestamp,
+    api::{
+        init_producer_id::InitProducerIdRequest,
+        produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
+    },
+    records::{BatchBuilder, BatchOptions},
+};
 use serde_json::{Value, json};
 use testkit::wait;
 
@@ -112,6 +122,82 @@ fn request_faults_reach_plaintext_clients() {
 #[test]
 fn request_faults_reach_clients_over_tls() {
     requests_are_lost_delayed_and_failed(&["--secure", "-n1"]);
+}
+
+/// Sends all requests before it reads their responses.
+fn pipeline<R: Request>(
+    stream: &mut TcpStream,
+    api_version: i16,
+    requests: &[R],
+) -> Vec<R::Response> {
+    let (api_key, correlation_id) = (R::KEY as i16, CorrelationId(0));
+    for request in requests {
+        let mut frame = BytesMut::new();
+        RequestHeader { api_key, api_version, correlation_id, client_id: None }
+            .write::<R>(&mut frame);
+        request.write(api_version, &mut frame);
+        stream.write_all(&u32::try_from(frame.len()).unwrap().to_be_bytes()).unwrap();
+        stream.write_all(&frame).unwrap();
+    }
+
+    let receive = |_: &R| {
+        let mut size = [0; 4];
+        stream.read_exact(&mut size).unwrap();
+        let mut frame = vec![0; u32::from_be_bytes(size) as usize];
+        stream.read_exact(&mut frame).unwrap();
+
+        let mut reader = Reader::new(Bytes::from(frame));
+        ResponseHeader::read::<R::Response>(&mut reader, api_version).unwrap();
+        R::Response::read(&mut reader, api_version).unwrap()
+    };
+    requests.iter().map(receive).collect()
+}
+
+#[test]
+fn batches_in_flight_do_not_overtake_a_new_producers_failed_batch() {
+    let dev = Dev::with_orders(&["-n1"]);
+    dev.produce("earlier");
+    let mut stream = TcpStream::connect(dev.of_node(1, "address").as_str().unwrap()).unwrap();
+    stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
+    let producer = pipeline(&mut stream, 1, &[InitProducerIdRequest::default()]).remove(0);
+    assert_eq!(producer.error_code, ErrorCode::None);
+
+    let requests = [0, 1, 2].map(|sequence: i32| {
+        let mut builder = BatchBuilder::new();
+        builder.append(Timestamp(0), None, Some(sequence.to_string().as_bytes()), &[]);
+        let batch = builder.finish(&BatchOptions {
+            producer_id: producer.producer_id,
+            producer_epoch: producer.producer_epoch,
+            base_sequence: Sequence(sequence),
+            ..BatchOptions::default()
+        });
+
+        let records = Some(batch);
+        let topic = TopicProduceData {
+            name: "orders".into(),
+            partition_data: vec![PartitionProduceData { index: PartitionIndex(0), records }],
+            ..TopicProduceData::default()
+        };
+        ProduceRequest {
+            transactional_id: None,
+            acks: -1,
+            timeout_ms: 60_000,
+            topic_data: vec![topic],
+        }
+    });
+    let mut errors = || {
+        let responses = pipeline(&mut stream, 9, &requests).into_iter();
+        Vec::from_iter(
+            responses.map(|response| response.responses[0].partition_responses[0].error_code),
+        )
+    };
+
+    dev.cluster.requests("Produce", 1).fail("NOT_ENOUGH_REPLICAS").unwrap();
+    let behind = ErrorCode::OutOfOrderSequenceNumber;
+    assert_eq!(errors(), [ErrorCode::NotEnoughReplicas, behind, behind]);
+    assert_eq!(errors(), [ErrorCode::None; 3]);
+    assert_eq!(dev.orders(), "earlier 0 1 2 ");
+    dev.stop();
 }
 
 /// Produces until that many faults have ended, and reads all records back.

@@ -4,14 +4,16 @@
 //! batches, so if the first is rejected and the second accepted, the gap goes undetected, and
 //! librdkafka even reports the rejected batch as delivered. Batches that follow a rejected one must
 //! therefore wait for its retry.
+//!
+//! The Produce handler applies this rule, and so does the test kit's proxy for injected errors.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use metadata::TOPIC_NAME_LENGTH_MAX;
 use protocol::{
-    PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicId, TopicName, records::BatchHeader,
+    ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicId, TopicName,
+    records::BatchHeader,
 };
-use tokio::time::Instant;
 
 /// The limit on tracked (partition, producer) pairs per connection.
 const ENTRIES_MAX: usize = 1000;
@@ -20,57 +22,70 @@ const ENTRIES_MAX: usize = 1000;
 const ENTRY_TTL: Duration = Duration::from_secs(5);
 
 /// A partition, by topic name or id as in the request, and a producer id.
-pub(crate) type ProducerPartition = (TopicName, TopicId, PartitionIndex, ProducerId);
+pub type ProducerPartition = (TopicName, TopicId, PartitionIndex, ProducerId);
 
 /// A rejected batch, and the time of its rejection.
 #[derive(Clone, Copy, Debug)]
 struct Rejection {
     epoch: ProducerEpoch,
     sequence: Sequence,
-    at: Instant,
+    at: Duration,
 }
 
 /// The first rejected batch of each producer and partition.
 #[derive(Debug, Default)]
-pub(crate) struct RefusedBatches {
+pub struct RefusedBatches {
     first: BTreeMap<ProducerPartition, Rejection>,
 }
 
 impl RefusedBatches {
     /// Whether a batch follows a rejected batch that has not been accepted since.
-    pub(crate) fn has_earlier_rejection(
+    #[must_use]
+    pub fn has_earlier_rejection(
         &self,
         key: &ProducerPartition,
         header: &BatchHeader,
-        now: Instant,
+        now: Duration,
     ) -> bool {
         self.first.get(key).is_some_and(|first| {
             first.epoch == header.producer_epoch
                 && is_after(header.base_sequence, first.sequence)
-                && now.saturating_duration_since(first.at) < ENTRY_TTL
+                && now.saturating_sub(first.at) < ENTRY_TTL
         })
     }
 
-    pub(crate) fn record_rejection(
+    /// Records that a batch was rejected with `error`.
+    pub fn record_rejection(
         &mut self,
         key: ProducerPartition,
         header: &BatchHeader,
-        at: Instant,
+        error: ErrorCode,
+        now: Duration,
     ) {
+        // A batch rejected behind an earlier one will be retried, whatever its error.
+        if self.has_earlier_rejection(&key, header, now) {
+            return;
+        }
+
+        // After any other fatal error, some clients continue with the next sequence.
+        if !error.is_retriable() {
+            self.clear(&key);
+            return;
+        }
+
         // No topic has a name this long, and storing it would waste memory.
         if key.0.as_str().len() > TOPIC_NAME_LENGTH_MAX {
             return;
         }
-        if !self.has_earlier_rejection(&key, header, at) {
-            let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
-            self.first.insert(key, Rejection { epoch, sequence, at });
-        }
+        let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
+        self.first.insert(key, Rejection { epoch, sequence, at: now });
         if self.first.len() > ENTRIES_MAX {
             self.first.pop_first();
         }
     }
 
-    pub(crate) fn clear(&mut self, key: &ProducerPartition) {
+    /// Lets the producer's later batches pass, as after an accepted one.
+    pub fn clear(&mut self, key: &ProducerPartition) {
         if !self.first.is_empty() {
             self.first.remove(key);
         }
@@ -92,6 +107,8 @@ mod tests {
 
     use super::*;
 
+    const RETRIABLE: ErrorCode = ErrorCode::NotEnoughReplicas;
+
     fn key() -> ProducerPartition {
         ("t".into(), TopicId::ZERO, PartitionIndex(0), ProducerId(1))
     }
@@ -110,9 +127,9 @@ mod tests {
 
     #[test]
     fn later_batches_wait_until_the_rejected_batch_is_accepted() {
-        let (mut refused, now) = (RefusedBatches::default(), Instant::now());
-        refused.record_rejection(key(), &batch(0, i32::MAX), now);
-        refused.record_rejection(key(), &batch(0, 3), now);
+        let (mut refused, now) = (RefusedBatches::default(), Duration::ZERO);
+        refused.record_rejection(key(), &batch(0, i32::MAX), RETRIABLE, now);
+        refused.record_rejection(key(), &batch(0, 3), RETRIABLE, now);
         assert!(refused.has_earlier_rejection(&key(), &batch(0, 0), now), "sequences wrap around");
         assert!(!refused.has_earlier_rejection(&key(), &batch(0, 0), now + ENTRY_TTL));
         assert!(!refused.has_earlier_rejection(&key(), &batch(0, i32::MAX), now));
@@ -125,11 +142,23 @@ mod tests {
     }
 
     #[test]
+    fn fatal_error_ends_the_wait_only_for_the_first_rejected_batch() {
+        let (mut refused, now) = (RefusedBatches::default(), Duration::ZERO);
+        refused.record_rejection(key(), &batch(0, 0), RETRIABLE, now);
+
+        refused.record_rejection(key(), &batch(0, 1), ErrorCode::OutOfOrderSequenceNumber, now);
+        assert!(refused.has_earlier_rejection(&key(), &batch(0, 2), now));
+
+        refused.record_rejection(key(), &batch(0, 0), ErrorCode::InvalidRecord, now);
+        assert!(!refused.has_earlier_rejection(&key(), &batch(0, 2), now));
+    }
+
+    #[test]
     fn tracked_entries_are_bounded() {
         let mut refused = RefusedBatches::default();
         for partition in 0..2000 {
             let key = ("t".into(), TopicId::ZERO, PartitionIndex(partition), ProducerId(1));
-            refused.record_rejection(key, &batch(0, 0), Instant::now());
+            refused.record_rejection(key, &batch(0, 0), RETRIABLE, Duration::ZERO);
         }
         assert_eq!(refused.first.len(), ENTRIES_MAX);
     }
