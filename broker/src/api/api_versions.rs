@@ -139,8 +139,8 @@ pub(super) fn unsupported_version(api_versions: &Api) -> ApiVersionsResponse {
 fn advertised(api: &Api) -> ApiVersion {
     ApiVersion {
         api_key: api.key as i16,
-        min_version: *api.versions.start(),
-        max_version: *api.versions.end(),
+        min_version: *api.advertised.start(),
+        max_version: *api.advertised.end(),
     }
 }
 

@@ -35,7 +35,7 @@ use super::{
     Broker, RequestContext, api_versions,
     request_context::ConnectionState,
     sasl_authenticate,
-    shared::{listing, login::Login, throttling::Meter},
+    shared::{listing, login::Login, throttling::Meter, unsupported_version},
     table::{Api, Placement},
 };
 
@@ -338,7 +338,13 @@ impl Call {
             let is_flexible = api_version >= api.flexible_from;
             self.header.finish(&mut self.body, is_flexible).map_err(malformed_header)?;
         } else if api.key != ApiKey::ApiVersions {
-            return Err(format!("{} has no version {api_version}", api.key.name()));
+            let software = self.context.connection_state.client_software.get();
+            return Err(unsupported_version::explain(
+                api.key,
+                &api.versions,
+                &self.header,
+                software,
+            ));
         }
 
         self.context.check_acls_loaded(&self.broker, api.key)?;

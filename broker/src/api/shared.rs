@@ -20,3 +20,4 @@ pub(super) mod tls_alteration;
 pub(super) mod token_access;
 pub(super) mod topic_access;
 pub(super) mod transaction_access;
+pub(super) mod unsupported_version;

@@ -20,8 +20,11 @@ const REQUEST_BYTES_ON_WORKER_MAX: usize = 16 << 10;
 #[allow(clippy::struct_excessive_bools)] // The properties are independent.
 pub(super) struct Api {
     pub(super) key: ApiKey,
-    /// The versions that ApiVersions advertises.
+    /// The versions that are served.
     pub(super) versions: RangeInclusive<i16>,
+    /// The versions that ApiVersions lists. For Produce, 0 to 2 are advertised but refused: without
+    /// them, an old librdkafka disables compression (KAFKA-18659).
+    pub(super) advertised: RangeInclusive<i16>,
     pub(super) flexible_from: i16,
     listeners: Listeners,
     /// Whether a broker may send it to a controller in an Envelope (KIP-590).
@@ -79,12 +82,7 @@ macro_rules! api {
 
 /// In ascending order of key.
 static APIS: &[Api] = &[
-    // Versions 0 to 2 are advertised but refused: without them, an old librdkafka disables
-    // compression (KAFKA-18659).
-    Api {
-        versions: 0..=13,
-        ..api!(with_frame produce::handle, Brokers).on_worker().waiting_locally()
-    },
+    api!(with_frame produce::handle, Brokers).on_worker().waiting_locally(),
     api!(fetch::handle, Brokers).on_worker().releasing_memory().long_polling(),
     api!(list_offsets::handle, Brokers).waiting_locally(),
     api!(metadata::handle, Brokers).listing().mostly_small(),
@@ -215,6 +213,7 @@ impl Api {
         Self {
             key: R::KEY,
             versions: R::VERSIONS,
+            advertised: R::ADVERTISED,
             flexible_from: R::FLEXIBLE_FROM,
             listeners,
             is_forwardable: false,
@@ -293,7 +292,7 @@ mod tests {
     #[test]
     fn api_page_is_up_to_date() {
         let row = |api: &Api| {
-            let versions = match (api.versions.start(), api.versions.end()) {
+            let versions = match (api.advertised.start(), api.advertised.end()) {
                 (first, last) if first == last => first.to_string(),
                 (first, last) => format!("{first}-{last}"),
             };

@@ -144,6 +144,22 @@ async fn unknown_api_or_version_closes_the_connection() {
 }
 
 #[tokio::test]
+async fn log_names_a_client_that_is_too_old_and_the_remedy() {
+    let (node, _, mut good) = setup().await;
+    let mut content = encode(13, CorrelationId(1), &MetadataRequest::default());
+
+    for (key, lowest) in [(ApiKey::Fetch, 4), (ApiKey::Produce, 3)] {
+        content[0..2].copy_from_slice(&(key as i16).to_be_bytes());
+        content[2..4].copy_from_slice(&2_i16.to_be_bytes());
+        assert_closes(&node, &mut good, &frame(&content)).await;
+
+        let sent = format!("client 'it' has sent {} v2", key.name());
+        let lowest = format!("lowest supported version is {lowest}");
+        node.log().wait_for_line(&[&sent, &lowest, "upgrade its library"]).await;
+    }
+}
+
+#[tokio::test]
 async fn controller_api_on_a_broker_listener_closes_the_connection() {
     let (node, _, mut good) = setup().await;
     let mut content = encode(0, CorrelationId(1), &MetadataRequest::default());
