@@ -9,6 +9,9 @@ use crate::{
     library::{Credential, Library, Usage},
 };
 
+/// The principal that stands for each one in the keytab.
+const ANY_PRINCIPAL: &str = "*";
+
 /// The Kerberos settings of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acceptor {
@@ -23,7 +26,8 @@ impl Acceptor {
     /// # Errors
     /// If the library is missing, or the keytab has no key for the principal.
     pub fn check(&self) -> Result<(), Error> {
-        self.credential().map(drop)
+        let principal = Some(&*self.principal).filter(|name| *name != ANY_PRINCIPAL);
+        accepting_credential(principal, &self.keytab).map(drop)
     }
 
     /// Checks the first token of an exchange.
@@ -46,12 +50,26 @@ impl Acceptor {
         Ok((Identity::user(&user), Token::new(response, Arc::new(context))))
     }
 
+    /// A credential that tries every key of the principal, and no other key.
+    ///
+    /// Given a principal, the library would try only the key with the ticket's version. A keytab
+    /// that is made from a password often has the right key under another one, which Java accepts.
     fn credential(&self) -> Result<Credential, Error> {
-        let replay_cache = replay_cache()?;
-        let store = [(c"keytab", &*self.keytab), (c"rcache", &*replay_cache)];
-        let principal = Some(&*self.principal).filter(|it| *it != "*");
-        Library::get()?.credential(Usage::Accept, principal, &store)
+        let with_every_key = |keytab: &str| accepting_credential(None, keytab);
+        if self.principal == ANY_PRINCIPAL {
+            return with_every_key(&self.keytab);
+        }
+
+        let own = Library::get()?.with_keys_of(&self.principal, &self.keytab, with_every_key);
+        // Without any key, the library's own lookup names the cause.
+        own.unwrap_or_else(|| accepting_credential(Some(&self.principal), &self.keytab))
     }
+}
+
+fn accepting_credential(principal: Option<&str>, keytab: &str) -> Result<Credential, Error> {
+    let replay_cache = replay_cache()?;
+    let store = [(c"keytab", keytab), (c"rcache", &*replay_cache)];
+    Library::get()?.credential(Usage::Accept, principal, &store)
 }
 
 /// The library keeps the tokens of the last minutes in a file. This one is in memory, like Java's

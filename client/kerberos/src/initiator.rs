@@ -1,16 +1,22 @@
 //! A client's tickets.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use sasl::gssapi::Token;
 
 use crate::{
     Error, Keys, Settings,
-    library::{Library, Usage},
+    library::{Context, Credential, HostName, Library, Usage},
 };
+
+/// The limit on the hosts that are remembered to have a principal only under their canonical name.
+const CANONICAL_HOSTS_MAX: usize = 1024;
 
 /// Gets tickets for one identity. It reads no file and loads no library before its first use.
 #[derive(Debug)]
@@ -18,12 +24,15 @@ pub struct Initiator {
     settings: Settings,
     /// The name of the cache for a keytab's tickets, which no other identity shares.
     cache: Option<String>,
+    /// The hosts whose ticket is for their canonical name. A login to one needs no KDC while that
+    /// ticket is valid.
+    canonical_hosts: BTreeSet<String>,
 }
 
 impl Initiator {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        Self { settings, cache: None }
+        Self { settings, cache: None, canonical_hosts: BTreeSet::new() }
     }
 
     /// Checks the settings without a KDC.
@@ -47,7 +56,7 @@ impl Initiator {
     pub fn token(&mut self, host: &str) -> Result<Token, Error> {
         static CACHES: AtomicU64 = AtomicU64::new(0);
         let new_cache = || format!("MEMORY:ottla-{}", CACHES.fetch_add(1, Ordering::Relaxed));
-        let Settings { service, principal, keys } = &self.settings;
+        let Settings { principal, keys, .. } = &self.settings;
         let store = match keys {
             Keys::Keytab(path) => vec![
                 (c"client_keytab", &**path),
@@ -58,7 +67,7 @@ impl Initiator {
             }
         };
         let own = Library::get()?.credential(Usage::Initiate, principal.as_deref(), &store);
-        match own.and_then(|own| own.initiate(&format!("{service}@{host}"))) {
+        match own.and_then(|own| self.initiate(&own, host)) {
             Ok((context, token)) => Ok(Token::new(token, Arc::new(context))),
             Err(error) if error.is_transient => Err(error),
             Err(error) => {
@@ -70,8 +79,35 @@ impl Initiator {
         }
     }
 
+    /// Uses the principal of the host as it is advertised, which may be a DNS alias. Falls back to
+    /// that of its canonical name.
+    fn initiate(&mut self, own: &Credential, host: &str) -> Result<(Context, Vec<u8>), Error> {
+        let (preferred, fallback) = if self.canonical_hosts.contains(host) {
+            (HostName::Canonical, HostName::Advertised)
+        } else {
+            (HostName::Advertised, HostName::Canonical)
+        };
+
+        // Even a transient error falls back: the other name may have a cached ticket, or another KDC.
+        let service = &self.settings.service;
+        let first_error = match own.initiate(service, host, preferred) {
+            Ok(initiated) => return Ok(initiated),
+            Err(error) => error,
+        };
+        let initiated =
+            own.initiate(service, host, fallback).map_err(|error| combine(first_error, &error))?;
+
+        if fallback == HostName::Advertised {
+            self.canonical_hosts.remove(host);
+        } else if self.canonical_hosts.len() < CANONICAL_HOSTS_MAX {
+            self.canonical_hosts.insert(host.to_owned());
+        }
+        Ok(initiated)
+    }
+
     /// Drops a keytab's tickets. After a server has lost its old key, only a new ticket is valid.
     pub fn forget_tickets(&mut self) {
+        self.canonical_hosts.clear();
         if let Some(cache) = self.cache.take()
             && let Ok(library) = Library::get()
         {
@@ -83,5 +119,29 @@ impl Initiator {
 impl Drop for Initiator {
     fn drop(&mut self) {
         self.forget_tickets();
+    }
+}
+
+/// The error for a host whose two names have both failed. A retry may succeed if it may for either.
+fn combine(mut first: Error, second: &Error) -> Error {
+    if first.message != second.message {
+        first.message = format!("{}; {}", first.message, second.message);
+    }
+    first.is_transient |= second.is_transient;
+    first
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_of_both_names_has_each_cause_once_and_is_transient_if_either_is() {
+        let unknown = Error::from("unknown alias".to_owned());
+        assert_eq!(combine(unknown.clone(), &unknown), unknown);
+
+        let unreachable = Error { message: "no KDC".to_owned(), is_transient: true };
+        let both = Error { message: "unknown alias; no KDC".to_owned(), is_transient: true };
+        assert_eq!(combine(unknown, &unreachable), both);
     }
 }

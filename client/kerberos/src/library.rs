@@ -2,6 +2,8 @@
 
 #![allow(unsafe_code, reason = "calls a C library that is loaded at run time")]
 
+mod principals;
+
 use std::{
     ffi::{CStr, CString, c_char, c_int, c_void},
     fmt,
@@ -11,6 +13,8 @@ use std::{
 };
 
 use protocol::sync::Mutex;
+
+use self::principals::KeytabEntry;
 
 const FILE: &str = "libgssapi_krb5.so.2";
 
@@ -87,6 +91,19 @@ functions! {
     krb5_free_default_realm(Raw, *const c_char);
     krb5_cc_resolve(Raw, *const c_char, &mut Raw) -> i32;
     krb5_cc_destroy(Raw, Raw) -> i32;
+    krb5_parse_name(Raw, *const c_char, &mut Raw) -> i32;
+    krb5_sname_to_principal(Raw, *const c_char, *const c_char, i32, &mut Raw) -> i32;
+    krb5_principal_compare(Raw, Raw, Raw) -> u32;
+    krb5_free_principal(Raw, Raw);
+    krb5_unparse_name(Raw, Raw, &mut *const c_char) -> i32;
+    krb5_free_unparsed_name(Raw, *const c_char);
+    krb5_kt_resolve(Raw, *const c_char, &mut Raw) -> i32;
+    krb5_kt_start_seq_get(Raw, Raw, &mut Raw) -> i32;
+    krb5_kt_next_entry(Raw, Raw, *mut KeytabEntry, &mut Raw) -> i32;
+    krb5_kt_end_seq_get(Raw, Raw, &mut Raw) -> i32;
+    krb5_kt_add_entry(Raw, Raw, *mut KeytabEntry) -> i32;
+    krb5_free_keytab_entry_contents(Raw, *mut KeytabEntry) -> i32;
+    krb5_kt_close(Raw, Raw) -> i32;
 }
 
 /// A failure of the library. The text may quote a peer's principal, with its control characters escaped.
@@ -108,6 +125,15 @@ impl From<String> for Error {
 pub(crate) enum Usage {
     Initiate = 1,
     Accept = 2,
+}
+
+/// The form of the host in a server's principal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HostName {
+    /// The name that the client has dialled, as in Java.
+    Advertised,
+    /// The name that the library derives from it, by the lookups that `krb5.conf` allows.
+    Canonical,
 }
 
 enum Kind {
@@ -278,10 +304,26 @@ impl Library {
 }
 
 impl Credential {
-    /// Returns the token for `SERVICE@HOST`, with a ticket from the cache or from the KDC.
-    pub(crate) fn initiate(&self, target: &str) -> Result<(Context, Vec<u8>), Error> {
+    /// Returns the token for `SERVICE/HOST`, with a ticket from the cache or from the KDC.
+    pub(crate) fn initiate(
+        &self,
+        service: &str,
+        host: &str,
+        form: HostName,
+    ) -> Result<(Context, Vec<u8>), Error> {
         let (Handle { library, raw, .. }, none) = (&self.0, null_mut());
-        let target = library.name(target, HOST_BASED_SERVICE)?;
+        let target = match form {
+            HostName::Advertised => {
+                let host = host.trim_end_matches('.').to_ascii_lowercase();
+                let principal = library.service_principal(service, &host);
+                let invalid = || format!("cannot form a principal for the host {host:?}");
+                library.name(&principal.ok_or_else(invalid)?, PRINCIPAL_NAME)?
+            }
+            HostName::Canonical => {
+                library.name(&format!("{service}@{host}"), HOST_BASED_SERVICE)?
+            }
+        };
+
         let mut context = library.handle(Kind::Context);
         // SAFETY: the handles are alive, and have the kinds that the function takes.
         let token = library.call(|minor, output| unsafe {

@@ -48,6 +48,37 @@ def foreign_realm_needs_a_rule_and_other_services_are_refused(root, cleanup):
     cluster.expect_log("no rule of sasl.kerberos.principal.to.local.rules")
 
 
+def advertised_host_wins_over_its_canonical_name(root, cleanup):
+    site = Site(root, cleanup, domain="test")
+    # The nodes lack this key, so they would refuse its tickets.
+    site.admin(f"{SERVICE}.test", "addprinc", "-randkey")
+    Cluster(site, 3).client.produce()
+
+
+def canonical_name_is_used_if_the_advertised_host_has_no_principal(root, cleanup):
+    site, canonical = Site(root, cleanup, domain="test"), f"{SERVICE}.test"
+    site.admin(SERVICE, "delprinc", "-force")
+    site.admin(canonical, "addprinc", "-randkey")
+    site.admin(canonical, "ktadd", "-k", site.keytab(canonical))
+    cluster = Cluster(site, 3, principal=canonical)
+    cluster.client.produce()
+
+    refused = attempt(*cluster.client_of("alice", "absent").command("topic", "list"))
+    for name in ["absent/localhost@HOME", "absent/localhost.test@HOME"]:
+        assert f"Server {name} not found" in refused.stderr, refused
+
+
+def key_is_accepted_under_another_version_but_only_for_its_service(root, cleanup):
+    site = Site(root, cleanup)
+    for name in [SERVICE, "other/localhost"]:
+        site.admin(name, "modprinc", "-kvno", "7")
+    cluster = Cluster(site, 1)
+    cluster.client.produce()
+
+    refused = attempt(*cluster.client_of("alice", "other").command("topic", "list"))
+    assert "invalid credentials with SASL mechanism GSSAPI" in refused.stderr, refused
+
+
 def responses_to(cluster, *frames):
     """The error code of each response, or None if the node closes the connection."""
     with socket.create_connection(("localhost", cluster.ports[0][0]), 60) as connection:
@@ -144,6 +175,9 @@ run_checks(
     [
         java_kcat_and_kafka_python_log_in,
         foreign_realm_needs_a_rule_and_other_services_are_refused,
+        advertised_host_wins_over_its_canonical_name,
+        canonical_name_is_used_if_the_advertised_host_has_no_principal,
+        key_is_accepted_under_another_version_but_only_for_its_service,
         replayed_damaged_and_bare_tickets_are_refused,
         nodes_survive_a_rotated_keytab_and_a_stopped_kdc,
         nodes_and_commands_outlive_their_tickets,

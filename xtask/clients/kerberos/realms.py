@@ -12,9 +12,9 @@ RULES = "RULE:[1:$1@$0](Partner@CORP)s/@.*///L,DEFAULT"
 
 
 class Site:
-    """The default realm HOME trusts CORP."""
+    """The default realm HOME trusts CORP. With a `domain`, the library appends it to host names."""
 
-    def __init__(self, root, cleanup, ticket_seconds=3600):
+    def __init__(self, root, cleanup, ticket_seconds=3600, domain=""):
         self.root, self.cleanup = root, cleanup
         address = f"127.0.0.1:{self.port()}"
         realms = "".join(
@@ -26,9 +26,9 @@ class Site:
         lookups = ["dns_lookup_kdc", "dns_lookup_realm", "dns_canonicalize_hostname", "rdns"]
         self.config = root / "krb5.conf"
         self.config.write_text(
-            '[libdefaults]\ndefault_realm = HOME\nqualify_shortname = ""\n'
+            f'[libdefaults]\ndefault_realm = HOME\nqualify_shortname = "{domain}"\n'
             + "".join(f"{it} = false\n" for it in lookups)
-            + f"clockskew = {ticket_seconds // 3}\n[domain_realm]\nlocalhost = HOME\n"
+            + f"clockskew = {ticket_seconds // 3}\n[domain_realm]\nlocalhost = HOME\n.test = HOME\n"
             + f"[logging]\ndefault = FILE:{root}/kdc.log\n[realms]\n{realms}"
         )
         os.environ.update(
@@ -81,10 +81,10 @@ class Site:
 class Cluster:
     """As with Kafka, KAFKA_OPTS names both files, and GSSAPI is the default mechanism."""
 
-    def __init__(self, site, count, *settings, name="node"):
+    def __init__(self, site, count, *settings, name="node", principal=SERVICE):
         self.site, self.name = site, name
         self.ports = [(site.port(), site.port()) for _ in range(count)]
-        (site.root / "jaas.conf").write_text(f"KafkaServer {{ {site.jaas(SERVICE)} }};")
+        (site.root / "jaas.conf").write_text(f"KafkaServer {{ {site.jaas(principal)} }};")
         voters = ",".join(f"{at}@localhost:{port}" for at, (_, port) in enumerate(self.ports))
         self.settings = [
             f"controller.quorum.voters={voters}",
