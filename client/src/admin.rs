@@ -33,7 +33,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use protocol::{
     BrokerId, ErrorCode, Request,
     api::{
-        describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
+        describe_cluster::{DescribeClusterRequest, DescribeClusterResponse, ENDPOINT_CONTROLLERS},
         unregister_broker::UnregisterBrokerRequest,
     },
 };
@@ -96,7 +96,7 @@ impl Admin {
         Self { cluster }
     }
 
-    /// The cluster's id and its brokers.
+    /// The cluster's id and its brokers, or its controllers if the handle is connected to those.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -109,7 +109,11 @@ impl Admin {
     /// # Errors
     /// If no broker responds.
     pub async fn describe_cluster(&self) -> Result<DescribeClusterResponse, Error> {
-        let request = DescribeClusterRequest::default();
+        let mut request = DescribeClusterRequest::default();
+        if self.cluster.is_of_controllers() {
+            request.endpoint_type = ENDPOINT_CONTROLLERS;
+        }
+
         self.cluster
             .retry(|| async {
                 let response = self.call(&request).await?;

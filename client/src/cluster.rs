@@ -1,5 +1,6 @@
 //! The client's handle to a cluster: bootstrap, metadata refresh, leader lookup and retries.
 
+mod controllers;
 mod detached;
 mod fence_watch;
 mod missing_login;
@@ -125,6 +126,7 @@ struct Shared {
     env: Env,
     options: ClusterOptions,
     bootstrap: Vec<Endpoint>,
+    is_of_controllers: bool,
     cache: Mutex<MetadataCache>,
     /// Locked while connecting and during a Metadata request, so that concurrent lookups of one
     /// topic send one request. Only spawned tasks take the lock, because an application may stop
@@ -169,12 +171,24 @@ impl Cluster {
         bootstrap: Vec<Endpoint>,
         options: ClusterOptions,
     ) -> Result<Self, Error> {
+        let cluster = Self::new(env, bootstrap, options, false);
+        cluster.retry(|| cluster.refresh(&[])).await?;
+        Ok(cluster)
+    }
+
+    fn new(
+        env: Env,
+        bootstrap: Vec<Endpoint>,
+        options: ClusterOptions,
+        is_of_controllers: bool,
+    ) -> Self {
         assert!(!bootstrap.is_empty(), "at least one bootstrap endpoint is required");
-        let cluster = Self {
+        Self {
             shared: Arc::new(Shared {
                 env,
                 options,
                 bootstrap,
+                is_of_controllers,
                 cache: Mutex::default(),
                 metadata_connection: tokio::sync::Mutex::default(),
                 fence_watch: tokio::sync::Mutex::default(),
@@ -183,9 +197,7 @@ impl Cluster {
                 refresh_throttle: Mutex::default(),
                 warnings: Mutex::default(),
             }),
-        };
-        cluster.retry(|| cluster.refresh(&[])).await?;
-        Ok(cluster)
+        }
     }
 
     /// The environment passed to [`Cluster::connect`].
@@ -525,6 +537,10 @@ impl Cluster {
         topics: Option<&[&TopicName]>,
         may_create: bool,
     ) -> Result<MetadataResponse, Error> {
+        if self.is_of_controllers() && topics.is_some_and(<[_]>::is_empty) {
+            return self.describe_controllers(open).await;
+        }
+
         let topics = topics.map(|topics| {
             let named = |name: &&TopicName| MetadataRequestTopic {
                 name: Some((*name).clone()),
@@ -560,6 +576,11 @@ impl Cluster {
         spawn_detached(async move {
             let mut metadata_connection = cluster.shared.metadata_connection.lock().await;
             metadata_connection.check_timeout_since(requested_at)?;
+            if cluster.is_of_controllers() {
+                // Controllers forward nothing, and the active one may have changed.
+                cluster.fetch_metadata(&mut metadata_connection, Some(&[]), false).await?;
+            }
+
             let started_at = Instant::now();
             let found = cluster.reuse_or_connect(&mut metadata_connection.connection).await;
             cluster.record_timeout(&mut metadata_connection, started_at, found)

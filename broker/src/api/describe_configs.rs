@@ -1,15 +1,15 @@
 //! DescribeConfigs: the configuration of a topic, a group, a client metrics subscription or this
-//! broker, with the source of each value, or this node's log levels. A controller listener serves
-//! only the log levels.
+//! broker, with the source of each value, or this node's log levels. A controller listener responds
+//! from the controller's image.
 //!
-//! The response includes every change acknowledged before the request arrived, whichever broker
+//! A broker's response includes every change acknowledged before the request arrived, whichever broker
 //! forwarded it. If no active controller is reachable, the broker responds from its local image, as
 //! Kafka does: operators need the configuration most during an outage.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{
-    ConfigResource, ResourceType,
+    ClusterImage, ConfigResource, ResourceType,
     config::{
         ConfigEntry, Layers, Overrides, describe_group, describe_subscription, describe_topic,
     },
@@ -112,15 +112,17 @@ fn describe(
     if resource.resource_type == RESOURCE_BROKER_LOGGER {
         return broker_loggers::describe(broker, name);
     }
+
+    // A node without the broker role publishes no image of its own.
+    let image = match (context.connection.kind, broker.controller()) {
+        (ListenerKind::Controller, Ok(controller)) => controller.image(),
+        _ => Arc::clone(&broker.image()),
+    };
     let entries = match ResourceType::from_code(resource.resource_type) {
-        Some(_) if context.connection.kind == ListenerKind::Controller => {
-            let message = "A controller listener describes only broker-loggers: ask a broker";
-            Err((ErrorCode::InvalidRequest, message.to_owned()))
-        }
-        Some(ResourceType::Topic) => describe_topic_resource(broker, name),
-        Some(ResourceType::Broker) => describe_broker_resource(broker, name),
-        Some(ResourceType::Group) => describe_group_resource(broker, name),
-        Some(ResourceType::ClientMetrics) => describe_subscription_resource(broker, name),
+        Some(ResourceType::Topic) => describe_topic_resource(broker, &image, name),
+        Some(ResourceType::Broker) => describe_broker_resource(broker, &image, name),
+        Some(ResourceType::Group) => describe_group_resource(broker, &image, name),
+        Some(ResourceType::ClientMetrics) => describe_subscription_resource(&image, name),
         None => {
             let message = format!("Unsupported resource type: {}", resource.resource_type);
             Err((ErrorCode::InvalidRequest, message))
@@ -129,28 +131,35 @@ fn describe(
     Ok(entries?.into_iter().map(|entry| to_wire(entry, request)).collect())
 }
 
-fn describe_topic_resource(broker: &Broker, name: &str) -> Result<Vec<ConfigEntry>, DescribeError> {
+fn describe_topic_resource(
+    broker: &Broker,
+    image: &ClusterImage,
+    name: &str,
+) -> Result<Vec<ConfigEntry>, DescribeError> {
     if let Err(reason) = ::metadata::validate_topic_name(name) {
         return Err((ErrorCode::InvalidTopicException, reason.to_string()));
     }
-    let image = broker.image();
     if image.topics().get(name).is_none() {
         let message = "This server does not host this topic-partition.".to_owned();
         return Err((ErrorCode::UnknownTopicOrPartition, message));
     }
-    Ok(topic_config::with_layers(&broker.config, &image, name, describe_topic))
+    Ok(topic_config::with_layers(&broker.config, image, name, describe_topic))
 }
 
 /// A group without a configuration has the broker's values, whether or not the group exists.
-fn describe_group_resource(broker: &Broker, name: &str) -> Result<Vec<ConfigEntry>, DescribeError> {
+fn describe_group_resource(
+    broker: &Broker,
+    image: &ClusterImage,
+    name: &str,
+) -> Result<Vec<ConfigEntry>, DescribeError> {
     if name.is_empty() {
         return Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()));
     }
-    Ok(describe_group(&group_layers(&broker.config, &broker.image(), name)))
+    Ok(describe_group(&group_layers(&broker.config, image, name)))
 }
 
 fn describe_subscription_resource(
-    broker: &Broker,
+    image: &ClusterImage,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
     if name.is_empty() {
@@ -158,14 +167,14 @@ fn describe_subscription_resource(
         return Err((ErrorCode::InvalidRequest, message.to_owned()));
     }
     let resource = ConfigResource { kind: ResourceType::ClientMetrics, name: name.to_owned() };
-    Ok(describe_subscription(broker.image().configs().of(&resource)))
+    Ok(describe_subscription(image.configs().of(&resource)))
 }
 
 fn describe_broker_resource(
     broker: &Broker,
+    image: &ClusterImage,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
-    let image = broker.image();
     let dynamic = |resource: &ConfigResource| image.configs().of(resource);
     let dynamic_cluster = dynamic(&ConfigResource::every_broker());
     if name.is_empty() {

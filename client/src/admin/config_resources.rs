@@ -184,9 +184,11 @@ impl Admin {
             configs: changes.iter().map(ConfigChange::alterable).collect(),
         }];
         let request = IncrementalAlterConfigsRequest { resources, validate_only };
-        // Any broker forwards the change for one that is not in the metadata.
-        let is_live = |id: &BrokerId| self.cluster.brokers().iter().any(|it| it.id == *id);
-        let (pool, broker) = (self.pool(), resource.broker().filter(is_live));
+        // Log levels are not in the metadata, so each controller changes its own.
+        let is_of_controller =
+            resource.kind == ResourceKind::BrokerLoggers && self.cluster.is_of_controllers();
+        let broker = resource.broker().filter(|id| is_of_controller || self.alters_own_config(*id));
+        let pool = self.pool();
         self.call_for(resource, || async {
             let connection = self.connection_to(&pool, broker).await?;
             let result = connection.call(&request).await?.responses.pop();

@@ -232,8 +232,7 @@ impl Admin {
         let pool = Pool::new(self.cluster.clone());
         let (mut results, mut failure) = (BTreeMap::new(), None);
         for (broker, resources) in by_broker(changes.keys()) {
-            // If the target broker is not in the metadata, send the request to any broker.
-            let broker = broker.filter(|id| self.cluster.brokers().iter().any(|it| it.id == *id));
+            let broker = broker.filter(|id| self.alters_own_config(*id));
             let send = |remaining: Vec<ConfigResource>| {
                 let resource = |resource: &ConfigResource| {
                     let (resource_type, resource_name) = resource.key();
@@ -274,6 +273,12 @@ impl Admin {
             Some(ResourceResult { resource: matching, code, message, value: () })
         };
         Ok(results.filter_map(to_result).collect())
+    }
+
+    /// Whether a change of a node's configuration goes to that node. Any broker forwards the change
+    /// for one that is not in the metadata, and among controllers only the active one accepts it.
+    pub(super) fn alters_own_config(&self, id: BrokerId) -> bool {
+        !self.cluster.is_of_controllers() && self.cluster.brokers().iter().any(|it| it.id == id)
     }
 
     /// A connection to `broker`, or to any broker for `None`.

@@ -209,8 +209,7 @@ pub(super) fn describe_configs(world: &World) -> Vec<Row> {
     let mut rows = Vec::new();
     for (case, kind, name, _, on) in config_resources(world) {
         let row = || row(case, requests::describe_config(kind, name)).needs(DescribeConfigs, on);
-        // A controller describes only its loggers.
-        rows.extend([row().on(Listener::Broker), row().on(Listener::Controller).may_fail()]);
+        rows.extend([row().on(Listener::Broker), row().on(Listener::Controller)]);
     }
     let loggers = requests::describe_config(RESOURCE_BROKER_LOGGER, "1");
     rows.push(row(LOGGERS, loggers).needs(DescribeConfigs, Cluster).may_fail());
