@@ -2,6 +2,8 @@
 //!
 //! A union is its bare value, or `{"branch": value}` where that would select another branch. Bytes
 //! are base64, decimals are strings of digits, and dates and times are ISO 8601.
+//!
+//! [`AvroSchema::use_specified_json`] switches to the JSON encoding of Avro's specification.
 
 mod binary;
 mod compile;
@@ -16,8 +18,9 @@ mod type_table;
 mod union;
 
 use self::{
-    scalar::{Form, Scalar},
+    scalar::Scalar,
     type_table::{Kind, Type, TypeId},
+    union::Bare,
 };
 use crate::sample::Sampler;
 use crate::{failure::Failure, schema::Source};
@@ -26,6 +29,8 @@ use crate::{failure::Failure, schema::Source};
 pub(crate) struct AvroSchema {
     types: Vec<Type>,
     root: TypeId,
+    /// Whether the root is plain `bytes`, which Confluent's serializers write without a length.
+    is_bare_bytes: bool,
 }
 
 impl AvroSchema {
@@ -43,14 +48,29 @@ impl AvroSchema {
         encode::encode(self, json, out).map_err(Failure::message)
     }
 
-    /// Under the schema `bytes`, Confluent's serializers leave out Avro's length.
-    fn is_bare_bytes(&self) -> bool {
-        matches!(self.types[self.root].kind, Kind::Scalar(Scalar::Binary(None, Form::Base64)))
+    /// Switches to Avro's own JSON encoding. A union names its branch unless it is null, bytes are
+    /// a string with one character for each, and a logical type is its underlying type.
+    pub(crate) fn use_specified_json(&mut self) {
+        let null = |of: &Type| matches!(of.kind, Kind::Scalar(Scalar::Null));
+        let is_null: Vec<_> = self.types.iter().map(null).collect();
+
+        for Type { kind, .. } in &mut self.types {
+            match kind {
+                Kind::Scalar(scalar) => scalar.use_specified_json(),
+                Kind::Union(union) => {
+                    for branch in &mut union.branches {
+                        branch.bare =
+                            if is_null[branch.type_id] { Bare::Always } else { Bare::Never };
+                    }
+                }
+                Kind::Array(_) | Kind::Map(_) | Kind::Record(_) => {}
+            }
+        }
     }
 
     /// Like [`Self::decode`], for the body of a record.
     pub(crate) fn decode_body(&self, body: &[u8]) -> Result<String, String> {
-        if !self.is_bare_bytes() {
+        if !self.is_bare_bytes {
             return self.decode(body);
         }
         let mut datum = Vec::new();
@@ -62,7 +82,7 @@ impl AvroSchema {
     pub(crate) fn encode_body(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
         let start = out.len();
         self.encode(json, out)?;
-        if self.is_bare_bytes() {
+        if self.is_bare_bytes {
             let continued = out[start..].iter().take_while(|byte| **byte >= 0x80).count();
             out.drain(start..=start + continued);
         }

@@ -21,7 +21,7 @@ pub(crate) use self::lookup::Found;
 pub use self::settings::RegistrySettings;
 use self::{cache::Cache, http::Http};
 pub use self::{http::Transport, lookup::subject_path};
-use crate::{Error, Part, SchemaId};
+use crate::{Error, Part, SchemaId, schema::Schema};
 
 type Clock = Box<dyn Fn() -> Instant + Send + Sync>;
 
@@ -45,6 +45,7 @@ pub struct Registry {
     timeout: Duration,
     /// Never locked during a request, so that cached schemas do not wait for the registry.
     cache: Mutex<Cache>,
+    has_specified_avro_json: bool,
 }
 
 impl Registry {
@@ -56,7 +57,7 @@ impl Registry {
     #[allow(clippy::disallowed_methods, reason = "the simulator does not use this client")]
     pub fn new(settings: RegistrySettings, timeout: Duration) -> Result<Self, Error> {
         let http = Http::new(settings, Box::new(Instant::now))?;
-        Ok(Self { http, timeout, cache: Mutex::default() })
+        Ok(Self { http, timeout, cache: Mutex::default(), has_specified_avro_json: false })
     }
 
     /// A client of the cluster's own registry.
@@ -66,7 +67,15 @@ impl Registry {
             http: Http::over(transport, Box::new(Instant::now)),
             timeout,
             cache: Mutex::default(),
+            has_specified_avro_json: false,
         }
+    }
+
+    /// Makes decoders and encoders use the JSON encoding of Avro's specification, as Confluent's
+    /// console tools do, instead of plain JSON.
+    #[must_use]
+    pub fn with_specified_avro_json(self) -> Self {
+        Self { has_specified_avro_json: true, cache: Mutex::default(), ..self }
     }
 
     /// Sends any request of the API. Returns the HTTP status and the JSON of the response.
@@ -115,7 +124,8 @@ impl Registry {
         if let Some(outcome) = self.cache.lock().get(key, started) {
             return outcome;
         }
-        let result = lookup::by_id(&self.http, key, started + self.timeout);
+        let result =
+            lookup::by_id(&self.http, key, started + self.timeout).map(|found| self.adapt(found));
         self.cache.lock().insert(key, result, started, self.now())
     }
 
@@ -127,7 +137,17 @@ impl Registry {
         version: Option<i32>,
     ) -> Result<(i32, Found), Error> {
         let deadline = self.now() + self.timeout;
-        Ok(lookup::by_version(&self.http, subject, version, deadline)?)
+        let (id, found) = lookup::by_version(&self.http, subject, version, deadline)?;
+        Ok((id, self.adapt(found)))
+    }
+
+    fn adapt(&self, mut found: Found) -> Found {
+        if self.has_specified_avro_json
+            && let Schema::Avro(schema) = &mut found.schema
+        {
+            schema.use_specified_json();
+        }
+        found
     }
 
     fn now(&self) -> Instant {

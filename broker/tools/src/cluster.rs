@@ -10,7 +10,7 @@ mod forget_store;
 mod liveness;
 mod log_dirs;
 mod metadata;
-mod quorum;
+pub(crate) mod quorum;
 mod reassignments;
 mod rebalance;
 mod recovery;

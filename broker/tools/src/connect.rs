@@ -35,6 +35,13 @@ const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
+/// The kind of listener that the bootstrap addresses belong to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Listener {
+    Broker,
+    Controller,
+}
+
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Connect {
     #[command(flatten)]
@@ -80,18 +87,8 @@ impl Connect {
 
     /// Connects to the cluster.
     pub(crate) async fn cluster(&self, allow_auto_topic_creation: bool) -> Result<Cluster, Error> {
-        self.cluster_unless_controller(allow_auto_topic_creation).await.map_err(|error| match error
-        {
-            Error::Client(client::Error::UnsupportedVersion {
-                api: ApiKey::Metadata,
-                address,
-                ..
-            }) => Error::Cluster(format!(
-                "{address} is a controller listener, which serves no clients"
-            ))
-            .with_tip("--bootstrap takes a broker's listener, usually on port 9092"),
-            error => error,
-        })
+        let connecting = self.cluster_unless_controller(allow_auto_topic_creation);
+        connecting.await.map_err(explain_controller_listener)
     }
 
     /// Like [`Self::cluster`], but a controller listener gives the client's error for the Metadata API.
@@ -99,12 +96,19 @@ impl Connect {
         &self,
         allow_auto_topic_creation: bool,
     ) -> Result<Cluster, Error> {
+        let options = ClusterOptions { allow_auto_topic_creation, ..Default::default() };
+        Box::pin(self.open(Listener::Broker, options)).await
+    }
+
+    /// Connects to brokers or to controllers. The flags override the timeouts and the client id of
+    /// `options`.
+    pub(crate) async fn open(
+        &self,
+        listener: Listener,
+        mut options: ClusterOptions,
+    ) -> Result<Cluster, Error> {
         let bootstrap = self.endpoints()?;
-        let mut options = ClusterOptions {
-            retry_for: self.timeout.retry_for(),
-            allow_auto_topic_creation,
-            ..Default::default()
-        };
+        options.retry_for = self.timeout.retry_for();
         let settings = self.settings()?;
         if settings.client_id.is_some() {
             options.connection.client_id.clone_from(&settings.client_id);
@@ -114,7 +118,15 @@ impl Connect {
             let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
             options.connection.connect_timeout = options.connection.connect_timeout.min(share);
         }
-        let connecting = Cluster::connect(settings.env.clone(), bootstrap.clone(), options);
+        let (env, endpoints) = (settings.env.clone(), bootstrap.clone());
+        let connecting = async {
+            match listener {
+                Listener::Broker => Cluster::connect(env, endpoints, options).await,
+                Listener::Controller => {
+                    Cluster::connect_to_controllers(env, endpoints, options).await
+                }
+            }
+        };
         let waiting = async {
             sleep(SPINNER_DELAY).await;
             let _spinner =
@@ -290,6 +302,19 @@ impl Connect {
             _ => return error.into(),
         };
         Error::from(error).with_tip(tip)
+    }
+}
+
+/// Names the cause if Metadata was refused because the address is that of a controller listener.
+pub(crate) fn explain_controller_listener(error: Error) -> Error {
+    match error {
+        Error::Client(client::Error::UnsupportedVersion {
+            api: ApiKey::Metadata, address, ..
+        }) => {
+            Error::Cluster(format!("{address} is a controller listener, which serves no clients"))
+                .with_tip("--bootstrap takes a broker's listener, usually on port 9092")
+        }
+        error => error,
     }
 }
 

@@ -10,7 +10,7 @@ mod last_records;
 mod layout;
 mod printing;
 mod range;
-mod render;
+pub(crate) mod render;
 mod share;
 mod shown;
 

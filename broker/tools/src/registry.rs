@@ -67,15 +67,25 @@ impl RegistryFlags {
         // A profile's login goes only to its own registry.
         let is_foreign = connect.uses_profile() && in_file.is_some() && url != in_file;
         let property = |key: &str| connect.property(key).ok().flatten().filter(|_| !is_foreign);
-        let lookup = |key: &str| match key {
-            "url" => url.clone(),
-            _ => property(&format!("{PREFIX}{key}"))
-                .or_else(|| property(key).filter(|_| BARE_KEYS.contains(&key))),
-        };
-        let settings = RegistrySettings::from_lookup(PREFIX, lookup).map_err(|it| explain(&it))?;
-        let registry = settings.map(|settings| Registry::new(settings, connect.timeout.limit()));
-        registry.transpose().map_err(|error| explain(&error))
+        at_url(url.as_deref(), property, connect.timeout.limit())
     }
+}
+
+/// The registry at a URL, with the login and the TLS settings in a client's properties. `None`
+/// without a URL. Nothing is sent yet.
+pub(crate) fn at_url(
+    url: Option<&str>,
+    property: impl Fn(&str) -> Option<String>,
+    limit: Duration,
+) -> Result<Option<Registry>, Error> {
+    let lookup = |key: &str| match key {
+        "url" => url.map(str::to_owned),
+        _ => property(&format!("{PREFIX}{key}"))
+            .or_else(|| property(key).filter(|_| BARE_KEYS.contains(&key))),
+    };
+    let settings = RegistrySettings::from_lookup(PREFIX, lookup).map_err(|it| explain(&it))?;
+    let registry = settings.map(|settings| Registry::new(settings, limit));
+    registry.transpose().map_err(|error| explain(&error))
 }
 
 /// The cluster's registry, through a broker's listener and with its login. `None` if it is off, or the cluster is not Ottla.

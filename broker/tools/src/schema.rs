@@ -280,7 +280,12 @@ fn list(registry: &Registry, with_deleted: bool) -> Result<(Value, String), Erro
     }
 }
 
-fn call(registry: &Registry, method: &str, path: &str, body: &str) -> Result<Value, Error> {
+pub(crate) fn call(
+    registry: &Registry,
+    method: &str,
+    path: &str,
+    body: &str,
+) -> Result<Value, Error> {
     match registry.call(method, path, body).map_err(|error| explain(&error))? {
         (200, json) => Ok(json),
         (_, error) => Err(match (error["error_code"].as_u64(), cell(&error["message"])) {

@@ -12,7 +12,7 @@ mod elect;
 mod explain;
 mod list;
 pub(crate) mod partition_list;
-mod reassign;
+pub(crate) mod reassign;
 mod tiering;
 mod undelete;
 

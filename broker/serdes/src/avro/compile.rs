@@ -32,7 +32,10 @@ pub(super) fn compile(source: &Source) -> Result<AvroSchema, String> {
     for (id, branches) in unions {
         types[id].kind = Kind::Union(Union::new(&branches, &types)?);
     }
-    Ok(AvroSchema { types, root })
+
+    let is_bare_bytes =
+        matches!(types[root].kind, Kind::Scalar(Scalar::Binary(None, Form::Base64)));
+    Ok(AvroSchema { types, root, is_bare_bytes })
 }
 
 #[derive(Default)]

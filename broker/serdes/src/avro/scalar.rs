@@ -40,6 +40,8 @@ pub(super) enum Scalar {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Form {
     Base64,
+    /// A string with one character, up to U+00FF, for each byte.
+    Latin1,
     Uuid,
     Decimal(Decimal),
 }
@@ -52,6 +54,18 @@ pub(super) enum Origin {
 }
 
 impl Scalar {
+    /// Drops the logical type, and writes bytes as Avro's specification does.
+    pub(super) fn use_specified_json(&mut self) {
+        match self {
+            Self::Temporal(temporal) => {
+                *self = if temporal.is_int() { Self::Int } else { Self::Long };
+            }
+            Self::UuidString => *self = Self::String,
+            Self::Binary(_, form) => *form = Form::Latin1,
+            _ => {}
+        }
+    }
+
     /// A bare value in a union belongs to the branch of the lowest rank that accepts it. The order
     /// loses no digits, and takes text for base64 last.
     pub(super) fn rank(&self) -> u8 {
@@ -65,7 +79,7 @@ impl Scalar {
             Self::Double => 6,
             Self::Float => 7,
             Self::Binary(_, Form::Decimal(_)) => 8,
-            Self::Binary(_, Form::Base64) => 9,
+            Self::Binary(_, Form::Base64 | Form::Latin1) => 9,
         }
     }
 
@@ -86,6 +100,8 @@ impl Scalar {
             Self::Binary(_, Form::Decimal(decimal)) => decimal.expected(),
             Self::Binary(Some(size), Form::Base64) => format!("{size} bytes in base64"),
             Self::Binary(None, Form::Base64) => "bytes in base64".to_owned(),
+            Self::Binary(Some(size), Form::Latin1) => format!("{size} characters up to U+00FF"),
+            Self::Binary(None, Form::Latin1) => "characters up to U+00FF".to_owned(),
         }
     }
 
@@ -102,6 +118,7 @@ impl Scalar {
             }
             Self::Temporal(temporal) => temporal.text(0).unwrap_or_default(),
             Self::Binary(_, Form::Decimal(_)) => "0".to_owned(),
+            Self::Binary(size, Form::Latin1) => "\0".repeat(size.unwrap_or(0).min(256)),
             Self::Binary(size, Form::Base64) => {
                 STANDARD.encode([0; 256].get(..size.unwrap_or(0)).unwrap_or_default())
             }
@@ -139,6 +156,7 @@ impl Scalar {
                 let text = match (form, bytes.try_into()) {
                     (Form::Decimal(decimal), _) => decimal.text(bytes)?,
                     (Form::Uuid, Ok(uuid)) => hyphenated(uuid),
+                    (Form::Latin1, _) => bytes.iter().copied().map(char::from).collect(),
                     _ => STANDARD.encode(bytes),
                 };
                 put_json(text.as_str(), out);
@@ -187,7 +205,9 @@ impl Scalar {
 impl Form {
     fn bytes(self, json: &Json<'_>, size: Option<usize>, origin: Origin) -> Option<Vec<u8>> {
         match (self, json) {
-            (_, Json::String(text)) if origin == Origin::Default => {
+            (_, Json::String(text))
+                if origin == Origin::Default || matches!(self, Self::Latin1) =>
+            {
                 text.chars().map(|it| u8::try_from(it).ok()).collect()
             }
             (Self::Base64, Json::String(text)) => STANDARD.decode(text).ok(),

@@ -34,3 +34,27 @@ fn record(name: &str, fields: &[&str]) -> String {
 fn logical(base: &str, name: &str) -> String {
     format!(r#"{{"type":"{base}","logicalType":"{name}"}}"#)
 }
+
+#[test]
+fn specified_json_names_branches_and_drops_logical_types() {
+    let text = record(
+        "R",
+        &[
+            r#""name":"a","type":["null","string"]"#,
+            r#""name":"b","type":["null","string"]"#,
+            &format!(r#""name":"day","type":["null",{}]"#, logical("int", "date")),
+            r#""name":"raw","type":"bytes""#,
+        ],
+    );
+    let (plain, mut specified) = (compile(&text), compile(&text));
+    specified.use_specified_json();
+
+    let json = r#"{"a":{"string":"x"},"b":null,"day":{"int":1},"raw":"aÿ"}"#;
+    let bytes = encode(&specified, json).unwrap();
+    assert_eq!(specified.decode(&bytes).unwrap(), json);
+    assert_eq!(
+        plain.decode(&bytes).unwrap(),
+        r#"{"a":"x","b":null,"day":"1970-01-02","raw":"Yf8="}"#
+    );
+    assert!(encode(&specified, &json.replace('ÿ', "€")).unwrap_err().contains("U+00FF"));
+}

@@ -1,6 +1,6 @@
 //! `ottla cluster quorum`: the leader, the voters and the observers, each with its state and lag.
 
-mod change;
+pub(crate) mod change;
 
 use clap::Args;
 use protocol::{

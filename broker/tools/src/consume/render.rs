@@ -158,7 +158,7 @@ fn tip(probe: &View<'_, Stored<'_>>, part: Part) -> Option<&'static str> {
 }
 
 #[derive(Debug)]
-struct Stored<'a>(&'a ConsumerRecord);
+pub(crate) struct Stored<'a>(pub(crate) &'a ConsumerRecord);
 
 impl serdes::Record for Stored<'_> {
     fn key(&self) -> Option<&[u8]> {

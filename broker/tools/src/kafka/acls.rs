@@ -7,7 +7,7 @@ use client::Admin;
 use protocol::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, Permission, ResourceType};
 
 use super::{
-    connection::Connection,
+    connection::AdminConnection,
     text::{constant, join},
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 #[command(group = ArgGroup::new("action").required(true))]
 pub struct Acls {
     #[command(flatten)]
-    connection: Connection,
+    connection: AdminConnection,
     /// Add ACLs.
     #[arg(long, group = "action")]
     add: bool,

@@ -2,21 +2,35 @@
 
 use clap::{Args, Subcommand};
 use client::{Admin, Endpoint, connection::api_versions_request};
-use protocol::{ApiKey, BrokerId};
+use protocol::{ApiKey, BrokerId, api::describe_cluster::DescribeClusterBroker};
 
 use super::{
-    connection::Connection,
+    connection::{AdminConnection, Connection},
     text::{join, message},
 };
-use crate::{Context, Error, printable};
+use crate::{Context, Error, cluster::describe_cluster, printable};
 
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
     /// Print the cluster's id.
     #[command(name = "cluster-id")]
     Id(Flags),
-    /// List the unfenced brokers.
-    ListEndpoints(Flags),
+    /// List the unfenced brokers, or the controllers.
+    ListEndpoints {
+        #[command(flatten)]
+        flags: Flags,
+        /// List the fenced brokers too.
+        #[arg(long, conflicts_with = "bootstrap_controller")]
+        include_fenced_brokers: bool,
+    },
+    /// Unregister a controller that is no voter.
+    UnregisterController {
+        #[command(flatten)]
+        flags: Flags,
+        /// Its node.id.
+        #[arg(long, short)]
+        id: i32,
+    },
     /// Unregister a broker.
     Unregister {
         #[command(flatten)]
@@ -31,48 +45,64 @@ pub enum Cluster {
 #[command(mut_arg("command_config", |flag| flag.alias("config")))]
 pub struct Flags {
     #[command(flatten)]
-    connection: Connection,
+    connection: AdminConnection,
 }
 
 impl Cluster {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let (Self::Id(flags) | Self::ListEndpoints(flags) | Self::Unregister { flags, .. }) = &self;
-        let admin = Admin::new(flags.connection.open(&context).await?);
-        let cluster = admin.describe_cluster().await?;
+        let (Self::Id(flags)
+        | Self::ListEndpoints { flags, .. }
+        | Self::UnregisterController { flags, .. }
+        | Self::Unregister { flags, .. }) = &self;
+        let is_of_controllers = flags.connection.is_to_controllers();
+        let cluster = flags.connection.open(&context).await?;
+        let admin = Admin::new(cluster.clone());
+
         match self {
             Self::Id(_) => {
-                context.line(format_args!("Cluster ID: {}", printable(&cluster.cluster_id)))
+                let id = admin.describe_cluster().await?.cluster_id;
+                context.line(format_args!("Cluster ID: {}", printable(&id)))
             }
             Self::Unregister { id, .. } => {
                 admin.unregister_broker(BrokerId(id)).await?;
                 context.line(format_args!("Broker {id} is no longer registered."))
             }
-            Self::ListEndpoints(_) => {
-                let rows = cluster.brokers.into_iter().map(|it| {
-                    let rack = it.rack.unwrap_or_else(|| "null".to_owned());
-                    vec![
-                        it.broker_id.to_string(),
-                        it.host,
-                        it.port.to_string(),
-                        rack,
-                        "unfenced".to_owned(),
-                        "broker".to_owned(),
-                    ]
-                });
-                context.table(
-                    &[
-                        ("ID", 10),
-                        ("HOST", 0),
-                        ("PORT", 10),
-                        ("RACK", 10),
-                        ("STATE", 10),
-                        ("ENDPOINT_TYPE", 0),
-                    ],
-                    rows,
-                )
+            Self::UnregisterController { id, .. } => {
+                admin.unregister_controller(BrokerId(id)).await?;
+                context.line(format_args!("Controller {id} is no longer registered."))
+            }
+            Self::ListEndpoints { include_fenced_brokers, .. } => {
+                let described = match include_fenced_brokers {
+                    true => describe_cluster(&cluster, false).await?,
+                    false => admin.describe_cluster().await?,
+                };
+                print_endpoints(described.brokers, is_of_controllers, &mut context)
             }
         }
     }
+}
+
+fn print_endpoints(
+    nodes: Vec<DescribeClusterBroker>,
+    are_controllers: bool,
+    context: &mut Context,
+) -> Result<(), Error> {
+    let mut columns = vec![("ID", 10), ("HOST", 0), ("PORT", 10), ("RACK", 10)];
+    columns.extend((!are_controllers).then_some(("STATE", 10)));
+    columns.push(("ENDPOINT_TYPE", 0));
+
+    let rows = nodes.into_iter().map(|node| {
+        let rack = node.rack.unwrap_or_else(|| "null".to_owned());
+        let mut row = vec![node.broker_id.to_string(), node.host, node.port.to_string(), rack];
+        let last_cells: &[&str] = match (are_controllers, node.is_fenced) {
+            (true, _) => &["controller"],
+            (false, true) => &["fenced", "broker"],
+            (false, false) => &["unfenced", "broker"],
+        };
+        row.extend(last_cells.iter().map(|cell| (*cell).to_owned()));
+        row
+    });
+    context.table(&columns, rows)
 }
 
 #[derive(Debug, Args)]

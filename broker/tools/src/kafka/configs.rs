@@ -10,7 +10,7 @@ use client::{
 use protocol::{ErrorCode, api::describe_configs as wire};
 
 use super::{
-    connection::{Connection, properties},
+    connection::{AdminConnection, properties},
     quotas,
     text::join,
 };
@@ -54,7 +54,7 @@ pub(super) enum EntityType {
 #[command(group = ArgGroup::new("action").required(true), group = ArgGroup::new("change").multiple(true))]
 pub struct Configs {
     #[command(flatten)]
-    connection: Connection,
+    connection: AdminConnection,
     /// Describe the entity's own settings.
     #[arg(long, group = "action", conflicts_with = "change")]
     describe: bool,
@@ -170,9 +170,19 @@ impl EntityType {
 impl Configs {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let (entity, changes) = (self.entity()?, self.changes()?);
+        let (of, name) = entity[0];
+        let is_only_on_brokers =
+            of.resource().is_none() || name.is_none() && of != EntityType::Brokers;
+        if self.connection.is_to_controllers() && self.describe && is_only_on_brokers {
+            return Err(Error::Usage(
+                "controllers describe no quotas or users, and list no entities but brokers; give \
+                 --bootstrap-server"
+                    .to_owned(),
+            ));
+        }
+
         let cluster = self.connection.open(&context).await?;
         let admin = Admin::new(cluster.clone());
-        let (of, name) = entity[0];
         match (of.resource(), name.filter(|_| self.alter)) {
             (None, None) => return quotas::describe(&admin, &entity, &mut context).await,
             (None, Some(_)) => quotas::alter(&admin, &entity, changes).await?,

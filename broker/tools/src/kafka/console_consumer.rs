@@ -1,6 +1,9 @@
-//! `kafka-console-consumer`.
+//! `kafka-console-consumer` and `kafka-avro-console-consumer`.
 
-use std::{collections::VecDeque, future, mem, num::ParseIntError, path::PathBuf, time::Duration};
+use std::{
+    collections::VecDeque, future, mem, num::ParseIntError, path::PathBuf, sync::Arc,
+    time::Duration,
+};
 
 use clap::{ArgGroup, Args};
 use client::{
@@ -12,6 +15,7 @@ use protocol::{Offset, PartitionIndex, TopicPartition};
 use tokio::{select, time::Instant};
 
 use super::{
+    avro,
     connection::{Connection, Properties, is_true, other_property, properties},
     formatter::Formatter,
     topics::pattern,
@@ -22,6 +26,12 @@ use crate::{
 };
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+
+const FORMATTERS: [&str; 3] = [
+    "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
+    "kafka.tools.DefaultMessageFormatter",
+    avro::FORMATTER,
+];
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("topics").required(true))]
@@ -68,8 +78,8 @@ pub struct ConsoleConsumer {
     /// A file with such properties.
     #[arg(long, value_name = "FILE")]
     formatter_config: Option<PathBuf>,
-    /// Only the default formatter is supported.
-    #[arg(long, value_parser = ["org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"])]
+    /// Kafka's default formatter, or Confluent's for Avro.
+    #[arg(long, value_name = "CLASS", value_parser = FORMATTERS)]
     formatter: Option<String>,
     /// Kafka's class for a string, a short, an integer, a long or a double.
     #[arg(long, value_name = "CLASS")]
@@ -77,6 +87,9 @@ pub struct ConsoleConsumer {
     /// Likewise.
     #[arg(long, value_name = "CLASS")]
     value_deserializer: Option<String>,
+    /// Print shutdown_complete at the end.
+    #[arg(long)]
+    enable_systest_events: bool,
 }
 
 fn offset(text: &str) -> Result<OffsetSpec, ParseIntError> {
@@ -103,6 +116,12 @@ struct Progress {
 }
 
 impl ConsoleConsumer {
+    /// With the default formatter of `kafka-avro-console-consumer`.
+    pub(super) fn for_avro(mut self) -> Self {
+        self.formatter.get_or_insert_with(|| avro::FORMATTER.to_owned());
+        self
+    }
+
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
         let mut progress = Progress::default();
@@ -119,6 +138,9 @@ impl ConsoleConsumer {
             result = result.and(Box::pin(consumer.close()).await.map_err(Error::from));
         }
         let _ = writeln!(context.warnings, "Processed a total of {} messages", progress.count);
+        if self.enable_systest_events {
+            context.line("shutdown_complete")?;
+        }
         result
     }
 
@@ -127,7 +149,10 @@ impl ConsoleConsumer {
             properties(self.formatter_config.as_deref(), &self.formatter_property)?;
         add_flag(&mut formatting, "key.deserializer", self.key_deserializer.as_deref())?;
         add_flag(&mut formatting, "value.deserializer", self.value_deserializer.as_deref())?;
-        let formatter = Formatter::new(formatting, context)?;
+        let is_avro = self.formatter.as_deref() == Some(avro::FORMATTER);
+        let registry = is_avro.then(|| avro::take_registry(&mut formatting)).transpose()?;
+        let formatter = Arc::new(Formatter::new(formatting, registry.map(Arc::new), context)?);
+
         let mut properties = self.connection.properties(&self.command_property)?;
         add_flag(&mut properties, "group.id", self.group.as_deref())?;
         add_flag(&mut properties, "auto.offset.reset", self.from_beginning.then_some("earliest"))?;
@@ -143,7 +168,7 @@ impl ConsoleConsumer {
         let mut last_at = Instant::now();
         while progress.count != self.max_messages {
             if let Some(record) = progress.unprinted.front() {
-                match formatter.line(record) {
+                match formatter.line(record).await {
                     Err(error) if self.skip_message_on_error => context.warn(error),
                     line => context.output.write_all(&line?)?,
                 }
@@ -195,7 +220,11 @@ fn add_flag(properties: &mut Properties, key: &str, value: Option<&str>) -> Resu
     }
 }
 
-fn options(properties: &Properties, context: &mut Context) -> Result<GroupOptions, String> {
+/// The options of a consumer with these properties.
+pub(super) fn options(
+    properties: &Properties,
+    context: &mut Context,
+) -> Result<GroupOptions, String> {
     // A group without a name of the user's leaves no offsets behind.
     let mut commits = properties.contains_key("group.id");
     let mut group = GroupOptions::new(&*format!("console-consumer-{}", SystemEntropy.uuid()));
@@ -212,6 +241,12 @@ fn options(properties: &Properties, context: &mut Context) -> Result<GroupOption
             ("auto.commit.interval.ms", _) => group.auto_commit = Some(millis(key, value)?),
             ("session.timeout.ms", _) => group.session_timeout = millis(key, value)?,
             ("max.poll.records", _) => group.consumer.poll_records_max = parse_value(key, value)?,
+            ("fetch.min.bytes", _) => group.consumer.min_bytes = parse_value(key, value)?,
+            ("fetch.max.bytes", _) => group.consumer.max_bytes = parse_value(key, value)?,
+            ("fetch.max.wait.ms", _) => group.consumer.max_wait = millis(key, value)?,
+            ("max.partition.fetch.bytes", _) => {
+                group.consumer.partition_max_bytes = parse_value(key, value)?;
+            }
             ("auto.offset.reset", "earliest") => {
                 group.consumer.offset_reset = OffsetReset::Earliest
             }

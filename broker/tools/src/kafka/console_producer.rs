@@ -1,4 +1,5 @@
-//! `kafka-console-producer`. Unlike in Kafka, a refused record always ends it with exit code 1.
+//! `kafka-console-producer` and `kafka-avro-console-producer`. Unlike in Kafka, a refused record
+//! always ends them with exit code 1.
 
 use std::{future, io::IsTerminal as _, mem, path::PathBuf};
 
@@ -8,7 +9,10 @@ use client::{Producer, ProducerOptions, ProducerRecord, producer::DeliveryFuture
 use futures_util::{FutureExt as _, future::try_join};
 use tokio::{select, sync::mpsc, time::sleep};
 
-use super::connection::{Connection, Properties, is_true, other_property, properties};
+use super::{
+    avro::{self, Encoders},
+    connection::{Connection, Properties, is_true, other_property, properties},
+};
 use crate::{
     Context, Error,
     produce::{
@@ -16,10 +20,17 @@ use crate::{
         input::{Framing, Input},
         unless_stopped,
     },
-    producer_flags,
+    producer_flags::{self, parse_value},
 };
 
 const UNACKNOWLEDGED_MAX: usize = 100_000;
+
+const READERS: [&str; 4] = [
+    "org.apache.kafka.tools.LineMessageReader",
+    "kafka.tools.LineMessageReader",
+    "kafka.tools.ConsoleProducer$LineMessageReader",
+    avro::READER,
+];
 
 #[derive(Debug, Args)]
 pub struct ConsoleProducer {
@@ -59,18 +70,43 @@ pub struct ConsoleProducer {
     /// The property request.timeout.ms.
     #[arg(long)]
     request_timeout_ms: Option<String>,
+    /// The property retries.
+    #[arg(long)]
+    message_send_max_retries: Option<String>,
+    /// The property retry.backoff.ms.
+    #[arg(long)]
+    retry_backoff_ms: Option<String>,
+    /// The property buffer.memory.
+    #[arg(long)]
+    max_memory_bytes: Option<String>,
+    /// The property batch.size. It overrides --batch-size.
+    #[arg(long)]
+    max_partition_memory_bytes: Option<String>,
+    /// The property metadata.max.age.ms.
+    #[arg(long)]
+    metadata_expiry_ms: Option<String>,
+    /// The property send.buffer.bytes, which has no effect: the kernel sizes the buffer.
+    #[arg(long, allow_negative_numbers = true)]
+    socket_buffer_size: Option<String>,
+    /// Kafka's default reader, or Confluent's for Avro.
+    #[arg(long, value_name = "CLASS", value_parser = READERS)]
+    line_reader: Option<String>,
 }
 
 impl ConsoleProducer {
+    /// With the default reader of `kafka-avro-console-producer`.
+    pub(super) fn for_avro(mut self) -> Self {
+        self.line_reader.get_or_insert_with(|| avro::READER.to_owned());
+        self
+    }
+
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let stop = mem::replace(&mut context.stop, Box::pin(future::pending())).shared();
         let (sent, mut unacknowledged) = mpsc::channel::<DeliveryFuture>(UNACKNOWLEDGED_MAX);
-        let format = LineFormat::new(
-            properties(self.reader_config.as_deref(), &self.reader_property)?,
-            &mut context,
-        )?;
-        let properties = self.connection.properties(&self.command_property)?;
-        let options = self.options(&properties, &mut context)?;
+        let properties = self.producer_properties()?;
+        let options = options(&properties, &mut context)?;
+        let format = unless_stopped(stop.clone(), Box::pin(self.line_format(&mut context))).await?;
+
         let input = Input::new(&[], Framing::Line, options.request_bytes_max);
         let opening =
             Box::pin(self.connection.open_with(properties, Some("console-producer"), &context));
@@ -95,30 +131,37 @@ impl ConsoleProducer {
         }
     }
 
-    fn options(
-        &self,
-        properties: &Properties,
-        context: &mut Context,
-    ) -> Result<ProducerOptions, Error> {
+    /// The flags override the properties.
+    fn producer_properties(&self) -> Result<Properties, Error> {
         let flags = [
             ("compression.type", &self.compression_codec),
             ("acks", &self.request_required_acks),
             ("batch.size", &self.batch_size),
+            ("batch.size", &self.max_partition_memory_bytes),
             ("linger.ms", &self.timeout),
             ("max.block.ms", &self.max_block_ms),
             ("request.timeout.ms", &self.request_timeout_ms),
+            ("retries", &self.message_send_max_retries),
+            ("retry.backoff.ms", &self.retry_backoff_ms),
+            ("buffer.memory", &self.max_memory_bytes),
+            ("metadata.max.age.ms", &self.metadata_expiry_ms),
+            ("send.buffer.bytes", &self.socket_buffer_size),
         ];
-        let flags = flags.into_iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
-        let mut options = ProducerOptions::default();
-        for (key, value) in properties.iter().map(|(key, value)| (&**key, value)).chain(flags) {
-            if !producer_flags::set_if_known(&mut options, key, value.trim())
-                .map_err(Error::Usage)?
-            {
-                other_property(key, context).map_err(Error::Usage)?;
-            }
+
+        let mut properties = self.connection.properties(&self.command_property)?;
+        for (key, value) in flags {
+            properties.extend(value.clone().map(|value| (key.to_owned(), value)));
         }
-        producer_flags::check_level(options.compression, options.compression_level)?;
-        Ok(options)
+        Ok(properties)
+    }
+
+    async fn line_format(&self, context: &mut Context) -> Result<LineFormat, Error> {
+        let mut reading = properties(self.reader_config.as_deref(), &self.reader_property)?;
+        let encoders = match self.line_reader.as_deref() {
+            Some(avro::READER) => Some(Encoders::take(&self.topic, &mut reading).await?),
+            _ => None,
+        };
+        LineFormat::new(reading, encoders, context)
     }
 
     async fn send(
@@ -136,9 +179,18 @@ impl ConsoleProducer {
             }
             let Some(block) = blocks.recv().await.transpose()? else { return Ok(()) };
             for (number, line) in (block.records_before + 1..).zip(block.records) {
-                let record = format.record(&self.topic, line).map_err(|part| {
+                if format.encoders.is_some() && line.trim_ascii().is_empty() {
+                    continue;
+                }
+
+                let mut record = format.record(&self.topic, line).map_err(|part| {
                     Error::Usage(format!("No {part} found on line number {number}"))
                 })?;
+                if let Some(encoders) = &format.encoders {
+                    let located = |reason| Error::Usage(format!("line {number}: {reason}"));
+                    encoders.encode(&mut record).map_err(located)?;
+                }
+
                 if self.sync {
                     producer.send(record).await?;
                 } else if let Ok(permit) = sent.reserve().await {
@@ -147,6 +199,25 @@ impl ConsoleProducer {
             }
         }
     }
+}
+
+/// The options of a producer with these properties.
+pub(super) fn options(
+    properties: &Properties,
+    context: &mut Context,
+) -> Result<ProducerOptions, Error> {
+    let mut options = ProducerOptions::default();
+    for (key, value) in properties {
+        let value = value.trim();
+        if key == "retries" {
+            options.retries = parse_value(key, value).map_err(Error::Usage)?;
+        } else if !producer_flags::set_if_known(&mut options, key, value).map_err(Error::Usage)? {
+            other_property(key, context).map_err(Error::Usage)?;
+        }
+    }
+
+    producer_flags::check_level(options.compression, options.compression_level)?;
+    Ok(options)
 }
 
 /// The layout of a line: `NAME:VALUE,NAME:VALUE<tab>KEY<tab>VALUE`, of which the first two parts are optional.
@@ -159,10 +230,16 @@ struct LineFormat {
     null_marker: Option<String>,
     /// Whether a part without its separator is null, instead of an error.
     ignores_errors: bool,
+    /// For Avro's reader, whose keys and values are JSON.
+    encoders: Option<Encoders>,
 }
 
 impl LineFormat {
-    fn new(mut properties: Properties, context: &mut Context) -> Result<Self, Error> {
+    fn new(
+        mut properties: Properties,
+        encoders: Option<Encoders>,
+        context: &mut Context,
+    ) -> Result<Self, Error> {
         let mut take = |key: &str, default: &str| match properties.remove(key) {
             Some(value) if value.is_empty() => Err(Error::Usage(format!("{key} is empty"))),
             value => Ok(value.unwrap_or_else(|| default.to_owned())),
@@ -178,6 +255,7 @@ impl LineFormat {
             key_separator: is_true(&take("parse.key", "")?).then_some(take("key.separator", "\t")?),
             ignores_errors: is_true(&take("ignore.error", "")?),
             null_marker: properties.remove("null.marker"),
+            encoders,
         };
         properties.keys().for_each(|key| {
             context.warn(format_args!("the reader's property {key} has no effect"))

@@ -1,15 +1,20 @@
 //! `kafka-consumer-groups`. As in Kafka, a group that is missing or has members is reported on the
 //! standard output, with exit code 0: scripts delete and reset groups that may not exist.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod describe;
+mod offsets_file;
 
-use clap::{ArgGroup, Args};
-use client::{Admin, Cluster, Isolation, admin::GroupDescription};
-use protocol::{
-    ErrorCode, GroupId, TopicPartition,
-    api::{find_coordinator::FindCoordinatorRequest, list_groups::ListedGroup},
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
 };
 
+use clap::{ArgGroup, Args};
+use client::{Admin, Isolation, OffsetSpec, admin::GroupDescription};
+use metadata::config::NamePattern;
+use protocol::{ErrorCode, GroupId, TopicPartition, api::list_groups::ListedGroup};
+
+use self::describe::{Group, View};
 use super::{
     connection::Connection,
     text::{join, message},
@@ -17,14 +22,12 @@ use super::{
 use crate::{
     Context, Error,
     group::{reset_offsets::Target, scope::Scope},
-    offset_lookup::OffsetLookup,
-    output::optional_cell,
+    offset_lookup::{OffsetLookup, Offsets},
     printable,
 };
 
 const GROUP: (&str, usize) = ("GROUP", 15);
 const PARTITION: [(&str, usize); 3] = [GROUP, ("TOPIC", 15), ("PARTITION", 10)];
-const MEMBER: [(&str, usize); 3] = [("CONSUMER-ID", 15), ("HOST", 15), ("CLIENT-ID", 15)];
 const STATES: [&str; 7] = [
     "Empty",
     "Stable",
@@ -38,6 +41,7 @@ const STATES: [&str; 7] = [
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("action").required(true))]
 #[command(mut_group("target", |it| it.required(false).conflicts_with_all(["list", "describe", "delete"])))]
+#[command(mut_arg("bootstrap_server", |flag| flag.required(false).required_unless_present("validate_regex")))]
 pub struct ConsumerGroups {
     #[command(flatten)]
     connection: Connection,
@@ -51,12 +55,15 @@ pub struct ConsumerGroups {
     #[arg(long, group = "action", requires = "groups", conflicts_with_all = ["topics", "dry_run"])]
     delete: bool,
     /// Compute new offsets for groups without members.
-    #[arg(long, group = "action", requires_all = ["groups", "topics", "target"])]
+    #[arg(long, group = "action", requires_all = ["groups", "target"])]
     reset_offsets: bool,
     /// Delete a group's offsets of the topics.
     #[arg(long, group = "action", requires_all = ["groups", "topics"])]
     #[arg(conflicts_with_all = ["all_groups", "all_topics", "dry_run", "target"])]
     delete_offsets: bool,
+    /// Check a subscription's regular expression, without a cluster.
+    #[arg(long, group = "action", value_name = "REGEX")]
+    validate_regex: Option<String>,
     /// How long to wait for the cluster, in milliseconds.
     #[arg(long)]
     timeout: Option<u32>,
@@ -74,6 +81,15 @@ pub struct ConsumerGroups {
     all_topics: bool,
     #[command(flatten)]
     target: Target,
+    /// Keep the committed offset, or else reset to the end offset.
+    #[arg(long, group = "target")]
+    to_current: bool,
+    /// Reset to the offsets in a file that --export has printed.
+    #[arg(long, group = "target", value_name = "FILE")]
+    from_file: Option<PathBuf>,
+    /// Print the new offsets as CSV.
+    #[arg(long)]
+    export: bool,
     /// Commit the new offsets.
     #[arg(long)]
     execute: bool,
@@ -86,6 +102,9 @@ pub struct ConsumerGroups {
     /// Describe the members.
     #[arg(long, group = "view")]
     members: bool,
+    /// Describe the epochs and the assignments too.
+    #[arg(long)]
+    verbose: bool,
     /// Show the state, and list only the groups in these states.
     #[arg(long, group = "view", num_args = 0..=1, value_delimiter = ',', value_parser = STATES, ignore_case = true)]
     state: Option<Vec<String>>,
@@ -96,6 +115,15 @@ pub struct ConsumerGroups {
 
 impl ConsumerGroups {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        if let Some(regex) = &self.validate_regex {
+            return validate_regex(regex, &mut context);
+        }
+        let has_scope = self.all_topics || !self.topic.is_empty() || self.from_file.is_some();
+        if self.reset_offsets && !has_scope {
+            let reason = "--reset-offsets needs --topic, --all-topics or --from-file";
+            return Err(Error::Usage(reason.to_owned()));
+        }
+
         let has_filter = [&self.state, &self.types].into_iter().flatten().any(|it| !it.is_empty());
         if has_filter && !self.list {
             return Err(Error::Usage("only --list takes values of --state and --type".to_owned()));
@@ -126,7 +154,15 @@ impl ConsumerGroups {
         }
         for (id, group) in lookup.admin.describe_consumer_groups(&groups).await {
             match group {
-                Ok(group) => self.describe(&cluster, &lookup, &id, &group, &mut context).await?,
+                Ok(description) => {
+                    let group = Group {
+                        cluster: &cluster,
+                        id: &id,
+                        description: &description,
+                        is_verbose: self.verbose,
+                    };
+                    self.describe(&lookup, &group, &mut context).await?;
+                }
                 Err(error) => context.line(format_args!(
                     "\nError: Executing consumer group command failed due to {}",
                     exception(error)?
@@ -168,67 +204,25 @@ impl ConsumerGroups {
 
     async fn describe(
         &self,
-        cluster: &Cluster,
         lookup: &OffsetLookup,
-        id: &GroupId,
-        group: &GroupDescription,
+        group: &Group<'_>,
         context: &mut Context,
     ) -> Result<(), Error> {
-        let name = printable(id.as_str());
-        let _ = match &*group.state {
+        let name = printable(group.id.as_str());
+        let _ = match &*group.description.state {
             "Stable" => Ok(()),
             "Empty" => {
                 writeln!(context.warnings, "\nConsumer group '{name}' has no active members.")
             }
             _ => writeln!(context.warnings, "\nWarning: Consumer group '{name}' is rebalancing."),
         };
-        let members = group.members.iter().map(|(member, it)| {
-            ([member.to_string(), it.client_host.clone(), it.client_id.clone()], &it.assignment)
-        });
-        let (columns, rows): (_, Vec<_>) = if self.state.is_some() {
-            let assignor = optional_cell(Some(&group.assignor).filter(|it| !it.is_empty()));
-            let row = vec![
-                id.to_string(),
-                coordinator(cluster, id).await?,
-                assignor,
-                group.state.clone(),
-                group.members.len().to_string(),
-            ];
-            (
-                vec![
-                    GROUP,
-                    ("COORDINATOR (ID)", 25),
-                    ("ASSIGNMENT-STRATEGY", 20),
-                    ("STATE", 20),
-                    ("#MEMBERS", 0),
-                ],
-                vec![row],
-            )
+
+        let View { columns, rows } = if self.state.is_some() {
+            Box::pin(group.state()).await?
         } else if self.members {
-            let rows = members.map(|(cells, assigned)| {
-                [&[id.to_string()][..], &cells, &[assigned.len().to_string()]].concat()
-            });
-            ([&[GROUP][..], &MEMBER, &[("#PARTITIONS", 0)]].concat(), rows.collect())
+            Box::pin(group.members()).await?
         } else {
-            let committed = lookup.admin.list_consumer_group_offsets(id).await?;
-            let mut owners: BTreeMap<_, _> =
-                committed.keys().map(|at| (at.clone(), ["-"; 3].map(str::to_owned))).collect();
-            owners.extend(members.flat_map(|(cells, assigned)| {
-                assigned.iter().map(move |at| (at.clone(), cells.clone()))
-            }));
-            let ends =
-                lookup.available_end_offsets(&Vec::from_iter(owners.keys().cloned())).await?;
-            let rows = owners.into_iter().map(|(at, owner)| {
-                let (offset, end) =
-                    (committed.get(&at).map(|it| it.offset.0), ends.get(&at).map(|it| it.0));
-                let lag = offset.zip(end).map(|(offset, end)| end.saturating_sub(offset));
-                [partition_cells(id, &at), [offset, end, lag].map(optional_cell), owner].concat()
-            });
-            (
-                [PARTITION, [("CURRENT-OFFSET", 15), ("LOG-END-OFFSET", 15), ("LAG", 15)], MEMBER]
-                    .concat(),
-                rows.collect(),
-            )
+            Box::pin(group.offsets(lookup)).await?
         };
         if rows.is_empty() {
             Ok(())
@@ -282,11 +276,19 @@ impl ConsumerGroups {
         groups: &[GroupId],
         context: &mut Context,
     ) -> Result<(), Error> {
-        let (admin, mut rows) = (&lookup.admin, Vec::new());
+        let (admin, mut resets) = (&lookup.admin, Vec::new());
         if !self.execute && !self.dry_run {
             context.warn("no offset is changed without --execute");
         }
+
+        let only_group = match self.group.as_slice() {
+            [only] => Some(only.as_str()),
+            _ => None,
+        };
+        let from_file = self.from_file.as_deref().map(|path| offsets_file::read(path, only_group));
+        let from_file = from_file.transpose()?;
         let named = self.named_partitions(admin).await?;
+
         for (id, group) in admin.describe_consumer_groups(groups).await {
             match group {
                 Ok(GroupDescription { state, .. }) if !matches!(&*state, "Empty" | "Dead") => {
@@ -299,15 +301,19 @@ impl ConsumerGroups {
                 }
                 _ => {}
             }
-            let committed = admin.list_consumer_group_offsets(&id).await?;
-            let partitions: Vec<_> =
-                committed.keys().filter(|_| self.all_topics).chain(&named).cloned().collect();
-            let new = self.target.offsets(lookup, &partitions, &committed).await?;
-            if let Some(at) = partitions.iter().find(|at| !new.contains_key(at)) {
-                return Err(Error::NotFound(format!(
-                    "group {id} has no committed offset of {at} to shift"
-                )));
-            }
+
+            let new = match &from_file {
+                Some(by_group) => {
+                    let Some(wanted) = by_group.get(&id) else {
+                        let name = printable(id.as_str());
+                        context
+                            .line(format_args!("\nError: No reset plan for group {name} found"))?;
+                        continue;
+                    };
+                    Box::pin(clamp(lookup, wanted)).await?
+                }
+                None => Box::pin(self.new_offsets(lookup, &id, &named)).await?,
+            };
             if self.execute && !new.is_empty() {
                 admin
                     .alter_consumer_group_offsets(
@@ -316,31 +322,83 @@ impl ConsumerGroups {
                     )
                     .await?;
             }
-            rows.extend(new.iter().map(|(at, offset)| {
-                [&partition_cells(&id, at)[..], &[offset.to_string()]].concat()
-            }));
+            resets.extend(new.into_iter().map(|(at, offset)| (id.clone(), at, offset)));
         }
+
+        if self.export {
+            for (id, at, offset) in &resets {
+                let group = Some(id).filter(|_| only_group.is_none());
+                context.line(printable(&offsets_file::line(group, at, *offset)))?;
+            }
+            return context.line("");
+        }
+
+        let rows = resets
+            .iter()
+            .map(|(id, at, offset)| [&partition_cells(id, at)[..], &[offset.to_string()]].concat());
         context.line("")?;
         context.table(&[&PARTITION[..], &[("NEW-OFFSET", 0)]].concat(), rows)
     }
+
+    /// The offsets of a target other than `--from-file`.
+    async fn new_offsets(
+        &self,
+        lookup: &OffsetLookup,
+        id: &GroupId,
+        named: &BTreeSet<TopicPartition>,
+    ) -> Result<Offsets, Error> {
+        let committed = lookup.admin.list_consumer_group_offsets(id).await?;
+        let partitions: Vec<_> =
+            committed.keys().filter(|_| self.all_topics).chain(named).cloned().collect();
+        if self.to_current {
+            let (known, unknown): (Vec<_>, Vec<_>) =
+                partitions.into_iter().partition(|at| committed.contains_key(at));
+            let mut new = lookup.offsets(&unknown, OffsetSpec::End).await?;
+            new.extend(known.iter().map(|at| (at.clone(), committed[at].offset)));
+            return Ok(new);
+        }
+
+        let new = self.target.offsets(lookup, &partitions, &committed).await?;
+        match partitions.iter().find(|at| !new.contains_key(at)) {
+            Some(at) => {
+                Err(Error::NotFound(format!("group {id} has no committed offset of {at} to shift")))
+            }
+            None => Ok(new),
+        }
+    }
+}
+
+/// Limits each offset to its partition's start and end.
+async fn clamp(lookup: &OffsetLookup, wanted: &Offsets) -> Result<Offsets, Error> {
+    // A lookup in a missing partition would be retried until the timeout.
+    let topics = lookup.admin.list_topics().await?;
+    let by_name: BTreeMap<_, _> = topics.iter().map(|topic| (&topic.name, topic)).collect();
+    for at in wanted.keys() {
+        if by_name.get(&at.topic).is_none_or(|topic| !topic.partitions.contains_key(&at.partition))
+        {
+            return Err(Error::NotFound(printable(&format!("there is no partition {at}"))));
+        }
+    }
+
+    let starts = lookup.offsets(wanted.keys(), OffsetSpec::Beginning).await?;
+    let ends = lookup.offsets(wanted.keys(), OffsetSpec::End).await?;
+    let clamped = wanted.iter().filter_map(|(at, offset)| {
+        Some((at.clone(), (*offset).min(*ends.get(at)?).max(*starts.get(at)?)))
+    });
+    Ok(clamped.collect())
 }
 
 fn partition_cells(group: &GroupId, at: &TopicPartition) -> [String; 3] {
     [group.to_string(), at.topic.to_string(), at.partition.to_string()]
 }
 
-async fn coordinator(cluster: &Cluster, group: &GroupId) -> Result<String, Error> {
-    let request =
-        FindCoordinatorRequest { coordinator_keys: vec![group.to_string()], ..Default::default() };
-    let found = cluster
-        .any()
-        .await?
-        .call(&request)
-        .await?
-        .coordinators
-        .pop()
-        .filter(|it| it.error_code.is_none());
-    Ok(optional_cell(found.map(|it| format!("{}:{}  ({})", it.host, it.port, it.node_id))))
+/// As in Kafka, an invalid expression is no failure.
+fn validate_regex(regex: &str, context: &mut Context) -> Result<(), Error> {
+    let verdict = match NamePattern::new(regex) {
+        Ok(_) => "valid".to_owned(),
+        Err(reason) => format!("invalid: {reason}"),
+    };
+    context.line(printable(&format!("The regular expression `{regex}` is {verdict}.")))
 }
 
 async fn delete(admin: &Admin, groups: &[GroupId], context: &mut Context) -> Result<(), Error> {

@@ -1,15 +1,22 @@
-//! The line that `kafka-console-consumer` prints for a record, like Kafka's `DefaultMessageFormatter`.
+//! The line that `kafka-console-consumer` prints for a record, like Kafka's
+//! `DefaultMessageFormatter`, or with a registry like Confluent's `AvroMessageFormatter`.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use client::ConsumerRecord;
+use serdes::{Decoder, Format, Part, Registry};
 
 use super::{
     connection::{Properties, is_true},
     text::java_double,
 };
-use crate::{Context, Error};
+use crate::{
+    Context, Error,
+    consume::render::Stored,
+    printable,
+    registry::{explain, off_runtime},
+};
 
 /// The parts that `print.PART` selects, in their order on the line.
 const PARTS: [&str; 7] = ["timestamp", "partition", "offset", "epoch", "headers", "key", "value"];
@@ -26,10 +33,74 @@ pub(super) struct Formatter {
     null_literal: String,
     /// For the key, the value and the headers.
     deserializers: [Deserializer; 3],
+    schemas: Option<Schemas>,
+}
+
+/// How keys and values are decoded by their schemas.
+#[derive(Debug)]
+struct Schemas {
+    registry: Arc<Registry>,
+    /// False if the keys have a deserializer of their own.
+    decodes_keys: bool,
+    /// The text before a schema's id, if that is printed.
+    id_separator: Option<String>,
+}
+
+impl Schemas {
+    /// Removes the properties that it reads.
+    fn take(registry: Arc<Registry>, properties: &mut Properties) -> Self {
+        // Values always have a schema.
+        properties.remove("value.deserializer");
+        properties.retain(|key, class| {
+            key != "key.deserializer" || !class.trim().ends_with(".KafkaAvroDeserializer")
+        });
+
+        let prints_ids = properties.remove("print.schema.ids").is_some_and(|text| is_true(&text));
+        let separator = properties.remove("schema.id.separator").unwrap_or_else(|| "\t".to_owned());
+        Self {
+            registry,
+            decodes_keys: !properties.contains_key("key.deserializer"),
+            id_separator: prints_ids.then_some(separator),
+        }
+    }
+
+    /// May wait for the registry.
+    fn text(&self, record: &ConsumerRecord, part: Part, null: &str) -> Result<Vec<u8>, Error> {
+        let (topic, registry) = (record.partition.topic.as_str(), Arc::clone(&self.registry));
+        let decoder = Decoder::new(topic, Format::Auto, Format::Auto, Some(registry));
+        let stored = Stored(record);
+        let view = decoder.view(&stored);
+
+        let (json, id) = match view.decoded(part).map_err(explain)? {
+            Some(decoded) => (decoded.json.as_str(), decoded.schema_id.map(|id| id.to_string())),
+            None if part.of(&stored).is_none() => (null, None),
+            None => {
+                let remedy = match part {
+                    Part::Key => "give --key-deserializer",
+                    Part::Value => "use kafka-console-consumer",
+                };
+                return Err(Error::Usage(printable(&format!(
+                    "the {} at offset {} of {} names no schema; {remedy}",
+                    part.name(),
+                    record.offset,
+                    record.partition
+                ))));
+            }
+        };
+        Ok(match &self.id_separator {
+            Some(separator) => format!("{json}{separator}{}", id.as_deref().unwrap_or(null)).into(),
+            None => json.into(),
+        })
+    }
 }
 
 impl Formatter {
-    pub(super) fn new(mut properties: Properties, context: &mut Context) -> Result<Self, Error> {
+    pub(super) fn new(
+        mut properties: Properties,
+        registry: Option<Arc<Registry>>,
+        context: &mut Context,
+    ) -> Result<Self, Error> {
+        let schemas = registry.map(|registry| Schemas::take(registry, &mut properties));
         let mut take =
             |key: &str, default: &str| properties.remove(key).unwrap_or_else(|| default.to_owned());
         let [key, value, headers] = ["key", "value", "headers"]
@@ -44,6 +115,7 @@ impl Formatter {
             headers_separator: take("headers.separator", ","),
             null_literal: take("null.literal", "null"),
             deserializers: [key?, value?, headers?],
+            schemas,
         };
         properties.keys().for_each(|key| {
             context.warn(format_args!("the formatter's property {key} has no effect"))
@@ -51,7 +123,16 @@ impl Formatter {
         Ok(formatter)
     }
 
-    pub(super) fn line(&self, record: &ConsumerRecord) -> Result<Vec<u8>, Error> {
+    pub(super) async fn line(self: &Arc<Self>, record: &ConsumerRecord) -> Result<Vec<u8>, Error> {
+        if self.schemas.is_none() {
+            return self.format(record);
+        }
+
+        let (formatter, record) = (Arc::clone(self), record.clone());
+        off_runtime(move || formatter.format(&record)).await
+    }
+
+    fn format(&self, record: &ConsumerRecord) -> Result<Vec<u8>, Error> {
         let [of_key, of_value, of_headers] = self.deserializers;
         let mut cells = Vec::new();
         for part in PARTS.into_iter().filter(|it| self.parts.contains(it)) {
@@ -69,8 +150,14 @@ impl Formatter {
                         .collect::<Result<Vec<_>, Error>>()?
                         .join(self.headers_separator.as_bytes())
                 }
-                "key" => self.text(&record.key, of_key)?,
-                _ => self.text(&record.value, of_value)?,
+                "key" => match self.schemas.as_ref().filter(|schemas| schemas.decodes_keys) {
+                    Some(schemas) => schemas.text(record, Part::Key, &self.null_literal)?,
+                    None => self.text(&record.key, of_key)?,
+                },
+                _ => match &self.schemas {
+                    Some(schemas) => schemas.text(record, Part::Value, &self.null_literal)?,
+                    None => self.text(&record.value, of_value)?,
+                },
             });
         }
         let mut line = cells.join(self.separator.as_bytes());

@@ -1,10 +1,10 @@
 //! Lines, tables and errors as Kafka's tools print them.
 
-use std::{fmt::Display, io::ErrorKind};
+use std::{fmt::Display, io::ErrorKind, time::Duration};
 
 use protocol::ErrorCode;
 
-use crate::{Context, Error, printable};
+use crate::{Context, Error, perf::report::float, printable};
 
 impl Context {
     /// Prints a line. As in Java, a closed pipe does not end the command, which may have more to change.
@@ -40,6 +40,21 @@ impl Context {
 
 pub(super) fn join(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
     Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(separator)
+}
+
+/// The MB of Kafka's benchmarks.
+pub(super) fn mebibytes(bytes: u64) -> f64 {
+    float(bytes) / (1024.0 * 1024.0)
+}
+
+/// 0 if no time has passed.
+pub(super) fn per_second(amount: f64, elapsed: Duration) -> f64 {
+    if elapsed.is_zero() { 0.0 } else { amount / elapsed.as_secs_f64() }
+}
+
+/// The plural ending of a noun.
+pub(super) fn plural(count: usize) -> &'static str {
+    if count == 1 { "" } else { "s" }
 }
 
 /// The broker's own message, if the error has one.

@@ -10,7 +10,7 @@ use client::{
 };
 use metadata::config::NamePattern;
 use protocol::{
-    BrokerId, ErrorCode, TopicPartition,
+    BrokerId, ErrorCode, TopicPartition, Uuid,
     api::{
         describe_configs::SOURCE_DEFAULT,
         describe_topic_partitions::DescribeTopicPartitionsResponsePartition as Partition,
@@ -48,6 +48,15 @@ pub struct Topics {
     /// A name or, except for --create, a regular expression.
     #[arg(long)]
     topic: Option<String>,
+    /// Describe the topic with this id, instead of --topic.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["list", "create", "delete", "alter"])]
+    topic_id: Option<Uuid>,
+    /// Has no effect: the brokers choose the size of each response.
+    #[arg(long, value_name = "COUNT")]
+    partition_size_limit_per_response: Option<u32>,
+    /// Has no effect, as in Kafka. kafka-configs deletes a setting.
+    #[arg(long, value_name = "KEY")]
+    delete_config: Vec<String>,
     /// The number of partitions.
     #[arg(long, conflicts_with_all = ["list", "delete", "describe"], value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
@@ -122,16 +131,30 @@ impl Topics {
     }
 
     async fn execute(&self, context: &mut Context) -> Result<(), Error> {
+        if !self.delete_config.is_empty() {
+            context
+                .warn("--delete-config has no effect; use kafka-configs --alter --delete-config");
+        }
+
         let admin = Admin::new(self.connection.open(context).await?);
         if let Some(name) = self.topic.as_deref().filter(|_| self.create) {
             return self.create(&admin, name, context).await;
         }
         let pattern = self.topic.as_deref().map(pattern).transpose()?;
+        // As in Kafka, the zero id stands for none.
+        let id = self.topic_id.filter(|id| *id != Uuid::ZERO);
         let mut topics = admin.list_topics().await?;
-        topics.retain(|it| {
-            !(self.exclude_internal && it.is_internal)
-                && pattern.as_ref().is_none_or(|own| own.matches(it.name.as_str()))
+        topics.retain(|topic| {
+            let is_selected = match id {
+                Some(_) => topic.id == id,
+                None => pattern.as_ref().is_none_or(|own| own.matches(topic.name.as_str())),
+            };
+            is_selected && !(self.exclude_internal && topic.is_internal)
         });
+        if let Some(id) = id.filter(|_| topics.is_empty() && !self.if_exists) {
+            return Err(Error::NotFound(format!("TopicId '{id}' does not exist as expected")));
+        }
+
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         let names: Vec<_> = topics.iter().map(|it| it.name.clone()).collect();
         let results = match (&self.topic, self.partitions) {

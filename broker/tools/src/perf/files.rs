@@ -10,7 +10,7 @@ use std::{
 use crate::Error;
 
 /// Reads a file, up to `bytes_max` bytes.
-pub(super) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
+pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes));
     let with_path =

@@ -5,7 +5,8 @@ use client::{Error, Producer, ProducerRecord, producer::DeliveryFuture};
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::{
     select,
-    sync::mpsc::{self, Receiver},
+    sync::mpsc::{self, Receiver, Sender},
+    task::JoinHandle,
     time::Instant,
 };
 
@@ -21,27 +22,27 @@ const AWAIT_GROUP_MAX: usize = 32;
 
 /// The result and timing of one record.
 #[derive(Debug)]
-pub(super) struct CompletedRecord {
+pub(crate) struct CompletedRecord {
     /// The record's sequence number within its producer.
-    pub(super) number: u64,
+    pub(crate) number: u64,
     /// The size of its value.
-    pub(super) value_bytes: usize,
+    pub(crate) value_bytes: usize,
     /// When the record was due, when the producer accepted it, and when it was acknowledged.
     /// Without a schedule, `sent` equals `due`.
-    pub(super) due: Instant,
+    pub(crate) due: Instant,
     pub(super) sent: Instant,
-    pub(super) acknowledged: Instant,
+    pub(crate) acknowledged: Instant,
     /// Whether the record was acknowledged or failed.
-    pub(super) result: Result<(), Error>,
+    pub(crate) result: Result<(), Error>,
 }
 
 /// A record that awaits its acknowledgement.
-struct InFlightRecord {
-    number: u64,
-    value_bytes: usize,
-    due: Instant,
-    sent: Instant,
-    pending: DeliveryFuture,
+pub(crate) struct InFlightRecord {
+    pub(crate) number: u64,
+    pub(crate) value_bytes: usize,
+    pub(crate) due: Instant,
+    pub(crate) sent: Instant,
+    pub(crate) pending: DeliveryFuture,
 }
 
 /// Sends records until the pacer ends, and waits for all their results.
@@ -54,8 +55,7 @@ pub(super) async fn generate(
     record: impl Fn(u64, Instant) -> ProducerRecord,
     on_completed: impl Fn(Vec<CompletedRecord>) + Send + 'static,
 ) -> Result<(), Error> {
-    let (in_flight, records) = mpsc::channel(IN_FLIGHT_MAX);
-    let collector = tokio::spawn(collect_results(records, on_completed));
+    let (in_flight, collector) = spawn_collector(on_completed);
     let mut result = Ok(());
     'turns: while let Some(numbers) = pacer.next().await {
         for number in numbers {
@@ -83,6 +83,14 @@ pub(super) async fn generate(
     producer.flush().await;
     collector.await.expect("the result task panicked");
     result
+}
+
+/// Starts a task that reports the result of each record. It ends after the sender is dropped.
+pub(crate) fn spawn_collector(
+    on_completed: impl Fn(Vec<CompletedRecord>) + Send + 'static,
+) -> (Sender<InFlightRecord>, JoinHandle<()>) {
+    let (in_flight, records) = mpsc::channel(IN_FLIGHT_MAX);
+    (in_flight, tokio::spawn(collect_results(records, on_completed)))
 }
 
 async fn collect_results(

@@ -13,7 +13,7 @@ const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// A histogram of latencies, in microseconds.
 #[derive(Clone, Debug)]
-pub(super) struct Latencies(Histogram<u64>);
+pub(crate) struct Latencies(Histogram<u64>);
 
 /// Latency percentiles, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -26,13 +26,24 @@ pub(super) struct Percentiles {
 }
 
 impl Latencies {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let histogram = Histogram::new_with_bounds(1, micros(LATENCY_MAX), SIGNIFICANT_DIGITS);
         Self(histogram.expect("the histogram's bounds and precision are valid"))
     }
 
-    pub(super) fn record(&mut self, latency: Duration) {
+    pub(crate) fn record(&mut self, latency: Duration) {
         self.0.saturating_record(micros(latency));
+    }
+
+    /// In microseconds; 0 if nothing was recorded.
+    pub(crate) fn mean(&self) -> f64 {
+        self.0.mean()
+    }
+
+    /// In microseconds; 0 if nothing was recorded.
+    pub(crate) fn at(&self, percentile: f64) -> u64 {
+        // The histogram returns a bucket's upper bound, which may exceed every recorded value.
+        self.0.value_at_percentile(percentile).min(self.0.max())
     }
 
     /// `None` if nothing was recorded.
@@ -40,15 +51,12 @@ impl Latencies {
         if self.0.is_empty() {
             return None;
         }
-        // The histogram returns a bucket's upper bound, which may exceed every recorded value.
-        let max_us = self.0.max();
-        let at = |percentile| self.0.value_at_percentile(percentile).min(max_us);
         Some(Percentiles {
-            p50_us: at(50.0),
-            p90_us: at(90.0),
-            p99_us: at(99.0),
-            p999_us: at(99.9),
-            max_us,
+            p50_us: self.at(50.0),
+            p90_us: self.at(90.0),
+            p99_us: self.at(99.0),
+            p999_us: self.at(99.9),
+            max_us: self.0.max(),
         })
     }
 }

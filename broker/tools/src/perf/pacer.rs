@@ -35,10 +35,10 @@ const RECORDS_AT_ONCE: u64 = 100;
 
 /// Set to stop a benchmark early.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StopFlag(Arc<AtomicBool>);
+pub(crate) struct StopFlag(Arc<AtomicBool>);
 
 impl StopFlag {
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
@@ -54,7 +54,7 @@ impl StopFlag {
 
 /// Decides when one producer sends each record.
 #[derive(Debug)]
-pub(super) enum Pacer {
+pub(crate) enum Pacer {
     /// At the due times of a schedule.
     Scheduled { start: Instant, schedule: Schedule, due: Receiver<Range<u64>> },
     /// As fast as possible, until the count or the deadline is reached.
@@ -63,7 +63,7 @@ pub(super) enum Pacer {
 
 impl Pacer {
     /// Paces the first `count` records of a schedule.
-    pub(super) fn scheduled(
+    pub(crate) fn scheduled(
         start: Instant,
         schedule: Schedule,
         count: u64,
@@ -75,7 +75,7 @@ impl Pacer {
     }
 
     /// Waits until records are due, and returns their sequence numbers. `None` at the end.
-    pub(super) async fn next(&mut self) -> Option<Range<u64>> {
+    pub(crate) async fn next(&mut self) -> Option<Range<u64>> {
         match self {
             Self::Scheduled { due, .. } => due.recv().await,
             Self::Unthrottled { next, count, until, stop_flag } => {

@@ -9,9 +9,12 @@ use client::env::Entropy;
 /// a batch.
 const RANDOM_BYTES: usize = 8 << 20;
 
+/// The payload file is held in memory, so at most this much of it is read.
+pub(crate) const PAYLOAD_FILE_BYTES_MAX: u64 = 1 << 30;
+
 /// The source of record values.
 #[derive(Clone, Debug)]
-pub(super) enum Payload {
+pub(crate) enum Payload {
     /// Consecutive slices of one block. The block is one record longer than `RANDOM_BYTES`, so that
     /// no slice wraps around.
     Random { block: Bytes, size: usize },
@@ -24,6 +27,17 @@ impl Payload {
     pub(super) fn random(size: usize, entropy: &dyn Entropy) -> Self {
         let mut block = vec![0; RANDOM_BYTES];
         entropy.fill(&mut block);
+        Self::slices_of(block, size)
+    }
+
+    /// Random capital letters, as Kafka's benchmark sends. They compress to about 60 %.
+    pub(crate) fn letters(size: usize, entropy: &dyn Entropy) -> Self {
+        let mut block = vec![0; RANDOM_BYTES];
+        entropy.fill(&mut block);
+        Self::slices_of(block.into_iter().map(|byte| b'A' + byte % 26).collect(), size)
+    }
+
+    fn slices_of(mut block: Vec<u8>, size: usize) -> Self {
         block.extend_from_within(..size.min(RANDOM_BYTES));
         // A record larger than the random data repeats that data.
         while block.len() < RANDOM_BYTES + size {
@@ -40,7 +54,7 @@ impl Payload {
     }
 
     /// The n-th record's value. It is a slice of shared memory, not a copy.
-    pub(super) fn value(&self, n: u64) -> Bytes {
+    pub(crate) fn value(&self, n: u64) -> Bytes {
         match self {
             Self::Random { block, size } => {
                 let start = index(u128::from(n) * to_u128(*size), RANDOM_BYTES);

@@ -13,7 +13,7 @@ use super::{
     generator::generate,
     options::{Limits, Rate, TopicCreation, rate},
     pacer::{Pacer, StopFlag},
-    payload::Payload,
+    payload::{PAYLOAD_FILE_BYTES_MAX, Payload},
     produce_stats::ProduceStats,
     report::{self, ProduceReport, Throughput},
     schedule::{Schedule, share},
@@ -25,9 +25,6 @@ use crate::{
     output::Output,
     producer_flags::ProducerFlags,
 };
-
-/// The payload file is held in memory, so at most this much of it is read.
-const PAYLOAD_FILE_BYTES_MAX: u64 = 1 << 30;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -199,7 +199,7 @@ fn millis(micros: u64) -> String {
 
 /// Converts a count for computing rates. Counts above 2^53 lose precision.
 #[allow(clippy::cast_precision_loss)]
-pub(super) fn float(count: u64) -> f64 {
+pub(crate) fn float(count: u64) -> f64 {
     count as f64
 }
 

@@ -10,7 +10,7 @@ const NANOS_PER_SECOND: u128 = 1_000_000_000;
 
 /// The due times of one producer's share of a fixed-rate load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Schedule {
+pub(crate) struct Schedule {
     /// Records per second, across all producers.
     rate: NonZeroU64,
     /// This producer's index.
@@ -20,14 +20,14 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Records are dealt to the producers round robin, starting with producer 0.
-    pub(super) fn new(rate: NonZeroU64, producer: u64, producer_count: NonZeroU64) -> Self {
+    pub(crate) fn new(rate: NonZeroU64, producer: u64, producer_count: NonZeroU64) -> Self {
         assert!(producer < producer_count.get(), "producer index out of range");
         Self { rate, producer, producer_count }
     }
 
     /// The due time of this producer's n-th record, relative to the start. It is computed from `n`
     /// each time, so that rounding errors do not accumulate.
-    pub(super) fn due(&self, n: u64) -> Duration {
+    pub(crate) fn due(&self, n: u64) -> Duration {
         let number =
             u128::from(n) * u128::from(self.producer_count.get()) + u128::from(self.producer);
         let nanos = number * NANOS_PER_SECOND / u128::from(self.rate.get());

@@ -1,7 +1,7 @@
 //! `ottla topic reassign`: moves partitions to other brokers, or changes their replication factor.
 
-mod file;
-mod replication_factor;
+pub(crate) mod file;
+pub(crate) mod replication_factor;
 
 use std::{collections::BTreeMap, io::BufWriter, path::PathBuf, sync::Arc};
 
@@ -40,7 +40,7 @@ cancels. `ottla cluster rebalance` chooses the brokers for you.";
 const REFUSALS_SHOWN_MAX: usize = 5;
 
 /// The replicas of each partition, with the preferred leader first.
-type Targets = BTreeMap<TopicPartition, Vec<BrokerId>>;
+pub(crate) type Targets = BTreeMap<TopicPartition, Vec<BrokerId>>;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -122,7 +122,7 @@ fn parse_address(text: &str) -> Result<Endpoint, Error> {
     }
 }
 
-async fn add(
+pub(crate) async fn add(
     admin: &Admin,
     id: BrokerId,
     directory_id: Option<DirectoryId>,
@@ -157,7 +157,11 @@ async fn add(
     Ok(added?)
 }
 
-async fn remove(admin: &Admin, id: BrokerId, given: Option<DirectoryId>) -> Result<(), Error> {
+pub(crate) async fn remove(
+    admin: &Admin,
+    id: BrokerId,
+    given: Option<DirectoryId>,
+) -> Result<(), Error> {
     let quorum = admin.describe_quorum().await?;
     let Some(known) = voter_directory(&quorum, id) else {
         let voters: Vec<_> = quorum.voters.iter().map(|it| it.replica_id.to_string()).collect();

@@ -10,14 +10,14 @@ use super::Targets;
 use crate::{Error, printable::printable};
 
 /// The value of `log_dirs` that leaves the choice of the directory to the broker.
-const ANY_LOG_DIR: &str = "any";
+pub(crate) const ANY_LOG_DIR: &str = "any";
 
 /// The content of a file.
 #[derive(Debug, Default)]
-pub(super) struct Plan {
-    pub(super) targets: Targets,
+pub(crate) struct Plan {
+    pub(crate) targets: Targets,
     /// The log directories that the file names, by broker.
-    log_dirs: BTreeMap<BrokerId, BTreeMap<TopicPartition, String>>,
+    pub(crate) log_dirs: BTreeMap<BrokerId, BTreeMap<TopicPartition, String>>,
 }
 
 #[derive(Deserialize)]
@@ -36,7 +36,7 @@ struct Entry {
 }
 
 #[allow(clippy::disallowed_methods, reason = "a command's input file is not simulated")]
-pub(super) fn read(path: &Path) -> Result<Plan, Error> {
+pub(crate) fn read(path: &Path) -> Result<Plan, Error> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string());
     let text = bytes.map(|bytes| storage::properties::decode(&bytes));
     let plan = text.and_then(|text| parse(text.trim_start_matches('\u{feff}')));

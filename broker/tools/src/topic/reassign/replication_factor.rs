@@ -6,10 +6,10 @@ use protocol::BrokerId;
 
 /// A registered broker.
 #[derive(Debug)]
-pub(super) struct Candidate {
-    pub(super) rack: Option<String>,
+pub(crate) struct Candidate {
+    pub(crate) rack: Option<String>,
     /// Why it takes no new replicas, worded to follow "broker N".
-    pub(super) obstacle: Option<&'static str>,
+    pub(crate) obstacle: Option<&'static str>,
 }
 
 /// The number of racks that replicas span. A broker without a known rack counts as its own.
@@ -24,14 +24,14 @@ fn rack(brokers: &BTreeMap<BrokerId, Candidate>, id: BrokerId) -> Option<&str> {
 
 /// Resizes one partition after another, and keeps count of each broker's replicas.
 #[derive(Debug)]
-pub(super) struct Chooser<'a> {
+pub(crate) struct Chooser<'a> {
     brokers: &'a BTreeMap<BrokerId, Candidate>,
     replica_counts: BTreeMap<BrokerId, usize>,
 }
 
 impl<'a> Chooser<'a> {
     /// `replicas` has the broker of every replica in the cluster.
-    pub(super) fn new(
+    pub(crate) fn new(
         brokers: &'a BTreeMap<BrokerId, Candidate>,
         replicas: impl Iterator<Item = BrokerId>,
     ) -> Self {
@@ -48,7 +48,7 @@ impl<'a> Chooser<'a> {
     ///
     /// # Errors
     /// The highest possible replication factor, if there are too few brokers.
-    pub(super) fn resize(
+    pub(crate) fn resize(
         &mut self,
         mut replicas: Vec<BrokerId>,
         isr: &[BrokerId],
