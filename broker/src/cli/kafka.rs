@@ -1,19 +1,23 @@
 //! The binary under the name of one of Kafka's scripts, with or without `.sh`. The two commands that
 //! need a node's code are here, and the others in `tools`.
 
+mod names;
+mod storage_info;
+
 use std::{
     ffi::OsString,
     path::{Path, PathBuf},
 };
 
 use base::{
-    config::{client_jaas, is_image_file},
+    config::{Logins, client_jaas, is_image_file},
     runtime::build_info,
 };
-use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, error::ErrorKind};
 use client::env::{Entropy as _, SystemEntropy};
 use metadata::MetadataVersion;
 
+use self::storage_info::StorageInfo;
 use super::{
     Cli, Command, Error, Process, configuration::Configuration, format::Format, start::Start,
 };
@@ -37,6 +41,8 @@ pub(super) enum Storage {
     RandomUuid,
     /// Format a node's directories for a cluster.
     Format(Box<Format>),
+    /// Show which of a node's directories are formatted.
+    Info(Configuration),
 }
 
 #[derive(Debug, Args)]
@@ -55,8 +61,22 @@ impl Cli {
         mut words: impl Iterator<Item = OsString>,
     ) -> Option<Result<Self, clap::Error>> {
         let program = words.next()?;
-        let name =
-            Path::new(&program).file_stem()?.to_str().filter(|it| it.starts_with("kafka-"))?;
+        let refuse =
+            |message: String| Some(Err(clap::Error::raw(ErrorKind::InvalidValue, message + "\n")));
+        let name = match Path::new(&program).file_stem()?.to_str()? {
+            names::RUN_CLASS => match names::script_of_class(&mut words) {
+                Ok(script) => script,
+                Err(message) => return refuse(message),
+            },
+            name => name,
+        };
+        if let Some(advice) = names::advice(name) {
+            return refuse(format!("Ottla has no {name}; {advice}"));
+        }
+        if !name.starts_with("kafka-") {
+            return None;
+        }
+
         let scripts = Script::command().mut_subcommands(|it| it.version(build_info::VERSION));
         let script = scripts.find_subcommand(name)?;
         let words: Vec<_> = [name.into()]
@@ -103,6 +123,7 @@ impl Script {
             }
             Self::KafkaStorage(Storage::Format(flags)) => format(*flags, process)
                 .map_err(|error| if error.tip().is_some() { error } else { failed(error) }),
+            Self::KafkaStorage(Storage::Info(flags)) => info(flags, process).map_err(failed),
             Self::KafkaServerStart(ServerStart { file, sets }) => {
                 let config = Some(file).filter(|it| !is_image_file(it, &process.environment));
                 Box::pin(
@@ -139,6 +160,19 @@ fn format(mut flags: Format, mut process: Process) -> Result<(), Error> {
     Ok(())
 }
 
+fn info(mut flags: Configuration, mut process: Process) -> Result<(), Error> {
+    flags.config.take_if(|file| is_image_file(file, &process.environment));
+    let config = flags.load_with(&process, Logins::Optional)?.config;
+
+    let dirs = config.log_dirs.iter().chain([&config.metadata_log_dir]);
+    let info = StorageInfo::read(dirs.map(PathBuf::as_path));
+    info.print(&mut *process.output)?;
+    if info.has_problems() {
+        return Err(Error::Ended("the directories have problems".to_owned()));
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -158,10 +192,50 @@ mod tests {
     }
 
     #[test]
+    fn class_runs_as_its_script_or_names_the_equivalent() {
+        for line in [
+            "kafka-run-class kafka.tools.GetOffsetShell --broker-list a:1 -topic t --time -1",
+            "kafka-run-class.sh -name x -loggc org.apache.kafka.tools.TopicCommand -b a:1 --list",
+        ] {
+            assert!(parse(line).unwrap().is_ok(), "{line}");
+        }
+
+        for (line, advice) in [
+            ("kafka-run-class kafka.admin.LeaderElectionCommand", "`ottla topic elect`"),
+            ("kafka-leader-election.sh --all-topic-partitions", "`ottla topic elect`"),
+            ("kafka-run-class org.example.TopicCommand", "no JVM"),
+            ("kafka-run-class", "usage"),
+        ] {
+            assert!(parse(line).unwrap().unwrap_err().contains(advice), "{line}");
+        }
+    }
+
+    #[test]
+    fn advice_names_only_commands_that_exist() {
+        for text in include_str!("kafka/equivalents.txt").split("`ottla ").skip(1) {
+            let words = text.split('`').next().unwrap().split(' ');
+            let mut command = Cli::command();
+            for word in words.filter(|word| *word != word.to_uppercase()) {
+                match word.strip_prefix("--") {
+                    Some(flag) => assert!(
+                        command.get_arguments().any(|arg| arg.get_long() == Some(flag)),
+                        "{word}"
+                    ),
+                    None => command = command.find_subcommand(word).expect(word).clone(),
+                }
+            }
+        }
+    }
+
+    #[test]
     fn unsupported_or_misplaced_flag_is_refused_by_name() {
         for (line, flag) in [
             ("kafka-topics --list --zookeeper zoo:2181", "--zookeeper"),
-            ("kafka-topics -b a:1 --describe -topic-id x", "--topic-id"),
+            ("kafka-topics -b a:1 --describe -zookeeper x", "--zookeeper"),
+            ("kafka-topics --list --bootstrap-controller a:1", "--bootstrap-controller"),
+            ("kafka-acls --list -b a:1 --bootstrap-controller a:2", "--bootstrap-controller"),
+            ("kafka-acls --list", "--bootstrap-server"),
+            ("kafka-reassign-partitions -b a:1 --list --throttle 5", "--throttle"),
             (
                 "kafka-topics -b a:1 --delete --topic .* --unavailable-partitions",
                 "--unavailable-partitions",

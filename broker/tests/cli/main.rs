@@ -28,6 +28,7 @@ mod explain;
 mod groups;
 mod help;
 mod import;
+mod kafka_commands;
 mod lives;
 mod log_dirs;
 mod logging;

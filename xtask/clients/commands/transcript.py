@@ -1,4 +1,4 @@
-"""transcript.py BOOTSTRAP ottla BINARY | kafka CLASS_PATH [--record]
+"""transcript.py BROKER CONTROLLER ottla BINARY | kafka CLASS_PATH [--record]
 
 Runs the commands of transcript.txt on a new node, as Ottla's or as Kafka's own. Both must give the
 standard output and the exit codes in that file. `--record` writes them to it instead.
@@ -23,6 +23,12 @@ CLASSES = {
     "kafka-console-consumer": f"{TOOLS}.consumer.ConsoleConsumer",
     "kafka-console-producer": f"{TOOLS}.ConsoleProducer",
     "kafka-consumer-groups": f"{TOOLS}.consumer.group.ConsumerGroupCommand",
+    "kafka-consumer-perf-test": f"{TOOLS}.ConsumerPerformance",
+    "kafka-get-offsets": f"{TOOLS}.GetOffsetShell",
+    "kafka-metadata-quorum": f"{TOOLS}.MetadataQuorumCommand",
+    "kafka-producer-perf-test": f"{TOOLS}.ProducerPerformance",
+    "kafka-reassign-partitions": f"{TOOLS}.reassign.ReassignPartitionsCommand",
+    "kafka-run-class": "",
     "kafka-storage": "kafka.tools.StorageTool",
     "kafka-topics": f"{TOOLS}.TopicCommand",
 }
@@ -40,32 +46,40 @@ def install(directory, kind, program):
                 file.chmod(0o755)
 
 
-def output_of(command, directory, bootstrap):
-    path = f"{directory}:{os.environ['PATH']}"
+def output_of(command, directory, broker, controller):
+    variables = {
+        "PATH": f"{directory}:{os.environ['PATH']}",
+        "LC_ALL": "C",
+        "BROKER": broker,
+        "B": f"--bootstrap-server {broker}",
+        "C": f"--bootstrap-controller {controller}",
+    }
     done = subprocess.run(
         ["bash", "-o", "pipefail", "-c", command],
         cwd=directory,
-        env=os.environ | {"PATH": path, "B": f"--bootstrap-server {bootstrap}", "LC_ALL": "C"},
+        env=os.environ | variables,
         input="",
         capture_output=True,
         text=True,
         timeout=300,
         check=False,
     )
-    text = done.stdout.replace(str(directory), "DIR").replace(bootstrap.split(":")[1], "PORT#")
-    text = re.sub(r"(TopicId: |Cluster ID: |CreateTime:)\S+", r"\1ID", text)
+    text = done.stdout.replace(str(directory), "DIR")
+    for address in [broker, controller]:
+        text = re.sub(rf"\b{address.split(':')[1]}\b", "PORT#", text)
+    text = re.sub(r"(TopicId: |Cluster ID: |ClusterId: +|CreateTime:)\S+", r"\1ID", text)
     text = re.sub(r"(?<=console-consumer-)[\w-]{22}", "ID".ljust(22, "#"), text)
     lines = [line.rstrip() for line in text.splitlines()]
     return lines + [f"[exit code {done.returncode}]"] * bool(done.returncode), done.stderr
 
 
-def main(bootstrap, kind, program, record=None):
+def main(broker, controller, kind, program, record=None):
     recorded, failures = [], 0
     with tempfile.TemporaryDirectory() as directory:
         install(Path(directory), kind, program)
         for entry in re.split(r"^\$ ", TRANSCRIPT.read_text(), flags=re.M)[1:]:
             command, *expected = entry.splitlines()
-            lines, errors = output_of(command, directory, bootstrap)
+            lines, errors = output_of(command, directory, broker, controller)
             recorded += [f"$ {command}", *lines]
             print("ok" if lines == expected else "FAILED", command, flush=True)
             if lines != expected:

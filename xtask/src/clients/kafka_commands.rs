@@ -7,13 +7,14 @@ use crate::python;
 use crate::step::{Outcome, StepContext};
 use anyhow::Result;
 use std::ffi::OsStr;
-use testkit::{Cluster, Layout};
+use testkit::{Cluster, Layout, Listener};
 
-const SETTINGS: [&str; 4] = [
+const SETTINGS: [&str; 5] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users=User:ANONYMOUS",
     "group.initial.rebalance.delay.ms=0",
     "offsets.topic.num.partitions=1",
+    "transaction.state.log.num.partitions=1",
 ];
 
 pub(crate) fn ours(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -36,6 +37,10 @@ fn replay(context: &mut StepContext<'_>, kind: &str, program: &OsStr) -> Result<
     let mut node = Cluster::launch(Layout::new(ottla(context)?, &directory, 1).with(SETTINGS))?;
     let mut script =
         python::program("python3".as_ref(), &context.project.clients(), "commands/transcript.py");
-    context.log.run(script.args([&node.bootstrap(), kind]).arg(program), CLIENT_TIMEOUT)?;
+    let controller = node.node(1).address(Listener::Controller).to_string();
+    context.log.run(
+        script.args([node.bootstrap().as_str(), &controller, kind]).arg(program),
+        CLIENT_TIMEOUT,
+    )?;
     node.stop()
 }

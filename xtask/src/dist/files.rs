@@ -38,7 +38,11 @@ pub(super) fn install(
 
     let deploy = project.root.join("broker/deploy");
     // In a directory of their own, so that they don't replace those of an installed Kafka.
-    for name in read(&deploy.join("image/commands.txt"))?.lines() {
+    // The names that only print advice are left out, since they would hide tools that work.
+    let advice = read(&project.root.join("broker/src/cli/kafka/equivalents.txt"))?;
+    let is_implemented =
+        |name: &&str| !advice.lines().any(|line| line.split(' ').next() == Some(*name));
+    for name in read(&deploy.join("image/commands.txt"))?.lines().filter(is_implemented) {
         for suffix in ["", ".sh"] {
             let link = prefix.join(format!("lib/ottla/bin/{name}{suffix}"));
             create_parent(&link)?;
