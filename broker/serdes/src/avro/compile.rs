@@ -39,7 +39,11 @@ pub(super) fn compile(source: &Source) -> Result<AvroSchema, String> {
             types[id].kind = Kind::Union(Union::new(branches, &types));
         }
     }
-    Ok(AvroSchema { types, root: schema.root() })
+
+    let root = schema.root();
+    let is_bare_bytes =
+        matches!(types[root].kind, Kind::Scalar(Scalar::Binary(None, Form::Base64)));
+    Ok(AvroSchema { types, root, is_bare_bytes })
 }
 
 fn kind(of: &parsed::Type, shapes: &mut Shapes) -> Kind {
