@@ -17,9 +17,18 @@ use crate::{
 impl<'a> Call<'a> {
     pub(super) fn look_up(&self, subject: &str) -> Result<Value> {
         self.require_subject(subject, self.request.flag("deleted"))?;
-        let offered = self.offered(subject, self.request.json()?)?;
+        let mut offered = self.offered(subject, self.request.json()?)?;
 
-        if let Some(found) = self.find(subject, &offered, &|it| self.is_listed(it))? {
+        let mut found = self.find(subject, &offered, &|it| self.is_listed(it))?;
+        // A registration skips this search, or two schemas that differ in a dropped part would share an id.
+        if found.is_none()
+            && let Some(former) = offered.former_text.take()
+            && former != offered.schema.text
+        {
+            offered.sent_text = former;
+            found = self.find(subject, &offered, &|it| self.is_listed(it))?;
+        }
+        if let Some(found) = found {
             let is_exact = found.schema.text == offered.schema.text && !found.is_deleted;
             return self.describe(found, if is_exact { &["deleted"] } else { &[] });
         }

@@ -18,6 +18,8 @@ pub(super) struct Offered {
     /// With the text that would be stored.
     pub(super) schema: Schema,
     pub(super) sent_text: String,
+    /// The text that 0.3.0 would have stored, which may lack parts of a Protobuf schema.
+    pub(super) former_text: Option<String>,
     /// An error counts only after the search, since an older release or another registry may have stored that text.
     pub(super) parsed: Result<Parsed>,
     pub(super) fingerprint: OnceCell<Result<Digest>>,
@@ -74,25 +76,26 @@ impl Call<'_> {
             schema.references.sort();
         }
         let sent_text = schema.text.clone();
-        let parsed = self.parse_and_print(&mut schema, context, normalizes);
-        Ok(Offered { schema, sent_text, parsed, fingerprint: OnceCell::new() })
+        let parsed = self.registry.parse(&schema, context, &self.budget());
+        let former_text = self.former_text(parsed.as_ref().ok(), normalizes)?;
+
+        let parsed = parsed.and_then(|parsed| {
+            schema.text = parsed.print(normalizes, &self.budget())?;
+            Ok(parsed)
+        });
+        if let (Err(_), Some(former_text)) = (&parsed, &former_text) {
+            // It cannot become a new version, but may be an old one.
+            schema.text.clone_from(former_text);
+        }
+        let parsed = parsed.map_err(invalid);
+        Ok(Offered { schema, sent_text, former_text, parsed, fingerprint: OnceCell::new() })
     }
 
-    fn parse_and_print(
-        &self,
-        schema: &mut Schema,
-        context: &str,
-        normalizes: bool,
-    ) -> Result<Parsed> {
-        let parsed = self.registry.parse(schema, context, &self.budget()).map_err(invalid)?;
-        schema.text = parsed.print(normalizes, &self.budget()).map_err(invalid)?;
-
-        match parsed {
-            // The normal form may differ in its map entries, which a record's message indexes count.
-            Parsed::Protobuf(_) if normalizes => {
-                self.registry.parse(schema, context, &self.budget()).map_err(invalid_as_printed)
-            }
-            parsed => Ok(parsed),
+    fn former_text(&self, parsed: Option<&Parsed>, normalizes: bool) -> Result<Option<String>> {
+        let Some(Parsed::Protobuf(protobuf)) = parsed else { return Ok(None) };
+        match protobuf.former_text(normalizes, &self.budget()) {
+            Err(error) if error.code == Code::InvalidSchema => Ok(None),
+            other => other.map(Some).map_err(invalid),
         }
     }
 

@@ -249,6 +249,23 @@ fn former_text_lacks_what_an_older_release_dropped() {
 }
 
 #[test]
+fn version_that_lost_a_part_is_looked_up_but_registered_anew() {
+    let mut topic = Topic::default();
+    let lossy = "message M {\n  extensions 5;\n}\n";
+    topic.store("s", 1, 7, json!({ "schemaType": "PROTOBUF", "schema": format!("\n{lossy}") }));
+
+    let whole = "message M { extensions 5 [verification = UNVERIFIED]; }";
+    let body = json!({ "schemaType": "PROTOBUF", "schema": whole });
+    assert_eq!(topic.call("POST /subjects/s", &body)["id"], 7);
+    assert_eq!(topic.register("s", "PROTOBUF", whole)["id"], 8);
+
+    // This one could not be stored whole, so its producer keeps the old id.
+    let mut unknown = compiled(lossy).encode_to_vec();
+    unknown.extend(delimited(99, b"x"));
+    assert_eq!(topic.register("s", "PROTOBUF", &BASE64_STANDARD.encode(unknown))["id"], 7);
+}
+
+#[test]
 fn damaged_source_is_refused_or_keeps_its_meaning_in_each_form() {
     let served =
         Protobuf::parse(RICH, &[], &Budget::default()).unwrap().serialize(&Budget::default());
