@@ -1,8 +1,7 @@
 //! The limits on untrusted schemas, and on the work of one request.
 
 use std::{
-    cell::{Cell, RefCell},
-    collections::BTreeSet,
+    cell::Cell,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -122,28 +121,5 @@ impl Budget {
         let result = work();
         self.depth.update(|depth| depth - 1);
         result
-    }
-}
-
-/// The pairs of types that are compatible, or are being compared. The latter count as compatible, which ends a recursion.
-#[derive(Default)]
-pub(crate) struct Compared {
-    pairs: RefCell<BTreeSet<[usize; 2]>>,
-    in_order: RefCell<Vec<[usize; 2]>>,
-}
-
-impl Compared {
-    pub(crate) fn once(&self, pair: [usize; 2], compare: impl FnOnce() -> Result) -> Result {
-        if !self.pairs.borrow_mut().insert(pair) {
-            return Ok(());
-        }
-        let position = self.in_order.borrow().len();
-        self.in_order.borrow_mut().push(pair);
-        compare().inspect_err(|_| {
-            // The later results may have relied on this pair.
-            for pair in self.in_order.borrow_mut().drain(position..) {
-                self.pairs.borrow_mut().remove(&pair);
-            }
-        })
     }
 }
