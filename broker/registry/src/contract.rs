@@ -179,7 +179,18 @@ pub(crate) struct RuleSet {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     encoding_rules: Vec<Rule>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    enable_at: Option<String>,
+    enable_at: Option<Environment>,
+}
+
+/// Where the rules run.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+enum Environment {
+    All,
+    Client,
+    Gateway,
+    Server,
+    None,
 }
 
 impl Part for RuleSet {

@@ -246,7 +246,9 @@ impl Parsed {
 
     pub(crate) fn check_reads(&self, writer: &Self, is_lenient: bool, budget: &Budget) -> Result {
         match (self, writer) {
-            (Self::Avro(reader), Self::Avro(writer)) => reader.check_reads(writer, budget),
+            (Self::Avro(reader), Self::Avro(writer)) => {
+                reader.check_reads(writer, is_lenient, budget)
+            }
             (Self::Json(reader), Self::Json(writer)) => {
                 reader.check_reads(writer, is_lenient, budget)
             }

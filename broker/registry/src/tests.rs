@@ -189,7 +189,7 @@ fn import_gives_an_id_no_second_schema() {
 
 #[test]
 fn each_level_checks_its_directions_and_versions() {
-    // The last type reads the second, and the first reads it.
+    // The last type reads the second but not the first, and the second does not read it.
     for (level, expected) in [
         ("NONE", true),
         ("BACKWARD", true),

@@ -92,6 +92,7 @@ impl Call<'_> {
         );
 
         let all = self.registry.live_versions(subject).rev().take_while(|_| only.is_none());
+        let mut latest = None;
         for version in only.into_iter().chain(all) {
             if group_key.is_some() {
                 self.work.spend(1 + version.schema.metadata_bytes() / BYTES_PER_STEP)?;
@@ -104,7 +105,10 @@ impl Call<'_> {
             self.work.spend(1 + references.as_ref().map_or(0, Vec::len))?;
             let check = digest(&format!("{question} {references:?}"));
             if !version.passed.contains(check) {
-                self.check_pair(parsed, version, &policy)?;
+                self.check_pair(parsed, version, &policy).map_err(|error| match latest {
+                    Some(latest) => self.with_remedy(error, latest, version, &policy),
+                    None => error,
+                })?;
                 // A comparison that was cut short is no verdict.
                 self.work.spend(0)?;
                 version.passed.insert(check);
@@ -113,8 +117,31 @@ impl Call<'_> {
             if !policy.level.ends_with("_TRANSITIVE") {
                 break;
             }
+            latest = latest.or(Some(version));
         }
         Ok(())
+    }
+
+    /// Another level, release or registry may have admitted a change that is refused now. If the latest version fails
+    /// against `old` too, so does any schema that builds on it.
+    fn with_remedy(
+        &self,
+        error: Error,
+        latest: &Version,
+        old: &Version,
+        policy: &Policy<'_>,
+    ) -> Error {
+        let checked =
+            self.parse_stored(latest).and_then(|parsed| self.check_pair(&parsed, old, policy));
+        match checked {
+            Err(own) if own.code == error.code => error.explained(&format!(
+                "version {} already fails this check (to go on, set the level {}, or soft-delete version {})",
+                latest.number,
+                policy.level.trim_end_matches("_TRANSITIVE"),
+                old.number
+            )),
+            _ => error,
+        }
     }
 
     fn check_pair(&self, new: &Parsed, version: &Version, policy: &Policy<'_>) -> Result {
@@ -129,15 +156,15 @@ impl Call<'_> {
             if level.starts_with(skipped_by) {
                 continue;
             }
-            let explain = |error: Error| {
-                match error.code {
-                Code::Incompatible => error.explained(&format!(
-                    "{subject} needs {level} compatibility, but {reads} cannot read the records of {wrote}"
-                )),
-                _ => error,
+
+            match reader.check_reads(writer, is_lenient, &self.budget()) {
+                Err(error) if error.code == Code::Incompatible => {
+                    let failure = format!("{reads} cannot read the records of {wrote}");
+                    let context = format!("{subject} needs {level} compatibility, but {failure}");
+                    return Err(error.explained(&context));
+                }
+                other => other?,
             }
-            };
-            reader.check_reads(writer, is_lenient, &self.budget()).map_err(explain)?;
         }
         Ok(())
     }
@@ -165,11 +192,14 @@ impl Call<'_> {
             );
         }
 
-        if !reserved.is_empty()
-            && let Some(name) =
-                parsed.field_names(&self.budget())?.into_iter().find(|it| reserved.contains(it))
-        {
-            refuse!(
+        for name in parsed.field_names(&self.budget())? {
+            require!(
+                !name.starts_with("$$"),
+                InvalidSchema,
+                "the field {name} starts with $$, which the config validateFields forbids"
+            );
+            require!(
+                !reserved.contains(&name),
                 Incompatible,
                 "the new schema has the field {name}, which confluent:reserved lists"
             );

@@ -68,7 +68,8 @@ impl<'a> Call<'a> {
                 self.imported(subject, number.unwrap_or(next), id, offered)?
             }
             (None, false) if number.is_none_or(|it| it == next) => {
-                state_version(&mut offered.schema.metadata, next, is_rollback)?;
+                let names_version = is_rollback || number.is_some();
+                state_version(&mut offered.schema.metadata, next, names_version)?;
                 self.successor(subject, next, offered)?
             }
             (None, true) => {
@@ -201,10 +202,10 @@ fn take_schema_of(latest: &Version, body: &mut Value) -> bool {
     true
 }
 
-/// Keeps the property `confluent:version` true. A rollback adds it, and so gets an id of its own.
-fn state_version(stored: &mut JsonText, number: i32, is_rollback: bool) -> Result {
+/// Keeps the property `confluent:version` true. A request that names a version adds it, and so gets an id of its own.
+fn state_version(stored: &mut JsonText, number: i32, names_version: bool) -> Result {
     let mut metadata = Metadata::read(&stored.value())?.unwrap_or_default();
-    if is_rollback || metadata.states_version() {
+    if names_version || metadata.states_version() {
         metadata.set_version(number);
         *stored = JsonText::of(Some(&metadata));
     }

@@ -11,6 +11,8 @@ use crate::{
 struct Comparison<'a> {
     reader: &'a Avro,
     writer: &'a Avro,
+    /// `compatibilityPolicy=LENIENT`, which allows every promotion of the specification.
+    is_lenient: bool,
     budget: &'a Budget,
     /// Named types may refer to each other in long chains and rings, so they wait here instead of
     /// on the stack. The other types nest only as deep as their text.
@@ -36,9 +38,15 @@ struct Place<'a> {
 }
 
 impl Avro {
-    pub(crate) fn check_reads(&self, writer: &Self, budget: &Budget) -> Result {
-        let mut comparison =
-            Comparison { reader: self, writer, budget, queue: Vec::new(), queued: BTreeSet::new() };
+    pub(crate) fn check_reads(&self, writer: &Self, is_lenient: bool, budget: &Budget) -> Result {
+        let mut comparison = Comparison {
+            reader: self,
+            writer,
+            is_lenient,
+            budget,
+            queue: Vec::new(),
+            queued: BTreeSet::new(),
+        };
         comparison.types(self.root, writer.root, None)?;
 
         let mut position = 0;
@@ -78,7 +86,12 @@ impl<'a> Comparison<'a> {
             (Kind::Array(reader), Kind::Array(writer)) | (Kind::Map(reader), Kind::Map(writer)) => {
                 self.types(*reader, *writer, place)
             }
-            (Kind::Primitive, _) => check_meaning(read, written),
+            (Kind::Primitive, _) => {
+                if !self.is_lenient {
+                    check_promotion(read, written)?;
+                }
+                check_meaning(read, written)
+            }
             _ => {
                 if self.queued.insert([reader, writer]) {
                     self.queue.push(NamedPair { reader, writer, place });
@@ -233,14 +246,22 @@ fn matches(reader: &Type, writer: &Type) -> bool {
         )
 }
 
-/// Checks two primitive or fixed types that match.
-fn check_meaning(reader: &Type, writer: &Type) -> Result {
-    require!(
-        writer.keyword != "bytes" || reader.keyword != "string",
+/// Refuses the specification's promotions that do not keep every value.
+fn check_promotion(reader: &Type, writer: &Type) -> Result {
+    let (read, written) = (reader.keyword.as_str(), writer.keyword.as_str());
+    let reason = match (written, read) {
+        ("int", "float") | ("long", "float" | "double") => "large numbers are rounded",
+        ("bytes", "string") => "they may not be UTF-8",
+        _ => return Ok(()),
+    };
+    refuse!(
         Incompatible,
-        "bytes cannot be read as string, since they may not be UTF-8"
-    );
+        "{written} cannot be read as {read}, since {reason} (the config compatibilityPolicy=LENIENT allows it)"
+    )
+}
 
+/// Checks the logical types of two primitive or fixed types that match.
+fn check_meaning(reader: &Type, writer: &Type) -> Result {
     if let Some(logical) = reader.logical
         && !logical.reads(&reader.keyword, writer.logical)
     {

@@ -55,11 +55,55 @@ fn value_must_keep_its_meaning() {
         (json!("string"), logical("string", "uuid"), "read as uuid"),
         (json!("string"), logical("string", "unheard-of"), ""),
         (json!("string"), json!("bytes"), ""),
-        (json!("bytes"), json!(["null", "string"]), "may not be UTF-8"),
-        (json!("long"), json!("double"), ""),
+        (json!("int"), json!("double"), ""),
+        (json!("float"), json!("double"), ""),
+        (json!("long"), json!(["double", "long"]), ""),
     ] {
         assert_change(&old, &new, reason);
     }
+}
+
+#[test]
+fn promotion_that_loses_data_needs_the_lenient_policy() {
+    for (old, new, reason) in [
+        (json!("int"), json!("float"), "large numbers are rounded"),
+        (json!("int"), json!(["float", "long"]), "large numbers are rounded"),
+        (json!("long"), json!("float"), "large numbers are rounded"),
+        (json!("long"), json!("double"), "compatibilityPolicy=LENIENT"),
+        (json!("bytes"), json!(["null", "string"]), "may not be UTF-8"),
+    ] {
+        assert_change(&old, &new, reason);
+
+        let mut topic = stored(&old.to_string());
+        topic.call("PUT /config/s", &json!({ "compatibilityPolicy": "LENIENT" }));
+        assert_eq!(topic.register("s", "AVRO", &new.to_string())["version"], 2, "{new}");
+    }
+}
+
+#[test]
+fn history_that_blocks_a_transitive_subject_is_named_with_its_remedy() {
+    let mut topic = stored(r#""long""#);
+    topic.store("s", 2, 8, json!({ "schema": r#""double""# }));
+    topic.call("PUT /config/s", &json!({ "compatibility": "BACKWARD_TRANSITIVE" }));
+    let nullable = r#"["null","double"]"#;
+
+    let message = refusal(&topic.register("s", "AVRO", nullable)).unwrap();
+    assert!(message.contains("set the level BACKWARD, or soft-delete version 1"), "{message}");
+
+    topic.run("DELETE /subjects/s/versions/1");
+    assert_eq!(topic.register("s", "AVRO", nullable)["version"], 3);
+}
+
+#[test]
+fn sound_history_is_not_blamed() {
+    let mut topic = stored(&record("R", &[]).to_string());
+    let optional = with_default(&json!("int"), &json!(0));
+    topic.store("s", 2, 8, json!({ "schema": optional.to_string() }));
+    topic.call("PUT /config/s", &json!({ "compatibility": "BACKWARD_TRANSITIVE" }));
+
+    let required = record("R", &[field("a", &json!("int"))]);
+    let message = refusal(&topic.register("s", "AVRO", &required.to_string())).unwrap();
+    assert!(message.contains("version 1") && !message.contains("soft-delete"), "{message}");
 }
 
 #[test]

@@ -255,14 +255,8 @@ fn agrees(writer: &Value, written: &Datum, reader: &Value, read: &Datum) -> bool
 }
 
 fn scalars_agree(written: &Datum, read: &Datum) -> bool {
-    // The specification promotes an integer to the nearest floating-point number.
-    let rounds_to = |real: f64| {
-        integer(written).is_some_and(|integer| (integer as f64 / real - 1.0).abs() < 1e-7)
-    };
-
     match (written, read) {
-        (Datum::Int(_) | Datum::Long(_), Datum::Float(real)) => rounds_to(f64::from(*real)),
-        (Datum::Int(_) | Datum::Long(_), Datum::Double(real)) => rounds_to(*real),
+        (Datum::Int(number), Datum::Double(_)) => *read == Datum::Double(f64::from(*number)),
         (Datum::Int(_) | Datum::Long(_), Datum::TimeMillis(time)) => {
             (0..86_400_000).contains(time) && integer(written) == Some(i64::from(*time))
         }

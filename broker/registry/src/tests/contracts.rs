@@ -34,6 +34,7 @@ fn invalid_rules_and_metadata_are_refused_in_versions_and_configs() {
         (json!({ "domainRules": rule() }), "sequence"),
         (json!({ "domainRules": [rule(), rule()] }), "repeats"),
         (json!({ "domainRule": [rule()] }), "domainRule is unknown"),
+        (json!({ "enableAt": "CLIENTS" }), "CLIENTS"),
     ];
     let metadata = [
         (json!({ "labels": [{ "k": 0 }] }), "labels is unknown"),
@@ -128,6 +129,28 @@ fn rollback_makes_an_old_schema_the_latest_once() {
         let next = topic.register("s", "AVRO", &record(&["a"]));
         assert_eq!(next["metadata"]["properties"]["confluent:version"], "4");
     }
+}
+
+#[test]
+fn request_that_names_the_next_version_states_it() {
+    let mut topic = Topic::default();
+    topic.register("s", "AVRO", &record(&[]));
+
+    for _ in 0..2 {
+        let response = topic.call(REGISTER, &json!({ "schema": record(&[]), "version": 2 }));
+        assert_eq!(response["id"], 2);
+        assert_eq!(response["metadata"]["properties"]["confluent:version"], "2");
+    }
+}
+
+#[test]
+fn validated_field_may_not_start_with_two_dollars() {
+    let mut topic = Topic::default();
+    let text = json!({ "properties": { "$$a": {} } }).to_string();
+    topic.call("PUT /config/s", &json!({ "validateFields": true }));
+
+    assert_eq!(topic.register("s", "JSON", &text)["error_code"], 42201);
+    assert_eq!(topic.register("other", "JSON", &text)["id"], 1);
 }
 
 #[test]
