@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use super::{File, parse};
-use crate::limits::Budget;
+use prost_reflect::{DescriptorPool, prost::Message as _};
+
+use super::{File, deserialize, parse, symbols::Symbols};
+use crate::{error::Result, limits::Budget};
 
 /// The files that define options. A schema may set those without importing them, as in Confluent's registry.
 pub(super) const IMPLICIT: [&str; 2] = ["google/protobuf/descriptor.proto", "confluent/meta.proto"];
@@ -25,43 +27,44 @@ const DIRECTORIES: [(&str, &str); 6] = [
     ("confluent/types", "decimal"),
 ];
 
+/// Enough to read the files of `google/protobuf`, which define the options themselves. Their other options are only
+/// annotations, and are left out.
+const RECORD_OPTIONS: &str = "package google.protobuf;
+    message FileOptions {}
+    message MessageOptions { optional bool map_entry = 7; }
+    message FieldOptions { optional bool packed = 2; }
+    message OneofOptions {} message EnumOptions {} message EnumValueOptions {}
+    message ExtensionRangeOptions {}";
+
 /// By the path that imports them.
 pub(super) static FILES: LazyLock<BTreeMap<String, File>> = LazyLock::new(|| {
     let mut files = BTreeMap::new();
     for (directory, names) in DIRECTORIES {
         for name in names.split_whitespace() {
-            let text = text(directory, name).expect("each listed file has a text");
-            let file = parse::file(&text, &Budget::default()).expect("a built-in file is valid");
-            files.insert(format!("{directory}/{name}.proto"), file);
+            let (path, budget) = (format!("{directory}/{name}.proto"), Budget::default());
+            let file = match text(directory, name) {
+                Some(text) => parse::file(&text, &budget),
+                None => from_library(&path, &budget),
+            };
+            files.insert(path, file.expect("a built-in file is valid"));
         }
     }
     files
 });
 
+/// prost-reflect has the descriptors of `google/protobuf`.
+fn from_library(path: &str, budget: &Budget) -> Result<File> {
+    let file = DescriptorPool::global().get_file_by_name(path).expect("the library has the file");
+    let bytes = file.file_descriptor_proto().encode_to_vec();
+
+    let options = parse::file(RECORD_OPTIONS, budget)?;
+    let symbols = Symbols::new([&options], budget)?;
+    deserialize::file(&bytes, &symbols)
+}
+
+/// The declarations of a file that the library lacks.
 fn text(directory: &str, name: &str) -> Option<String> {
     let body = match (directory, name) {
-        ("google/protobuf", "api") => return Some(include_str!("built_in/api.proto").into()),
-        ("google/protobuf", "descriptor") => {
-            return Some(include_str!("built_in/descriptor.proto").into());
-        }
-        ("google/protobuf", "struct") => return Some(include_str!("built_in/struct.proto").into()),
-        ("google/protobuf", "type") => return Some(include_str!("built_in/type.proto").into()),
-        ("google/protobuf", "wrappers") => {
-            return Some(include_str!("built_in/wrappers.proto").into());
-        }
-        ("google/protobuf/compiler", "plugin") => {
-            return Some(include_str!("built_in/plugin.proto").into());
-        }
-        ("google/protobuf", "any") => "message Any { string type_url = 1; bytes value = 2; }",
-        ("google/protobuf", "duration") => {
-            "message Duration { int64 seconds = 1; int32 nanos = 2; }"
-        }
-        ("google/protobuf", "empty") => "message Empty {}",
-        ("google/protobuf", "field_mask") => "message FieldMask { repeated string paths = 1; }",
-        ("google/protobuf", "source_context") => "message SourceContext { string file_name = 1; }",
-        ("google/protobuf", "timestamp") => {
-            "message Timestamp { int64 seconds = 1; int32 nanos = 2; }"
-        }
         ("google/type", name) => google_type(name)?,
         ("confluent", "meta") => {
             "message Meta { string doc = 1; map<string, string> params = 2;

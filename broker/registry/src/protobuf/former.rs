@@ -19,7 +19,7 @@ const UNKNOWN_OPTIONS: [&str; 8] = [
     "retention",
     "targets",
     "edition_defaults",
-    "feature_support",
+    "php_generic_services",
 ];
 
 impl Protobuf {

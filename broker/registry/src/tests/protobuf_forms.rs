@@ -280,3 +280,16 @@ fn damaged_source_is_refused_or_keeps_its_meaning_in_each_form() {
     });
     result.unwrap();
 }
+
+#[test]
+fn option_keeps_the_map_of_a_built_in_type() {
+    let text = "import 'google/protobuf/descriptor.proto'; import 'google/protobuf/struct.proto';
+        extend google.protobuf.FileOptions { optional google.protobuf.Struct labels = 51000; }";
+    let with_labels = |first: &str, second: &str| {
+        let entry = |key: &str| format!("fields {{ key: '{key}' value {{ bool_value: true }} }}");
+        format!("{text} option (labels) = {{ {} {} }};", entry(first), entry(second))
+    };
+
+    assert!(is_found(&with_labels("a", "b"), &with_labels("b", "a")));
+    assert!(!is_found(&with_labels("a", "b"), &with_labels("a", "c")));
+}
