@@ -22,12 +22,11 @@ use std::{
 use boon::{
     CompileError, Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
-use registry::json_schema::pattern::Pattern;
 use serde_json::Value;
 
 use self::{
     bundle::Bundle,
-    pattern::{LargePattern, Patterns},
+    pattern::{LargeKey, LargePattern, Patterns},
 };
 use crate::{excerpt::excerpt, schema::Source};
 
@@ -93,7 +92,7 @@ struct Validator {
     nodes: Vec<cost::Node>,
     factors: Vec<f64>,
     large_patterns: Arc<[LargePattern]>,
-    large_keys: BTreeMap<String, Pattern>,
+    large_keys: BTreeMap<String, LargeKey>,
 }
 
 impl Validator {

@@ -124,13 +124,10 @@ impl Count<'_> {
 
 impl Node {
     fn own_steps(&self, value: &Value, depth: usize) -> usize {
-        let reading = |bytes: usize, pattern_bytes: usize| {
-            bytes / BYTES_PER_STEP + bytes.saturating_mul(pattern_bytes) / MATCH_BYTES_PER_STEP
-        };
         let for_value = match value {
-            Value::String(text) => reading(text.len(), self.pattern_bytes),
+            Value::String(text) => match_steps(text.len(), self.pattern_bytes),
             Value::Object(members) => {
-                reading(members.keys().map(|key| key.len() + 8).sum(), self.key_pattern_bytes)
+                match_steps(members.keys().map(|key| key.len() + 8).sum(), self.key_pattern_bytes)
             }
             Value::Array(items) if self.has_unique_items => uniqueness_steps(items),
             Value::Array(items) => items.len() / 8,
@@ -139,6 +136,11 @@ impl Node {
         // Each error holds the path of its value.
         (self.steps.max(1) * (1 + depth / 4)).saturating_add(for_value)
     }
+}
+
+/// The steps of matching a text by a pattern of this compiled size.
+pub(super) fn match_steps(bytes: usize, pattern_bytes: usize) -> usize {
+    bytes / BYTES_PER_STEP + bytes.saturating_mul(pattern_bytes) / MATCH_BYTES_PER_STEP
 }
 
 /// The steps of a search for equal items. Values other than strings can share one hash.

@@ -3,9 +3,12 @@
 //! The validator's `regex` crate copies a class for each repetition, so `\p{L}{1,255}` takes more than 10 MiB.
 //! The registry's [`Pattern`] matches such a large pattern instead.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
-use regex::RegexBuilder;
+use regex::{Regex, RegexBuilder};
 use registry::json_schema::pattern::{Pattern, Translated, Unsupported};
 use serde_json::Value;
 
@@ -16,7 +19,7 @@ use crate::excerpt::excerpt;
 const SIZES: [usize; 6] = [4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 8 << 20];
 
 /// A `pattern` above this size is large. A key of `patternProperties` is large only above all [`SIZES`], because it
-/// makes each record slow.
+/// can make a record slow.
 const SMALL_BYTES_MAX: usize = 256 << 10;
 
 /// The limit on the size of all patterns of a schema. Slow syntax counts as size too.
@@ -36,21 +39,28 @@ pub(super) enum Admitted {
     Large(usize),
 }
 
+/// A large key of `patternProperties`. Unlike a `pattern`, it cannot be replaced by a format.
+pub(super) struct LargeKey {
+    exact: Pattern,
+    /// What the schema's usual validator has instead: the pattern without its upper limits, or else [`NO_MATCH`].
+    stand_in: Regex,
+    stand_in_bytes: usize,
+}
+
 #[derive(Default)]
 pub(super) struct Patterns {
     bytes: usize,
     pub(super) large: Vec<LargePattern>,
-    /// The large keys of `patternProperties`. Unless one has a substitute, the validator takes it to match nothing.
-    pub(super) large_keys: BTreeMap<String, Pattern>,
+    pub(super) large_keys: BTreeMap<String, LargeKey>,
     /// For a large key, a pattern that lists its matches in one document.
     substitutes: BTreeMap<String, String>,
 }
 
 impl Patterns {
-    /// The patterns for a validator of only this document. `None` if no large key matches in it, so that the schema's
-    /// usual validator is right. Unlike a `pattern`, a key cannot be replaced by a format.
+    /// The patterns for a validator of only this document. `None` if each stand-in is right about each of its keys, and
+    /// so the schema's usual validator is.
     pub(super) fn for_document(
-        large_keys: &BTreeMap<String, Pattern>,
+        large_keys: &BTreeMap<String, LargeKey>,
         document: &Value,
     ) -> Result<Option<Self>, String> {
         if large_keys.is_empty() {
@@ -59,20 +69,31 @@ impl Patterns {
         let mut keys = BTreeSet::new();
         add_keys(document, &mut keys);
 
-        let (mut patterns, mut total_steps, mut has_match) = (Self::default(), 0, false);
-        for (text, pattern) in large_keys {
-            let mut alternatives = vec![NO_MATCH.to_owned()];
-            for key in &keys {
-                if pattern.is_match(key, |steps| cost::spend(&mut total_steps, steps))? {
-                    alternatives.push(regex::escape(key));
-                    has_match = true;
-                }
+        let (mut matches, mut total_steps, mut stand_ins_are_right) = (Vec::new(), 0, true);
+        for (text, large) in large_keys {
+            let mut matching = Vec::new();
+            for key in keys.iter().copied() {
+                cost::spend(&mut total_steps, cost::match_steps(key.len(), large.stand_in_bytes))?;
+                let is_match =
+                    large.exact.is_match(key, |steps| cost::spend(&mut total_steps, steps))?;
+                stand_ins_are_right &= large.stand_in.is_match(key) == is_match;
+                matching.extend(is_match.then_some(key));
             }
+            matches.push((text, matching));
+        }
+        if stand_ins_are_right {
+            return Ok(None);
+        }
+
+        let mut patterns = Self::default();
+        for (text, matching) in matches {
+            let mut alternatives = vec![NO_MATCH.to_owned()];
+            alternatives.extend(matching.into_iter().map(regex::escape));
             let substitute = format!("^(?:{})$", alternatives.join("|"));
             patterns.charge(Translated::parsing_bytes_of(substitute.len()))?;
             patterns.substitutes.insert(text.clone(), substitute);
         }
-        Ok(has_match.then_some(patterns))
+        Ok(Some(patterns))
     }
 
     /// Admits the value of `pattern`.
@@ -102,15 +123,36 @@ impl Patterns {
             return Ok((substitute, bytes.ok_or_else(too_many_keys)?));
         }
 
-        if !self.large_keys.contains_key(pattern) {
-            let translated = self.translate(pattern)?;
-            if let Some(bytes) = self.measure(pattern, translated.text(), usize::MAX)? {
-                return Ok((translated.text().to_owned(), bytes));
-            }
-            let compiled = self.compile(pattern, &translated)?;
-            self.large_keys.insert(pattern.to_owned(), compiled);
+        let translated = self.translate(pattern)?;
+        if let Some(large) = self.large_keys.get(pattern) {
+            // The validator compiles each use.
+            let (stand_in, bytes) = (large.stand_in.as_str().to_owned(), large.stand_in_bytes);
+            return self.charge(bytes).map(|()| (stand_in, bytes));
         }
-        Ok((NO_MATCH.to_owned(), 0))
+        if let Some(bytes) = self.measure(pattern, translated.text(), usize::MAX)? {
+            return Ok((translated.text().to_owned(), bytes));
+        }
+
+        let large = self.large_key(pattern, &translated)?;
+        let admitted = (large.stand_in.as_str().to_owned(), large.stand_in_bytes);
+        self.large_keys.insert(pattern.to_owned(), large);
+        Ok(admitted)
+    }
+
+    fn large_key(&mut self, pattern: &str, translated: &Translated) -> Result<LargeKey, String> {
+        // Each document checks the stand-in, so a false match of this, as within a class, does no harm.
+        static LONG_REPETITION: LazyLock<Regex> =
+            LazyLock::new(|| Regex::new(r"(\{[0-9]+,)[0-9]{2,}\}").expect("the pattern is valid"));
+        let exact = self.compile(pattern, translated)?;
+
+        let unlimited = LONG_REPETITION.replace_all(translated.text(), "${1}}");
+        let (text, stand_in_bytes) = match self.measure(pattern, &unlimited, usize::MAX)? {
+            Some(bytes) => (&*unlimited, bytes),
+            None => (NO_MATCH, 0),
+        };
+        let stand_in =
+            Regex::new(text).map_err(|error| refused(pattern, &Unsupported::syntax(&error)))?;
+        Ok(LargeKey { exact, stand_in, stand_in_bytes })
     }
 
     fn translate(&mut self, pattern: &str) -> Result<Translated, String> {

@@ -120,6 +120,24 @@ fn patterns_of_keys_may_have_long_counted_repetitions() {
 }
 
 #[test]
+fn only_a_key_beyond_a_large_patterns_limit_needs_its_own_validator() {
+    let schema = json!({ "patternProperties": { r"^\p{L}{1,1000}$": { "type": "integer" } } });
+    let source = Source { text: schema.to_string(), references: Vec::new() };
+    let compile = || Validator::compile(&source, Patterns::default());
+    let validator = on_large_stack(compile).unwrap();
+    let record = |length: usize| json!({ "a".repeat(length): null });
+    let is_compiled_again = |document: &Value| {
+        Patterns::for_document(&validator.large_keys, document).unwrap().is_some()
+    };
+
+    assert!(!is_compiled_again(&record(1000)));
+    assert_refused(&schema, &record(1000).to_string(), "want integer");
+
+    assert!(is_compiled_again(&record(1001)));
+    assert!(encode(&schema, &record(1001).to_string()).is_ok());
+}
+
+#[test]
 fn each_draft_has_its_own_rules() {
     let of = |draft: &str, mut schema: Value| {
         schema["$schema"] = format!("https://json-schema.org/{draft}/schema#").into();
