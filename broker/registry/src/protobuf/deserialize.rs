@@ -57,6 +57,7 @@ pub(super) fn file(bytes: &[u8], symbols: &Symbols<'_>) -> Result<File> {
         body,
         services,
         loss: reader.loss.into_inner().or(option),
+        recent_syntax: None,
     })
 }
 

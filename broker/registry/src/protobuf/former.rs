@@ -1,5 +1,5 @@
-//! The text that Ottla 0.3.0 stored for a schema. That release left some parts out, and its versions must still be
-//! found by the clients that registered them.
+//! What Ottla 0.3.0 made of a schema. That release left some parts out, and its versions must still be found by the
+//! clients that registered them. It could not read some others, which must wait until no node runs it.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use super::{
     normalize::{self, Form},
     symbols::Symbols,
 };
-use crate::{error::Result, limits::Budget};
+use crate::{Code, error::Result, limits::Budget};
 
 /// The standard options that it did not know.
 const UNKNOWN_OPTIONS: [&str; 8] = [
@@ -22,7 +22,53 @@ const UNKNOWN_OPTIONS: [&str; 8] = [
     "php_generic_services",
 ];
 
+/// The types of `google.protobuf` that it did not know, at any depth.
+const UNKNOWN_TYPES: [&str; 20] = [
+    "OneofDescriptorProto",
+    "EnumValueDescriptorProto",
+    "ServiceDescriptorProto",
+    "MethodDescriptorProto",
+    "UninterpretedOption",
+    "FeatureSet",
+    "FeatureSetDefaults",
+    "SourceCodeInfo",
+    "GeneratedCodeInfo",
+    "Edition",
+    "ExtensionRange",
+    "ReservedRange",
+    "EnumReservedRange",
+    "Declaration",
+    "VerificationState",
+    "EditionDefault",
+    "OptionRetention",
+    "OptionTargetType",
+    "Kind",
+    "Cardinality",
+];
+
+const UNKNOWN_FILE: &str = "google/protobuf/compiler/plugin.proto";
+
 impl Protobuf {
+    /// Describes a part of the schema that keeps that release from reading it, if there is one.
+    pub(crate) fn recent_part(&self, budget: &Budget) -> Result<Option<&'static str>> {
+        if self.root.recent_syntax.is_some() {
+            return Ok(self.root.recent_syntax);
+        }
+        if matches!(self.imported.get(UNKNOWN_FILE), Some(Cow::Borrowed(_))) {
+            return Ok(Some("an import of plugin.proto"));
+        }
+
+        // Normalising resolves each type.
+        match self.former_text(true, budget) {
+            Err(error) if error.code == Code::InvalidSchema => {
+                let is_resolved_now = self.print(true, budget).is_ok();
+                budget.spend(0)?;
+                Ok(is_resolved_now.then_some("one of the newer built-in types"))
+            }
+            other => other.map(|_| None),
+        }
+    }
+
     pub(crate) fn former_text(&self, normalizes: bool, budget: &Budget) -> Result<String> {
         let standard = Cow::Borrowed(&built_in::FILES["google/protobuf/descriptor.proto"]);
         let files: Vec<Cow<'_, File>> =
@@ -54,6 +100,7 @@ fn former_file<'a>(file: &'a Cow<'_, File>) -> Cow<'a, File> {
     }
 
     let mut former = File::clone(file);
+    drop_unknown_types(&mut former.body);
     for message in &mut former.body.messages {
         let name = message.name.as_str();
         let had_fields = matches!(name, "Duration" | "Timestamp")
@@ -66,6 +113,12 @@ fn former_file<'a>(file: &'a Cow<'_, File>) -> Cow<'a, File> {
         }
     }
     Cow::Owned(former)
+}
+
+fn drop_unknown_types(parent: &mut Message) {
+    parent.messages.retain(|message| !UNKNOWN_TYPES.contains(&message.name.as_str()));
+    parent.enums.retain(|enumeration| !UNKNOWN_TYPES.contains(&enumeration.name.as_str()));
+    parent.messages.iter_mut().for_each(drop_unknown_types);
 }
 
 fn drop_range_options(message: &mut Message) {

@@ -6,7 +6,7 @@ use protox::prost::encoding::encode_varint;
 use serde_json::{Value, json};
 
 use super::{Topic, protobuf_oracle::compiled};
-use crate::{fuzz_protobuf, limits::Budget, protobuf::Protobuf};
+use crate::{Code, Registry, Request, fuzz_protobuf, limits::Budget, protobuf::Protobuf};
 
 /// Uses most of the language.
 const RICH: &str = include_str!("../../../fuzz/seeds/proto_files/proto2");
@@ -259,10 +259,12 @@ fn version_that_lost_a_part_is_looked_up_but_registered_anew() {
     assert_eq!(topic.call("POST /subjects/s", &body)["id"], 7);
     assert_eq!(topic.register("s", "PROTOBUF", whole)["id"], 8);
 
-    // This one could not be stored whole, so its producer keeps the old id.
+    // This one cannot be stored whole, and the old id is that of another schema.
     let mut unknown = compiled(lossy).encode_to_vec();
     unknown.extend(delimited(99, b"x"));
-    assert_eq!(topic.register("s", "PROTOBUF", &BASE64_STANDARD.encode(unknown))["id"], 7);
+    let body = json!({ "schemaType": "PROTOBUF", "schema": BASE64_STANDARD.encode(unknown) });
+    assert_eq!(topic.call("POST /subjects/s", &body)["id"], 7);
+    assert_eq!(topic.call("POST /subjects/s/versions", &body)["error_code"], 42201);
 }
 
 #[test]
@@ -292,4 +294,31 @@ fn option_keeps_the_map_of_a_built_in_type() {
 
     assert!(is_found(&with_labels("a", "b"), &with_labels("b", "a")));
     assert!(!is_found(&with_labels("a", "b"), &with_labels("a", "c")));
+}
+
+#[test]
+fn schema_that_an_older_release_cannot_read_waits_for_the_upgrade() {
+    let decide = |text: &str| {
+        let body = json!({ "schemaType": "PROTOBUF", "schema": text }).to_string();
+        let request = Request::new("POST", "/subjects/s/versions", body.into());
+        Registry::default().decide(&request.before_upgrade(true), &|_, _| true)
+    };
+    let with_group = "message M { optional group G = 1 {} }";
+
+    for (text, part) in [
+        (with_group, "a group"),
+        (&descriptor(with_group), "a group"),
+        (&with_options("(any) = { [x.y/shop.Bounds] { low: 1 } }"), "the URL of an Any"),
+        ("import 'google/protobuf/compiler/plugin.proto';", "plugin.proto"),
+        (
+            "import 'google/protobuf/type.proto';
+            message M { optional google.protobuf.Field.Kind kind = 1; }",
+            "built-in types",
+        ),
+    ] {
+        let error = decide(text).unwrap_err();
+        assert!(error.code == Code::NotPermitted && error.message.contains(part), "{error:?}");
+        assert_eq!(register(text)["id"], 1, "{text}");
+    }
+    decide(&with_options("(owner).value = 'billing'")).unwrap();
 }
