@@ -48,15 +48,26 @@ pub(super) enum LoginError {
     Unencrypted,
     #[error("too many logins; try again in a second")]
     TooMany,
+    #[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only the console has actions"))]
+    #[error("to change users, ACLs or quotas, log in as a PLAIN or SCRAM user of this node")]
+    NoPassword,
+    #[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only the console has actions"))]
+    #[error(
+        "this node is only a controller, and cannot check the login that the brokers demand; \
+         change users, ACLs and quotas in a broker's console"
+    )]
+    NotBroker,
 }
 
 impl LoginError {
     pub(super) fn response(self) -> Response {
         let challenge = (WWW_AUTHENTICATE, "Basic realm=\"Ottla\", charset=\"UTF-8\"");
         let (status, header) = match self {
-            Self::Missing | Self::Invalid => (StatusCode::UNAUTHORIZED, Some(challenge)),
+            Self::Missing | Self::Invalid | Self::NoPassword => {
+                (StatusCode::UNAUTHORIZED, Some(challenge))
+            }
             // Without a challenge, a browser does not prompt for a password that it would expose.
-            Self::Unencrypted => (StatusCode::FORBIDDEN, None),
+            Self::Unencrypted | Self::NotBroker => (StatusCode::FORBIDDEN, None),
             Self::TooMany => (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, "1"))),
         };
         let mut response = http::text(status, &self.to_string());
@@ -96,6 +107,29 @@ impl Logins {
         let is_trusted = config.console.is_open() || request.peer.ip().to_canonical().is_loopback();
         if !self.broker.authorizer.is_enabled() && (is_trusted || !config.requires_login()) {
             return Ok(self.viewer_as(Principal::anonymous(), request));
+        }
+        Ok(self.viewer_as(self.require(request).await?, request))
+    }
+
+    /// Like [`Self::user`], for a change of users, ACLs or quotas. A new password is a way into the
+    /// cluster, so unless the change needs an ACL, it needs the login that a Kafka client needs.
+    #[cfg(feature = "cli")]
+    pub(super) async fn security_admin(&self, request: &Request) -> Result<Viewer, LoginError> {
+        let config = &self.broker.config;
+        let needs_acl = config.authorizer.as_ref().is_some_and(|acls| !acls.allows_without_acls);
+        if !needs_acl && !config.roles.broker {
+            return Err(LoginError::NotBroker);
+        }
+        if needs_acl || !config.requires_login() {
+            return self.user(request).await;
+        }
+
+        // A certificate that the admin port trusts is no login on a listener with SASL.
+        let needs_password = !config.sasl.listeners.is_empty();
+        if needs_password && !request.head.headers.contains_key(AUTHORIZATION) {
+            let error =
+                if is_private(request) { LoginError::NoPassword } else { LoginError::Unencrypted };
+            return Err(error);
         }
         Ok(self.viewer_as(self.require(request).await?, request))
     }

@@ -141,9 +141,9 @@ impl RegistryPort {
             return Ok(request.principal.clone().unwrap_or_else(Principal::anonymous));
         }
         self.logins.require(request).await.map_err(|error| match error {
-            LoginError::Missing | LoginError::Invalid => Code::Unauthorized.error(error.to_string()),
             LoginError::Unencrypted => Code::Forbidden.error("the registry needs a login, which it accepts only over HTTPS or from a loopback address; set ottla.admin.security.protocol=SSL"),
             LoginError::TooMany => Code::TooManyRequests.error(error.to_string()),
+            _ => Code::Unauthorized.error(error.to_string()),
         })
     }
 

@@ -60,6 +60,10 @@ const REPORT_TIME: Duration = Duration::from_millis(500);
 /// The routes that change nothing, and so have no line in the audit log.
 const PREVIEWS: [&str; 2] = ["preview-offsets", "preview-schema"];
 
+/// The actions for which `ottla.console.actions.access` never replaces a login.
+const SECURITY_ACTIONS: [&str; 5] =
+    ["set-user", "delete-user", "create-acls", "delete-acls", "alter-quotas"];
+
 /// The state that actions share.
 pub(super) struct Actions {
     resends: Semaphore,
@@ -96,10 +100,16 @@ impl Console {
             let refused = Err(ApiError::from(refusal).into());
             return json_response(AuditEntry::new(audit, name, None, host).finish(refused));
         }
-        let viewer = match logins.user(request).await {
+
+        let login = match SECURITY_ACTIONS.contains(&name) {
+            true => Box::pin(logins.security_admin(request)).await,
+            false => logins.user(request).await,
+        };
+        let viewer = match login {
             Ok(viewer) => viewer,
             Err(error) => return error.response(),
         };
+
         let entry = AuditEntry::new(audit, name, Some(viewer.principal.clone()), host);
         let time_left = REQUEST_TIMEOUT.saturating_sub(started.elapsed());
         let deadline = started + REQUEST_TIMEOUT - REPORT_TIME;

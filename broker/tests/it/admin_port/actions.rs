@@ -23,7 +23,7 @@ use crate::{
     operators::{http, open_admin_port},
     quotas,
     records::records,
-    security_fixture::password_of,
+    security_fixture::{password_of, secured_host},
 };
 
 pub(crate) const ACTIONS_ON: &str = "ottla.console.actions.access=loopback";
@@ -131,6 +131,11 @@ async fn actions_are_guarded_and_reach_the_leader_on_another_node() {
     on_controller.act("create-topic", &create).await;
     nodes[2].log().wait_for_line(&["console action", "from-controller", "outcome=done"]).await;
 
+    // A Kafka client needs no login here, but only a broker knows that.
+    let user = json!({ "user": "dave", "password": password_of("dave") });
+    on_controller.refuses("set-user", &user, 403, "in a broker's console").await;
+    console.act("set-user", &user).await;
+
     let mut client = Client::connect(clients).await;
     let served = client.call(0, &ApiVersionsRequest::default()).await.api_keys;
     assert!(served.iter().all(|api| api.api_key != ApiKey::Envelope as i16));
@@ -145,6 +150,28 @@ async fn actions_are_guarded_and_reach_the_leader_on_another_node() {
         (console.post("produce", &json!({ "topic": "limited" })).await.0 == 429).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn users_acls_and_quotas_need_the_login_that_the_listeners_demand() {
+    for access in [ACTIONS_ON, "ottla.console.actions.access=all"] {
+        let mut host = secured_host(&[access]);
+        let port = open_admin_port(&mut host);
+        let node = host.start().await;
+        let [anonymous, alice, dave] =
+            [None, Some("alice"), Some("dave")].map(|user| Console { port, user });
+
+        let user = json!({ "user": "dave", "password": password_of("dave") });
+        for action in ["set-user", "delete-user", "create-acls", "delete-acls", "alter-quotas"] {
+            anonymous.refuses(action, &user, 401, "to change users, ACLs or quotas, log in").await;
+        }
+        dave.refuses("set-user", &user, 401, "invalid user name or password").await;
+        assert_eq!(anonymous.get("users").await["total"], 0);
+
+        alice.act("set-user", &user).await;
+        node.log().wait_for_line(&["User:alice", "set-user", "outcome=done"]).await;
+        anonymous.act("create-topic", &json!({ "topic": "open", "replicas": 1 })).await;
+    }
 }
 
 async fn guards_refuse_before_the_body_is_read(console: Console<'_>, node: &TestNode) {

@@ -19,6 +19,10 @@ import { name, notice } from '../widgets.js'
 /** The node ends a request after 10 s, so only a lost connection takes longer. */
 const TIMEOUT_MS = 12_000
 
+/** These may need a login where the pages need none. The request waits while the browser asks for it. */
+const SECURITY_ACTIONS = ['set-user', 'delete-user', 'create-acls', 'delete-acls', 'alter-quotas']
+const LOGIN_TIMEOUT_MS = 120_000
+
 /** The node's limit. It closes the connection of a larger request, which would hide the reason. */
 const BODY_BYTES_MAX = 4 << 20
 
@@ -42,7 +46,7 @@ export async function post(action, fields) {
       method: 'POST',
       headers,
       body,
-      signal: AbortSignal.timeout(TIMEOUT_MS),
+      signal: AbortSignal.timeout(SECURITY_ACTIONS.includes(action) ? LOGIN_TIMEOUT_MS : TIMEOUT_MS),
       // Under the page's policy of no-referrer, a browser may send the origin as null.
       referrerPolicy: 'same-origin',
     })
