@@ -76,6 +76,18 @@ def broker_is_removed_only_after_its_decommission(root, cleanup):
     client.expect_acknowledged()
 
 
+def rollback_during_an_outage_removes_no_pod(root, cleanup):
+    release = Release(root, cleanup)
+    short_wait = {"name": "CLIENT_PROPERTIES", "value": "default.api.timeout.ms=2000"}
+    release.apply({"replicas": 1, "controllers": 1, "env": [short_wait]})
+    # The new pod stays Pending, and so has no DNS record.
+    assert not release.try_apply({"replicas": 2})
+    Container("ottla-0").stop()
+    assert "decommissioned" in release.helm("rollback", "ottla", "1")
+    assert "does not respond" in Container("hook").log()
+    assert not release.helm("rollback", "ottla", "2")
+
+
 def emptied_controllers_do_not_start_a_second_cluster(root, cleanup):
     release = Release(root, cleanup)
     release.apply({"replicas": 4})
@@ -159,6 +171,7 @@ run_checks(
         release_of_0_2_0_upgrades_and_survives_empty_volumes,
         typo_stops_only_the_first_pod,
         broker_is_removed_only_after_its_decommission,
+        rollback_during_an_outage_removes_no_pod,
         emptied_controllers_do_not_start_a_second_cluster,
         secure_release_takes_over_the_volume_of_a_single_pod,
         release_with_every_feature_serves_outside_clients,

@@ -138,14 +138,14 @@ def invalid_values_are_refused(_root, _cleanup):
         assert refused.returncode != 0 and message in refused.stderr, refused
 
 
-def run_script(root, name, programs, *arguments):
+def run_script(root, name, programs, *arguments, variables=()):
     """Runs a script of the chart with mock programs. It can write no file."""
     for program, text in programs.items():
         (root / program).write_text(f"#!/bin/bash\n{text}\n")
         (root / program).chmod(0o755)
     script = f"trap '' XFSZ; ulimit -f 0\n{(shipped.CHART / 'scripts' / name).read_text()}"
-    variables = [f"PATH={root}:{os.environ['PATH']}", "KUBERNETES_SERVICE_HOST=127.0.0.1"]
-    return attempt("env", *variables, "bash", "-c", script, name, *arguments)
+    common = [f"PATH={root}:{os.environ['PATH']}", "KUBERNETES_SERVICE_HOST=127.0.0.1"]
+    return attempt("env", *common, *variables, "bash", "-c", script, name, *arguments)
 
 
 def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
@@ -154,22 +154,24 @@ def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
         partition = f"\\tTopic: t\\tPartition: %s\\tLeader: 0\\tReplicas: {replicas}\\tIsr: 0"
         return f"printf '{header}\\n'; printf '{partition}\\n' $(seq {listed})"
 
-    only_remaining_pods = "[[ $2 == ottla-1 ]] || exit 2"
-    for described, lookup, error in [
-        (topic("0,2"), "exit 0", None),
-        ("exit 0", "exit 0", None),
-        (topic("0,3"), "exit 0", "broker 3 still has replicas"),
-        (topic("10,0"), "exit 0", "broker 10 still has replicas"),
-        (topic("0,2", listed=1999), "exit 0", "cannot read the replicas"),
-        ("echo another format", "exit 0", "cannot read the replicas"),
-        ("exit 1", only_remaining_pods, None),
-        ("exit 1", "exit 0", "does not respond"),
-        ("exit 1", "exit 2", "does not respond"),
-        ("exit 1", "exit 127", "does not respond"),
+    for described, installed, error in [
+        (topic("0,2"), 4, None),
+        ("exit 0", 4, None),
+        (topic("0,3"), 4, "broker 3 still has replicas"),
+        (topic("10,0"), 11, "broker 10 still has replicas"),
+        (topic("0,2", listed=1999), 4, "cannot read the replicas"),
+        ("echo another format", 4, "cannot read the replicas"),
+        ("exit 1", 2, None),
+        ("exit 1", 3, None),
+        ("exit 1", 4, "does not respond"),
+        ("exit 1", "", "does not respond"),
+        ("exit 1", None, "does not respond"),
     ]:
-        programs = {"kafka-topics": described, "getent": lookup}
-        arguments = ["3", "ottla-0:9092,ottla-1:9092", "ottla-3"]
-        done = run_script(root, "check-decommissioned.sh", programs, *arguments)
+        programs, arguments = {"kafka-topics": described}, ["3", "ottla-0:9092,ottla-1:9092"]
+        variables = [] if installed is None else [f"INSTALLED_REPLICAS={installed}"]
+        done = run_script(
+            root, "check-decommissioned.sh", programs, *arguments, variables=variables
+        )
         assert done.returncode == (1 if error else 0) and (error or "") in done.stderr, done
 
 

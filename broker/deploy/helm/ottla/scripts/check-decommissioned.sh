@@ -1,8 +1,9 @@
 #!/bin/bash
-# check-decommissioned.sh REPLICAS BOOTSTRAP NEXT_POD: passes only on evidence that no broker that
-# would be removed has replicas. Nothing is writable here, so it uses no here-string.
+# check-decommissioned.sh REPLICAS BOOTSTRAP: passes only on evidence that no broker that would be
+# removed has replicas. INSTALLED_REPLICAS is the current number of brokers' pods, if that is known.
+# Nothing is writable here, so it uses no here-string.
 set -uo pipefail
-replicas=$1 bootstrap=$2 next_pod=$3
+replicas=$1 bootstrap=$2
 
 refuse() {
     printf 'error: %s\n' "$@" >&2
@@ -10,15 +11,8 @@ refuse() {
     exit 1
 }
 
-# A failed lookup looks like a missing name, so the name of a remaining pod must resolve.
 removes_no_pod() {
-    local address
-    getent hosts "$next_pod" >/dev/null
-    (($? == 2)) || return 1
-    for address in ${bootstrap//,/ }; do
-        getent hosts "${address%:*}" >/dev/null && return
-    done
-    return 1
+    [[ ${INSTALLED_REPLICAS-} =~ ^[1-9][0-9]*$ ]] && ((INSTALLED_REPLICAS <= replicas))
 }
 
 flags=(--bootstrap-server "$bootstrap")

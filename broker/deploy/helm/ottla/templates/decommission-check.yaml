@@ -27,9 +27,11 @@ spec:
     - name: check
       {{- include "ottla.containerSettings" . | nindent 6 }}
       command: [bash, -c, {{ .Files.Get "scripts/check-decommissioned.sh" | toJson }}, check]
-      args: ["{{ $replicas }}", {{ join "," $bootstrap | quote }}, {{ $name }}-{{ $replicas }}.{{ include "ottla.domain" . }}]
+      args: ["{{ $replicas }}", {{ join "," $bootstrap | quote }}]
       resources:
         limits: {cpu: 250m, memory: 256Mi}
+      envFrom:
+        - configMapRef: {name: {{ $name }}-scale, optional: true}
       env:
         {{- if include "ottla.isSecure" . }}
         - {name: CLIENT_PROPERTIES, value: {{ printf "security.protocol=SSL\n%s" (include "ottla.stores" .) | toJson }}}
