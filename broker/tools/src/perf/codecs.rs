@@ -88,7 +88,7 @@ struct Comparison {
 impl Codecs {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let file = self.file.display().to_string();
-        let sample = files::read(&self.file, self.sample)?;
+        let sample = files::read_start(&self.file, self.sample)?;
         let split = self.record_size.map_or(Split::Lines, Split::FixedSize);
         let batches = batches(split.records(&sample), self.batch_size);
         if batches.is_empty() {

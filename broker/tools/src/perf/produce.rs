@@ -114,7 +114,7 @@ impl Produce {
         let Some(path) = &self.payload_file else {
             return Ok(Payload::random(self.record_size, &SystemEntropy));
         };
-        let file = files::read(path, PAYLOAD_FILE_BYTES_MAX)?;
+        let file = files::read_start(path, PAYLOAD_FILE_BYTES_MAX)?;
         let empty = || Error::Usage(format!("--payload-file {} is empty", path.display()));
         Payload::lines(file).ok_or_else(empty)
     }
