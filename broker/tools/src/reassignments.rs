@@ -1,10 +1,10 @@
-//! The reassignments in progress, for the commands that show, judge or await them.
+//! The reassignments in progress, for the commands that show, judge, await or cancel them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use client::{
     Admin,
-    admin::PartitionReassignment,
+    admin::{PartitionReassignment, ReassignmentOptions, ReassignmentResults, ReassignmentTargets},
     metadata_cache::{Partition, Topic},
 };
 use protocol::{ApiKey, BrokerId, PartitionIndex, TopicName, TopicPartition};
@@ -118,6 +118,20 @@ pub(crate) async fn wait(
         Err(Error::Cluster(format!("timed out after {} s: still moving", limit.as_secs()))
             .with_tip("the reassignments go on; `ottla cluster reassignments` shows them"))
     })
+}
+
+/// Cancels reassignments. One that has ended meanwhile has the result NO_REASSIGNMENT_IN_PROGRESS.
+pub(crate) async fn cancel(
+    admin: &Admin,
+    moving: &BTreeMap<TopicPartition, PartitionReassignment>,
+) -> Result<ReassignmentResults, Error> {
+    let mut results = ReassignmentResults::new();
+    for chunk in Vec::from_iter(moving.keys()).chunks(PARTITIONS_PER_REQUEST_MAX) {
+        let targets: ReassignmentTargets = chunk.iter().map(|at| ((*at).clone(), None)).collect();
+        let altered = admin.alter_partition_reassignments(&targets, ReassignmentOptions::default());
+        results.extend(altered.await.map_err(explain)?);
+    }
+    Ok(results)
 }
 
 /// Adds a tip to the error of a cluster that lacks the reassignment APIs.

@@ -7,11 +7,7 @@ use std::{
 };
 
 use clap::Args;
-use client::{
-    Admin, Cluster,
-    admin::{PartitionReassignment, ReassignmentOptions, ReassignmentTargets},
-    metadata_cache::Broker,
-};
+use client::{Admin, Cluster, admin::PartitionReassignment, metadata_cache::Broker};
 use controller::join::join_all;
 use protocol::{
     BrokerId, ErrorCode, TopicName, TopicPartition,
@@ -28,7 +24,7 @@ use crate::{
     outcomes::Outcomes,
     output::{Output, Table, ids_cell, ignore_broken_pipe, optional_cell},
     printable::printable,
-    reassignments::{PARTITIONS_PER_REQUEST_MAX, explain, numbers, wait},
+    reassignments::{self, explain, numbers, wait},
     topic::partition_list::PartitionList,
 };
 
@@ -135,18 +131,14 @@ impl Reassignments {
 
 async fn cancel(admin: &Admin, moving: &Moving) -> Result<Outcomes, Error> {
     let mut outcomes = Outcomes::new("partition");
-    for chunk in Vec::from_iter(moving.keys()).chunks(PARTITIONS_PER_REQUEST_MAX) {
-        let targets: ReassignmentTargets = chunk.iter().map(|at| ((*at).clone(), None)).collect();
-        let results = admin.alter_partition_reassignments(&targets, ReassignmentOptions::default());
-        for (at, result) in results.await.map_err(explain)? {
-            let name = printable(&at.to_string());
-            match result {
-                Ok(()) => outcomes.success(&at, format!("{name}: cancelled"), "cancelled"),
-                Err(error) if error.code() == Some(ErrorCode::NoReassignmentInProgress) => {
-                    outcomes.success(&at, format!("{name}: had already ended"), "ended");
-                }
-                Err(error) => outcomes.failure(&at, error.into()),
+    for (at, result) in reassignments::cancel(admin, moving).await? {
+        let name = printable(&at.to_string());
+        match result {
+            Ok(()) => outcomes.success(&at, format!("{name}: cancelled"), "cancelled"),
+            Err(error) if error.code() == Some(ErrorCode::NoReassignmentInProgress) => {
+                outcomes.success(&at, format!("{name}: had already ended"), "ended");
             }
+            Err(error) => outcomes.failure(&at, error.into()),
         }
     }
     Ok(outcomes)

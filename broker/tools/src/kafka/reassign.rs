@@ -13,22 +13,20 @@ use std::{
 };
 
 use clap::{ArgGroup, Args};
-use client::{
-    Admin,
-    admin::{ReassignmentOptions, ReassignmentTargets},
-};
+use client::{Admin, admin::ReassignmentOptions};
 use protocol::{BrokerId, ErrorCode, TopicPartition};
 
 use self::log_dirs::Locations;
 use super::{
     connection::AdminConnection,
-    text::{join, message, plural},
+    text::{join, plural},
 };
 use crate::{
-    Context, Error, printable,
+    Context, Error, printable, reassignments,
     topic::reassign::{
         Targets,
         file::{self, ANY_LOG_DIR, Plan},
+        send,
     },
 };
 
@@ -103,6 +101,17 @@ impl Reassign {
         if self.connection.is_to_controllers() && !(self.list || self.cancel) {
             let reason = "--bootstrap-controller works only with --list and --cancel";
             return Err(Error::Usage(reason.to_owned()));
+        }
+
+        if !self.generate {
+            context.warn_of_ignored(&[
+                (
+                    "--topics-to-move-json-file without --generate",
+                    self.topics_to_move_json_file.is_some(),
+                ),
+                ("--broker-list without --generate", !self.broker_list.is_empty()),
+                ("--disable-rack-aware without --generate", self.disable_rack_aware),
+            ]);
         }
 
         let plan = self.reassignment_json_file.as_deref().map(file::read).transpose()?;
@@ -194,9 +203,8 @@ impl Reassign {
         let changes =
             plan.targets.iter().map(|(at, replicas)| (at.clone(), Some(replicas.clone())));
         let options = ReassignmentOptions::default()
-            .atomic(true)
             .allow_replication_factor_change(!self.disallow_replication_factor_change);
-        alter(admin, &changes.collect(), options).await?;
+        send(admin, &changes.collect(), options).await?;
         context.line(format_args!(
             "Successfully started partition reassignment{} for {}",
             plural(plan.targets.len()),
@@ -243,8 +251,14 @@ impl Reassign {
         if moving.is_empty() {
             context.line("None of the specified partition reassignments are active.")?;
         } else {
-            let changes = moving.keys().map(|at| (at.clone(), None)).collect();
-            alter(admin, &changes, ReassignmentOptions::default()).await?;
+            for (at, result) in reassignments::cancel(admin, &moving).await? {
+                match result {
+                    Err(error) if error.code() == Some(ErrorCode::NoReassignmentInProgress) => {
+                        context.warn(format_args!("the reassignment of {at} had already ended"));
+                    }
+                    result => result?,
+                }
+            }
             context.line(format_args!(
                 "Successfully cancelled partition reassignment{} for: {}",
                 plural(moving.len()),
@@ -306,25 +320,6 @@ async fn all_replicas(admin: &Admin) -> Result<Targets, Error> {
         }
     }
     Ok(replicas)
-}
-
-/// The error names each refused partition.
-async fn alter(
-    admin: &Admin,
-    changes: &ReassignmentTargets,
-    options: ReassignmentOptions,
-) -> Result<(), Error> {
-    let results = admin.alter_partition_reassignments(changes, options).await?;
-    let refusals: Vec<_> = results
-        .iter()
-        .filter_map(|(at, result)| Some((at, result.as_ref().err()?)))
-        .filter(|(_, error)| error.code() != Some(ErrorCode::OperationNotAttempted))
-        .map(|(at, error)| format!("{at}: {}", message(error)))
-        .collect();
-    if results.values().all(Result::is_ok) {
-        return Ok(());
-    }
-    Err(Error::Cluster(format!("the controller refused {}", join(refusals, "; "))))
 }
 
 /// A plan on one line, with its keys in Kafka's order.

@@ -15,6 +15,15 @@ impl Context {
         }
     }
 
+    /// Each flag comes with whether it was given without having an effect.
+    pub(super) fn warn_of_ignored(&mut self, flags: &[(&str, bool)]) {
+        for (flag, is_ignored) in flags {
+            if *is_ignored {
+                self.warn(format_args!("{flag} has no effect"));
+            }
+        }
+    }
+
     /// Prints rows under headings, each of which has the minimum width of its column.
     pub(super) fn table(
         &mut self,

@@ -196,7 +196,7 @@ impl Reassign {
             ));
         }
         if !changes.is_empty() {
-            send(&admin, &changes).await?;
+            send(&admin, &changes, ReassignmentOptions::default()).await?;
         }
         Ok((admin, moves))
     }
@@ -292,7 +292,12 @@ fn obstacle(
     })
 }
 
-async fn send(admin: &Admin, changes: &ReassignmentTargets) -> Result<(), Error> {
+/// Starts all the reassignments, or none if one is refused.
+pub(crate) async fn send(
+    admin: &Admin,
+    changes: &ReassignmentTargets,
+    options: ReassignmentOptions,
+) -> Result<(), Error> {
     if changes.len() > PARTITIONS_PER_REQUEST_MAX {
         let message =
             format!("at most {PARTITIONS_PER_REQUEST_MAX} partitions move with one command");
@@ -300,7 +305,8 @@ async fn send(admin: &Admin, changes: &ReassignmentTargets) -> Result<(), Error>
             Error::Usage(message).with_tip("select fewer with --partition, or split the file")
         );
     }
-    let options = ReassignmentOptions::default().atomic(true);
+
+    let options = options.atomic(true);
     let results = admin.alter_partition_reassignments(changes, options).await.map_err(explain)?;
     let errors = results.values().filter_map(|result| result.as_ref().err());
     let refusals: Vec<_> =
