@@ -80,9 +80,14 @@ impl Cluster {
             };
             self.cache().update(&response, Instant::now());
 
+            let active = self.brokers().into_iter().find(|node| node.id == response.controller_id);
+            if active.is_none() {
+                // This controller may be cut off from a majority that has a leader.
+                self.maybe_switch_broker();
+            }
+
             // If the active controller is unreachable under its address, the bootstrap address may
             // still lead to it. If not, the request fails with NOT_CONTROLLER and is retried.
-            let active = self.brokers().into_iter().find(|node| node.id == response.controller_id);
             if let Some(endpoint) = active.map(|node| node.endpoint)
                 && connection.address() != format!("{}:{}", endpoint.host, endpoint.port)
                 && let Ok(to_active) = self.open(&endpoint).await
