@@ -64,7 +64,7 @@ impl Cli {
         let refuse =
             |message: String| Some(Err(clap::Error::raw(ErrorKind::InvalidValue, message + "\n")));
         let name = match Path::new(&program).file_stem()?.to_str()? {
-            names::RUN_CLASS => match names::script_of_class(&mut words) {
+            names::RUN_CLASS => match names::script_of_class(&mut words, &mut std::io::stderr()) {
                 Ok(script) => script,
                 Err(message) => return refuse(message),
             },
@@ -208,6 +208,11 @@ mod tests {
         ] {
             assert!(parse(line).unwrap().unwrap_err().contains(advice), "{line}");
         }
+    }
+
+    #[test]
+    fn partition_abbreviates_partitions() {
+        assert!(parse("kafka-topics -b a:1 --create --topic t --partition 3").unwrap().is_ok());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The script that `kafka-run-class` stands for, and the advice for Kafka's other scripts.
 
-use std::ffi::OsString;
+use std::{ffi::OsString, io::Write};
 
 pub(super) const RUN_CLASS: &str = "kafka-run-class";
 
@@ -60,13 +60,17 @@ pub(super) fn advice(script: &str) -> Option<&'static str> {
 /// Takes the arguments of `kafka-run-class` up to the class, and returns that class's script.
 pub(super) fn script_of_class(
     words: &mut impl Iterator<Item = OsString>,
+    warnings: &mut impl Write,
 ) -> Result<&'static str, String> {
     let class = loop {
         let word = words.next().unwrap_or_default().to_string_lossy().into_owned();
         match word.as_str() {
-            // These two only configure the JVM's log.
-            "-loggc" => {}
-            "-name" => drop(words.next()),
+            "-loggc" | "-name" => {
+                let _ = writeln!(warnings, "warning: {word} has no effect: there is no JVM");
+                if word == "-name" {
+                    words.next();
+                }
+            }
             "" | "-h" | "--help" => {
                 return Err(format!("usage: {RUN_CLASS} CLASS [ARGUMENTS]"));
             }
@@ -90,6 +94,15 @@ pub(super) fn script_of_class(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn flags_for_the_jvm_are_skipped_with_a_warning() {
+        let mut words = ["-name", "x", "kafka.admin.TopicCommand"].map(OsString::from).into_iter();
+        let mut warnings = Vec::new();
+
+        assert_eq!(script_of_class(&mut words, &mut warnings), Ok("kafka-topics"));
+        assert_eq!(warnings, b"warning: -name has no effect: there is no JVM\n");
+    }
 
     #[test]
     fn every_class_and_every_advice_has_a_link() {

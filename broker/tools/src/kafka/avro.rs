@@ -22,20 +22,32 @@ pub(super) const READER: &str = "io.confluent.kafka.formatter.AvroMessageReader"
 /// The default of Confluent's scripts.
 const DEFAULT_URL: &str = "http://localhost:8081";
 
-const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+/// The properties of the registry's login. Each may have the prefix `schema.registry.`.
+const LOGIN_KEYS: [&str; 4] = [
+    "basic.auth.credentials.source",
+    "basic.auth.user.info",
+    "bearer.auth.credentials.source",
+    "bearer.auth.token",
+];
+
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Registries accept no schema of this size.
 const SCHEMA_FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// The registry that the properties name. Removes its properties.
+/// The registry that the properties name. Removes the properties that it reads.
 pub(super) fn take_registry(properties: &mut Properties) -> Result<Registry, Error> {
     let url = properties.get("schema.registry.url").map_or(DEFAULT_URL, String::as_str);
     let registry = at_url(Some(url), |key| properties.get(key).cloned(), REGISTRY_TIMEOUT)?;
     let registry =
         registry.ok_or_else(|| Error::Usage("schema.registry.url is empty".to_owned()))?;
 
-    properties.retain(|key, _| !REGISTRY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)));
+    properties.retain(|key, _| {
+        let is_read = key == "schema.registry.url"
+            || key.starts_with("schema.registry.ssl.")
+            || LOGIN_KEYS.contains(&key.trim_start_matches("schema.registry."));
+        !is_read
+    });
     Ok(registry.with_specified_avro_json())
 }
 
@@ -55,7 +67,7 @@ fn take_choices(properties: &mut Properties) -> Result<Vec<(Part, SchemaChoice)>
     let mut take_flag = |key: &str| properties.remove(key).map(|text| is_true(&text));
     let [short, long] = ["auto.register", "auto.register.schemas"].map(&mut take_flag);
     let registers = short.or(long).unwrap_or(true);
-    let uses_latest = take_flag("use.latest.version").unwrap_or(false) && !registers;
+    let uses_latest = !registers && take_flag("use.latest.version").unwrap_or(false);
 
     let mut take_class = |key: &str, supported: &[&str]| match properties.remove(key) {
         Some(class) if !supported.iter().any(|name| class.trim().ends_with(name)) => {
@@ -192,6 +204,27 @@ mod tests {
         ] {
             assert_eq!(choices(line).unwrap(), [(Part::Value, expected)], "{line}");
         }
+    }
+
+    #[test]
+    fn properties_without_effect_remain_for_the_warning() {
+        let mut properties = Properties::from(
+            [
+                ("basic.auth.user.info", "ada:secret"),
+                ("bearer.auth.client.id", "ada"),
+                ("schema.registry.url", "http://127.0.0.1:1"),
+                ("use.latest.version", "true"),
+                ("value.schema.id", "7"),
+            ]
+            .map(|(key, value)| (key.to_owned(), value.to_owned())),
+        );
+
+        take_registry(&mut properties).unwrap();
+        take_choices(&mut properties).unwrap();
+        assert_eq!(
+            Vec::from_iter(properties.into_keys()),
+            ["bearer.auth.client.id", "use.latest.version"]
+        );
     }
 
     #[test]

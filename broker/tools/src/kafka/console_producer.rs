@@ -85,7 +85,7 @@ pub struct ConsoleProducer {
     /// The property metadata.max.age.ms.
     #[arg(long)]
     metadata_expiry_ms: Option<String>,
-    /// The property send.buffer.bytes, which has no effect: the kernel sizes the buffer.
+    /// Has no effect: the kernel sizes the buffer.
     #[arg(long, allow_negative_numbers = true)]
     socket_buffer_size: Option<String>,
     /// Kafka's default reader, or Confluent's for Avro.
@@ -103,6 +103,7 @@ impl ConsoleProducer {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let stop = mem::replace(&mut context.stop, Box::pin(future::pending())).shared();
         let (sent, mut unacknowledged) = mpsc::channel::<DeliveryFuture>(UNACKNOWLEDGED_MAX);
+        context.warn_of_ignored(&[("--socket-buffer-size", self.socket_buffer_size.is_some())]);
         let properties = self.producer_properties()?;
         let options = options(&properties, &mut context)?;
         let format = unless_stopped(stop.clone(), Box::pin(self.line_format(&mut context))).await?;
@@ -145,7 +146,6 @@ impl ConsoleProducer {
             ("retry.backoff.ms", &self.retry_backoff_ms),
             ("buffer.memory", &self.max_memory_bytes),
             ("metadata.max.age.ms", &self.metadata_expiry_ms),
-            ("send.buffer.bytes", &self.socket_buffer_size),
         ];
 
         let mut properties = self.connection.properties(&self.command_property)?;

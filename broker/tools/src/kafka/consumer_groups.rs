@@ -118,8 +118,9 @@ impl ConsumerGroups {
         if let Some(regex) = &self.validate_regex {
             return validate_regex(regex, &mut context);
         }
-        let has_scope = self.all_topics || !self.topic.is_empty() || self.from_file.is_some();
-        if self.reset_offsets && !has_scope {
+
+        let has_topics = self.all_topics || !self.topic.is_empty();
+        if self.reset_offsets && !has_topics && self.from_file.is_none() {
             let reason = "--reset-offsets needs --topic, --all-topics or --from-file";
             return Err(Error::Usage(reason.to_owned()));
         }
@@ -128,6 +129,13 @@ impl ConsumerGroups {
         if has_filter && !self.list {
             return Err(Error::Usage("only --list takes values of --state and --type".to_owned()));
         }
+
+        context.warn_of_ignored(&[
+            ("--export without --reset-offsets", self.export && !self.reset_offsets),
+            ("--verbose without --describe", self.verbose && !self.describe),
+            ("the choice of topics beside --from-file", has_topics && self.from_file.is_some()),
+        ]);
+
         let properties = self
             .connection
             .properties(self.timeout.map(|ms| format!("default.api.timeout.ms={ms}")).as_slice())?;
@@ -142,6 +150,7 @@ impl ConsumerGroups {
             }
             groups = listed.into_iter().map(|it| it.group_id).collect();
         }
+
         if self.delete {
             return delete(&admin, &groups, &mut context).await;
         }
@@ -152,6 +161,7 @@ impl ConsumerGroups {
         if self.reset_offsets {
             return self.reset(&lookup, &groups, &mut context).await;
         }
+
         for (id, group) in lookup.admin.describe_consumer_groups(&groups).await {
             match group {
                 Ok(description) => {

@@ -48,7 +48,7 @@ pub struct ConsumerPerf {
     /// The property max.partition.fetch.bytes.
     #[arg(long)]
     fetch_size: Option<String>,
-    /// The property receive.buffer.bytes, which has no effect: the kernel sizes the buffer.
+    /// Has no effect: the kernel sizes the buffer.
     #[arg(long, allow_negative_numbers = true)]
     socket_buffer_size: Option<String>,
     /// A consumer property. May be repeated.
@@ -73,8 +73,11 @@ pub struct ConsumerPerf {
     #[arg(long)]
     print_metrics: bool,
     /// Kafka 3 accepts and ignores this.
-    #[arg(long, alias = "num-fetch-threads", hide = true)]
-    threads: Vec<u32>,
+    #[arg(long, hide = true)]
+    threads: Option<u32>,
+    /// Likewise.
+    #[arg(long, hide = true)]
+    num_fetch_threads: Option<u32>,
 }
 
 /// Measures the time during which the consumer waits for an assignment.
@@ -139,9 +142,12 @@ impl Totals {
 
 impl ConsumerPerf {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        if self.print_metrics || !self.threads.is_empty() {
-            context.warn("--print-metrics and --threads have no effect");
-        }
+        context.warn_of_ignored(&[
+            ("--print-metrics", self.print_metrics),
+            ("--socket-buffer-size", self.socket_buffer_size.is_some()),
+            ("--threads", self.threads.is_some()),
+            ("--num-fetch-threads", self.num_fetch_threads.is_some()),
+        ]);
         if let Some(notice) = context.slow_build_notice {
             context.note(notice);
         }
@@ -170,11 +176,15 @@ impl ConsumerPerf {
             ("group.id", Some(self.group.clone().unwrap_or_else(random_group))),
             ("auto.offset.reset", Some(reset.to_owned())),
             ("max.partition.fetch.bytes", self.fetch_size.clone()),
-            ("receive.buffer.bytes", self.socket_buffer_size.clone()),
         ];
         let mut properties = self.connection.properties(&self.command_property)?;
         for (key, value) in flags {
-            properties.extend(value.map(|value| (key.to_owned(), value)));
+            let Some(value) = value else { continue };
+
+            // As in Kafka, even a flag's default overrides the property.
+            if properties.insert(key.to_owned(), value.clone()).is_some_and(|old| old != value) {
+                context.warn(format_args!("the property {key} has no effect; a flag sets it"));
+            }
         }
 
         let mut options = console_consumer::options(&properties, context).map_err(Error::Usage)?;

@@ -48,12 +48,14 @@ struct Schemas {
 
 impl Schemas {
     /// Removes the properties that it reads.
-    fn take(registry: Arc<Registry>, properties: &mut Properties) -> Self {
-        // Values always have a schema.
-        properties.remove("value.deserializer");
+    fn take(registry: Arc<Registry>, properties: &mut Properties, context: &mut Context) -> Self {
         properties.retain(|key, class| {
-            key != "key.deserializer" || !class.trim().ends_with(".KafkaAvroDeserializer")
+            !(matches!(key.as_str(), "key.deserializer" | "value.deserializer")
+                && class.trim().ends_with(".KafkaAvroDeserializer"))
         });
+        if properties.remove("value.deserializer").is_some() {
+            context.warn("the value's deserializer has no effect: values are decoded as Avro");
+        }
 
         let prints_ids = properties.remove("print.schema.ids").is_some_and(|text| is_true(&text));
         let separator = properties.remove("schema.id.separator").unwrap_or_else(|| "\t".to_owned());
@@ -100,7 +102,7 @@ impl Formatter {
         registry: Option<Arc<Registry>>,
         context: &mut Context,
     ) -> Result<Self, Error> {
-        let schemas = registry.map(|registry| Schemas::take(registry, &mut properties));
+        let schemas = registry.map(|registry| Schemas::take(registry, &mut properties, context));
         let mut take =
             |key: &str, default: &str| properties.remove(key).unwrap_or_else(|| default.to_owned());
         let [key, value, headers] = ["key", "value", "headers"]

@@ -24,7 +24,7 @@ use self::{
     records::{RecordFlags, Records},
     stats::Stats,
 };
-use super::{connection::Connection, console_producer};
+use super::{connection::Connection, console_producer, text::message};
 use crate::{
     Context, Error,
     perf::{
@@ -100,13 +100,16 @@ struct Measurements {
     window: Stats,
     /// Of the records after the warmup, from the first of them.
     steady: Option<Stats>,
-    first_error: Option<client::Error>,
+    /// The records that failed, and the error of the latest.
+    failures: u64,
+    latest_error: Option<client::Error>,
 }
 
 impl Measurements {
     fn add(&mut self, record: CompletedRecord, warmup_records: u64) {
         if let Err(error) = record.result {
-            self.first_error.get_or_insert(error);
+            self.failures += 1;
+            self.latest_error = Some(error);
             return;
         }
 
@@ -117,6 +120,16 @@ impl Measurements {
             let steady = self.steady.get_or_insert_with(|| Stats::new(record.due));
             steady.add(record.value_bytes, latency);
         }
+    }
+
+    /// `None` if no record has failed.
+    fn failure(&self) -> Option<String> {
+        let error = self.latest_error.as_ref()?;
+        Some(format!(
+            "{} of the records failed, the latest with: {}",
+            self.failures,
+            message(error)
+        ))
     }
 }
 
@@ -136,9 +149,7 @@ impl ProducerPerf {
         if warmup_records >= self.num_records {
             return Err(Error::Usage("--warmup-records must be below --num-records".to_owned()));
         }
-        if self.print_metrics {
-            context.warn("--print-metrics has no effect");
-        }
+        context.warn_of_ignored(&[("--print-metrics", self.print_metrics)]);
         if let Some(notice) = context.slow_build_notice {
             context.note(notice);
         }
@@ -157,10 +168,12 @@ impl ProducerPerf {
             total: Stats::new(start),
             window: Stats::new(start),
             steady: None,
-            first_error: None,
+            failures: 0,
+            latest_error: None,
         }));
         let pacer = self.pacer(start, stop_flag.clone());
         let mut load = Box::pin(self.send(sink, pacer, &records, Arc::clone(&measurements)));
+        let mut reported_failure = None;
         loop {
             select! {
                 biased;
@@ -173,6 +186,13 @@ impl ProducerPerf {
             if let Some(line) = window.progress(now) {
                 context.line(line)?;
             }
+
+            // A load may run for days, so its failures cannot wait for the summary.
+            let failure = measurements.lock().failure();
+            if let Some(text) = failure.as_ref().filter(|_| failure != reported_failure) {
+                context.warn(text);
+            }
+            reported_failure = failure;
         }
 
         let (now, measurements) = (Instant::now(), measurements.lock());
@@ -180,7 +200,7 @@ impl ProducerPerf {
         if let Some(steady) = &measurements.steady {
             context.line(steady.summary("steady state records", now))?;
         }
-        measurements.first_error.clone().map_or(Ok(()), |error| Err(error.into()))
+        measurements.failure().map_or(Ok(()), |text| Err(Error::Cluster(text)))
     }
 
     async fn open(&self, context: &mut Context) -> Result<Sink, Error> {

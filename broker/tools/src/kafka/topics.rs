@@ -58,6 +58,8 @@ pub struct Topics {
     #[arg(long, value_name = "KEY")]
     delete_config: Vec<String>,
     /// The number of partitions.
+    // Tutorials write `--partition`, which is also the start of another flag.
+    #[arg(alias = "partition")]
     #[arg(long, conflicts_with_all = ["list", "delete", "describe"], value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// The number of replicas.
@@ -135,14 +137,21 @@ impl Topics {
             context
                 .warn("--delete-config has no effect; use kafka-configs --alter --delete-config");
         }
+        // As in Kafka, the zero id stands for none.
+        let id = self.topic_id.filter(|id| *id != Uuid::ZERO);
+        context.warn_of_ignored(&[
+            (
+                "--partition-size-limit-per-response",
+                self.partition_size_limit_per_response.is_some(),
+            ),
+            ("--topic beside --topic-id", id.is_some() && self.topic.is_some()),
+        ]);
 
         let admin = Admin::new(self.connection.open(context).await?);
         if let Some(name) = self.topic.as_deref().filter(|_| self.create) {
             return self.create(&admin, name, context).await;
         }
         let pattern = self.topic.as_deref().map(pattern).transpose()?;
-        // As in Kafka, the zero id stands for none.
-        let id = self.topic_id.filter(|id| *id != Uuid::ZERO);
         let mut topics = admin.list_topics().await?;
         topics.retain(|topic| {
             let is_selected = match id {

@@ -34,18 +34,18 @@ pub(super) struct RecordFlags {
     /// Send each record's number.
     #[arg(long, group = "payload")]
     payload_monotonic: bool,
-    /// The text between the values in that file.
-    #[arg(long, default_value = "\\n", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    payload_delimiter: String,
+    /// The text between the values in that file [default: \n].
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    payload_delimiter: Option<String>,
     /// How each record's key is chosen.
     #[arg(long, default_value = "none")]
     key_distribution: KeyDistribution,
     /// The keys are the numbers below this one.
     #[arg(long)]
     record_key_range: Option<NonZeroU64>,
-    /// The seed for the choice of keys and of lines.
-    #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
-    random_seed: i64,
+    /// The seed for the choice of keys and of lines [default: 0].
+    #[arg(long, allow_negative_numbers = true)]
+    random_seed: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -80,6 +80,19 @@ impl RecordFlags {
             return Err(Error::Usage(reason.to_owned()));
         }
 
+        let has_file = self.payload_file.is_some();
+        let has_random_keys = self.key_distribution == KeyDistribution::Random;
+        context.warn_of_ignored(&[
+            (
+                "--payload-delimiter without --payload-file",
+                self.payload_delimiter.is_some() && !has_file,
+            ),
+            (
+                "--random-seed without --payload-file or random keys",
+                self.random_seed.is_some() && !has_file && !has_random_keys,
+            ),
+        ]);
+
         let values = match &self.payload_file {
             _ if self.payload_monotonic => Values::Numbers,
             Some(file) => Values::FromFile(self.read(file, context)?),
@@ -92,8 +105,8 @@ impl RecordFlags {
             topic: topic.into(),
             values,
             key_range: self.record_key_range,
-            has_random_keys: self.key_distribution == KeyDistribution::Random,
-            seed: self.random_seed,
+            has_random_keys,
+            seed: self.random_seed.unwrap_or(0),
         })
     }
 
@@ -104,7 +117,7 @@ impl RecordFlags {
         let invalid = |problem: &str| Error::Usage(format!("{} {problem}", file.display()));
         let text = String::from_utf8(files::read(file, PAYLOAD_FILE_BYTES_MAX)?);
         let text = text.map_err(|_| invalid("is not UTF-8"))?;
-        let delimiter = self.payload_delimiter.replace("\\n", "\n");
+        let delimiter = self.payload_delimiter.as_deref().unwrap_or("\n").replace("\\n", "\n");
         let values: Vec<_> = text
             .split_terminator(delimiter.as_str())
             .map(|value| Bytes::copy_from_slice(value.as_bytes()))
