@@ -4,7 +4,6 @@
 //! given up or died. The observer checks the bucket after each one.
 
 use std::{
-    cell::Cell,
     collections::BTreeMap,
     fmt,
     ops::{Bound, Range},
@@ -54,16 +53,6 @@ const NEIGHBOURS: [&str; 3] =
 pub(crate) const DIVERGED: &str = ".diverged.";
 
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-// Each run has its own thread.
-thread_local! {
-    static DOWNLOAD_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-}
-
-/// The sum of the latencies of the run's downloads from segments, without the delays of faults.
-pub(crate) fn download_time() -> Duration {
-    DOWNLOAD_TIME.get()
-}
 
 /// The objects of a bucket, by key.
 pub(crate) type Objects = BTreeMap<String, Bytes>;
@@ -454,8 +443,7 @@ impl ObjectStore for Client {
     fn get<'a>(&'a self, key: &'a str, range: Option<Range<u64>>) -> StoreFuture<'a, Bytes> {
         Box::pin(async move {
             let (bucket, effect) = (&self.bucket, self.admit(Verb::Get, key).await?);
-            let (is_from_segment, request_time) = (range.is_some(), bucket.delay());
-            sleep(request_time).await;
+            sleep(bucket.delay()).await;
             let object = bucket
                 .state
                 .lock()
@@ -473,12 +461,7 @@ impl ObjectStore for Client {
                 (Some(Effect::ShortBody), _) => body.truncate(position),
                 _ => {}
             }
-
-            let response_time = bucket.delay();
-            sleep(response_time).await;
-            if is_from_segment {
-                DOWNLOAD_TIME.set(download_time() + request_time + response_time);
-            }
+            sleep(bucket.delay()).await;
             self.transfer(effect, body.len()).await;
             bucket.state.lock().traffic.entry(key.to_owned()).or_default().1 += body.len() as u64;
             Ok(body.into())

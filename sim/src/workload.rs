@@ -13,7 +13,6 @@ pub(crate) mod probe;
 pub mod produce;
 pub mod producer_ids;
 pub(crate) mod queue;
-mod read_deadline;
 pub mod registers;
 pub(crate) mod registry;
 pub mod sender;

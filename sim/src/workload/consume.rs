@@ -2,15 +2,18 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use client::{
     Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
     offsets::ListedOffset,
 };
 use protocol::{Offset, Timestamp, TopicPartition};
-use tokio::{task::JoinHandle, time::timeout};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
 
-use super::{StopSignal, read_deadline::ReadDeadline};
+use super::StopSignal;
 use crate::{
     entity::{self, Rng, task_rng},
     history::{ClientAction, History, Kind, ProcessId, Reason},
@@ -131,19 +134,13 @@ impl ConsumerWorkload {
     pub async fn finish_at(self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Reads> {
         let mut reader = self.reader().await?;
         reader.consumer.resume(&reader.partitions)?;
-
-        let mut deadline = ReadDeadline::after(CATCH_UP_TIME_MAX);
-        while !reader.is_at(ends) {
-            let records_before = reader.reads.records.len();
-            let polled = deadline.run(reader.read_some()).await;
-            polled.with_context(|| {
-                format!("a consumer is stuck at {:?}, before {ends:?}", reader.expected)
-            })?;
-
-            if reader.reads.records.len() > records_before {
-                deadline.records_arrived();
+        let reading = timeout(CATCH_UP_TIME_MAX, async {
+            while !reader.is_at(ends) {
+                reader.read_some().await;
             }
-        }
+        });
+        let has_caught_up = reading.await.is_ok();
+        ensure!(has_caught_up, "a consumer is stuck at {:?}, before {ends:?}", reader.expected);
         Ok(reader.reads)
     }
 
@@ -357,14 +354,14 @@ pub async fn read_without_history(
     cluster: &Cluster,
     partition: &TopicPartition,
 ) -> Result<Vec<ConsumerRecord>> {
-    let mut deadline = ReadDeadline::after(READ_TIME_MAX);
-    let listing = deadline.run(ends(cluster, std::slice::from_ref(partition))).await;
-    let ends = listing.context("listing the end of a log")??;
-    let end = ends.get(partition).copied().context("no result for the partition")?;
-
-    let mut log = read_up_to(cluster, partition, end, &mut deadline, &|_, _| {}).await?;
-    log.retain(|record| record.offset < end);
-    Ok(log)
+    let reading = async {
+        let end = ends(cluster, std::slice::from_ref(partition)).await?;
+        let end = end.get(partition).copied().context("no result for the partition")?;
+        let mut log = read_up_to(cluster, partition, end, &|_, _| {}).await?;
+        log.retain(|record| record.offset < end);
+        Ok(log)
+    };
+    timeout(READ_TIME_MAX, reading).await.context("timed out reading a log")?
 }
 
 async fn read_all(
@@ -372,18 +369,18 @@ async fn read_all(
     partitions: &[TopicPartition],
     note: impl Fn(Kind, ClientAction),
 ) -> Result<Logs> {
-    let mut deadline = ReadDeadline::after(READ_TIME_MAX);
-    note(Kind::Invoke, ClientAction::AskEnds { ends: BTreeMap::new() });
-    let ends =
-        deadline.run(ends(cluster, partitions)).await.context("listing the logs' ends")??;
-    note(Kind::Ok, ClientAction::AskEnds { ends: ends.clone() });
-
-    let mut logs = Logs::new();
-    for (partition, end) in ends {
-        let log = read_partition(cluster, &partition, end, &mut deadline, &note).await;
-        logs.insert(partition.clone(), log.with_context(|| format!("reading {partition}"))?);
-    }
-    Ok(logs)
+    let reading = async {
+        note(Kind::Invoke, ClientAction::AskEnds { ends: BTreeMap::new() });
+        let ends = ends(cluster, partitions).await?;
+        note(Kind::Ok, ClientAction::AskEnds { ends: ends.clone() });
+        let mut logs = Logs::new();
+        for (partition, end) in ends {
+            let log = read_partition(cluster, &partition, end, &note).await;
+            logs.insert(partition.clone(), log.with_context(|| format!("reading {partition}"))?);
+        }
+        Ok(logs)
+    };
+    timeout(READ_TIME_MAX, reading).await.context("timed out reading the logs")?
 }
 
 /// Reads one partition from offset 0, and checks that it ends at `end`.
@@ -391,10 +388,9 @@ async fn read_partition(
     cluster: &Cluster,
     partition: &TopicPartition,
     end: Offset,
-    deadline: &mut ReadDeadline,
     note: &impl Fn(Kind, ClientAction),
 ) -> Result<Vec<ConsumerRecord>> {
-    let records = read_up_to(cluster, partition, end, deadline, note).await?;
+    let records = read_up_to(cluster, partition, end, note).await?;
     match records.last() {
         Some(last) if last.offset.plus(1) != end => {
             bail!("offset {} is beyond the latest offset {end}", last.offset)
@@ -408,7 +404,6 @@ async fn read_up_to(
     cluster: &Cluster,
     partition: &TopicPartition,
     end: Offset,
-    deadline: &mut ReadDeadline,
     note: &impl Fn(Kind, ClientAction),
 ) -> Result<Vec<ConsumerRecord>> {
     let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
@@ -416,15 +411,12 @@ async fn read_up_to(
     consumer.assign([partition.clone()]);
     consumer.seek(partition, OffsetSpec::At(Offset(0)))?;
     let mut records: Vec<ConsumerRecord> = Vec::new();
+    let deadline = Instant::now() + READ_TIME_MAX;
     while records.last().map_or(Offset(0), |last| last.offset.plus(1)) < end {
+        ensure!(Instant::now() < deadline, "timed out after reading {} records", records.len());
         note(Kind::Invoke, ClientAction::Poll { records: Vec::new() });
-        let result = deadline.run(consumer.poll(POLL_TIME_MAX)).await;
-        let batch = result.with_context(|| format!("after {} records", records.len()))??;
+        let batch = consumer.poll(POLL_TIME_MAX).await?;
         note(Kind::Ok, polled(&batch));
-
-        if !batch.is_empty() {
-            deadline.records_arrived();
-        }
         records.extend(batch);
     }
     Ok(records)

@@ -18,13 +18,12 @@ use protocol::{
     BrokerId, ErrorCode, Offset, TopicPartition,
     api::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
 };
-use tokio::task::JoinHandle;
+use tokio::{task::JoinHandle, time::timeout};
 
 use super::sleep_below;
 use crate::{
     entity::{self, Rng, task_rng},
     history::{History, transactions::decode},
-    workload::read_deadline::ReadDeadline,
     world::World,
 };
 
@@ -187,26 +186,21 @@ pub(crate) async fn read_from(
 ) -> Result<Vec<ConsumerRecord>> {
     let reset =
         if from == OffsetSpec::Beginning { OffsetReset::Earliest } else { OffsetReset::None };
-    let mut deadline = ReadDeadline::after(READ_TIME_MAX);
-    let reading = || format!("reading {at}");
-
-    let spec = BTreeMap::from([(at.clone(), OffsetSpec::End)]);
-    let admin = Admin::new(cluster.clone());
-    let listing = admin.list_offsets(&spec, Isolation::ReadCommitted);
-    let ends = deadline.run(listing).await.with_context(reading)??;
-    let end = ends.get(at).and_then(|end| end.offset).context("ListOffsets returned no offset")?;
-    let (mut consumer, mut records) = (read_committed(cluster, reset, 1 << 20), Vec::new());
-    consumer.assign([at.clone()]);
-    consumer.seek(at, from)?;
-
-    while deadline.run(consumer.position(at)).await.with_context(reading)?? < end {
-        let polled = deadline.run(consumer.poll(POLL_TIME_MAX)).await.with_context(reading)??;
-        if !polled.is_empty() {
-            deadline.records_arrived();
+    let reading = async {
+        let spec = BTreeMap::from([(at.clone(), OffsetSpec::End)]);
+        let ends =
+            Admin::new(cluster.clone()).list_offsets(&spec, Isolation::ReadCommitted).await?;
+        let end =
+            ends.get(at).and_then(|end| end.offset).context("ListOffsets returned no offset")?;
+        let (mut consumer, mut records) = (read_committed(cluster, reset, 1 << 20), Vec::new());
+        consumer.assign([at.clone()]);
+        consumer.seek(at, from)?;
+        while consumer.position(at).await? < end {
+            records.extend(consumer.poll(POLL_TIME_MAX).await?);
         }
-        records.extend(polled);
-    }
-    Ok(records)
+        anyhow::Ok(records)
+    };
+    timeout(READ_TIME_MAX, reading).await.with_context(|| format!("timed out reading {at}"))?
 }
 
 /// Records the final read of every partition in the history, which completes it.
