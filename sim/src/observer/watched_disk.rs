@@ -38,11 +38,14 @@ pub(crate) struct WatchedDisk {
     observer: Observer,
     /// Whether the process has found the disk full. An eviction may come much later.
     was_full: Arc<AtomicBool>,
+    /// Whether a call of the process has failed. Only shadow recovery allows for that: it excuses no removal.
+    had_error: Arc<AtomicBool>,
 }
 
 impl WatchedDisk {
     pub(crate) fn new(disk: SimDisk, broker: BrokerId, observer: &Observer) -> Self {
-        Self { disk, broker, observer: observer.clone(), was_full: Arc::default() }
+        let observer = observer.clone();
+        Self { disk, broker, observer, was_full: Arc::default(), had_error: Arc::default() }
     }
 
     /// Makes a change that removes the segments at or below `path`, from the position `start` on.
@@ -75,9 +78,10 @@ impl WatchedDisk {
     /// Reports that a sync is about to begin. After an injected error, the page cache and the device may differ.
     fn report_sync(&self, path: &Path) {
         let has_failed = self.disk.has_failed();
-        let was_full = self.was_full.fetch_or(has_failed, Ordering::SeqCst);
+        let had_error = self.had_error.fetch_or(has_failed, Ordering::SeqCst);
 
         if !has_failed && !self.disk.is_down() {
+            let was_full = had_error || self.was_full.load(Ordering::SeqCst);
             self.observer.syncing(self.broker, path, was_full);
         }
     }
@@ -209,7 +213,7 @@ impl File for WatchedFile {
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         let written = self.file.write_all_at(bytes, position);
-        self.disk.was_full.fetch_or(written.is_err(), Ordering::SeqCst);
+        self.disk.had_error.fetch_or(written.is_err(), Ordering::SeqCst);
         written
     }
 
