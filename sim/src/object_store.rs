@@ -21,7 +21,7 @@ use tiering::{
 use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
-    cluster_spec::SHORT_ORPHAN_GRACE,
+    cluster_spec::{ClusterSpec, SHORT_ORPHAN_GRACE},
     entity::{Rng, Stream},
     hold::{self, Subject},
     observer::Observer,
@@ -186,9 +186,9 @@ enum Change {
 }
 
 impl SimBucket {
-    pub(crate) fn new(observer: &Observer) -> Self {
+    pub(crate) fn new(spec: &ClusterSpec, observer: &Observer) -> Self {
         let mut stream = Stream::named("bucket");
-        let latency = Duration::from_micros(stream.gen_range(500..8_000));
+        let latency = spec.store_latency(Duration::from_micros(stream.gen_range(500..8_000)));
         let objects = NEIGHBOURS
             .map(|key| (key.replace("CLUSTER", observer.cluster_id()), Bytes::from("foreign")))
             .into();

@@ -88,7 +88,7 @@ impl World {
         observer: Observer,
     ) -> Result<Self> {
         let cast = ClusterView::default();
-        let bucket = spec.orphan_grace().map(|_| SimBucket::new(&observer));
+        let bucket = spec.orphan_grace().map(|_| SimBucket::new(&spec, &observer));
         let machine = |node| {
             let directory = stores_of(directory, node)?;
             Machine::new(

@@ -4,7 +4,10 @@
 use std::time::Duration;
 
 use super::ClusterSpec;
-use crate::entity::{Rng, task_rng};
+use crate::{
+    choices,
+    entity::{Rng, task_rng},
+};
 
 const ENABLED: &str = "remote.log.storage.system.enable=true";
 
@@ -13,6 +16,10 @@ pub(crate) const SHORT_ORPHAN_GRACE: Duration = Duration::from_secs(15);
 
 /// One that outlasts every period of faults, and so every deposed leader.
 pub(crate) const LONG_ORPHAN_GRACE: Duration = Duration::from_secs(80);
+
+/// The bytes that a broker must be able to download at once to get the store's full latency. They are the smallest
+/// chunk for each of the default ten readers.
+const PARALLEL_BYTES_MIN: u32 = 10 * 256;
 
 fn grace_setting(grace: Duration) -> String {
     format!("ottla.remote.orphan.grace.ms={}", grace.as_millis())
@@ -40,5 +47,36 @@ impl ClusterSpec {
     pub(crate) fn orphan_grace(&self) -> Option<Duration> {
         let mut graces = [SHORT_ORPHAN_GRACE, LONG_ORPHAN_GRACE].into_iter();
         graces.find(|grace| self.settings.contains(&grace_setting(*grace)))
+    }
+
+    /// The store's latency for this cluster. With small chunks and few readers, the `drawn` one would allow only
+    /// a hundred records per second, and no broker could serve the final reads in time. So it shrinks with them.
+    pub(crate) fn store_latency(&self, drawn: Duration) -> Duration {
+        // That operation may leave a single reader for good.
+        let may_change = choices::has_made("Reconfigure");
+        let readers = if may_change { 1 } else { self.number("remote.log.reader.threads") };
+
+        let parallel_bytes = readers.saturating_mul(self.number("ottla.remote.chunk.bytes"));
+        let parallel_bytes = u32::try_from(parallel_bytes).unwrap_or(u32::MAX);
+        drawn * parallel_bytes.min(PARALLEL_BYTES_MIN) / PARALLEL_BYTES_MIN
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn store_is_faster_only_for_small_chunks_with_few_readers() {
+        let latency_micros = |chunk_bytes: u32, readers: u32| {
+            let spec = ClusterSpec::combined(3)
+                .with(format!("ottla.remote.chunk.bytes={chunk_bytes}"))
+                .with(format!("remote.log.reader.threads={readers}"));
+            spec.store_latency(Duration::from_millis(8)).as_micros()
+        };
+
+        assert_eq!(latency_micros(256, 1), 800);
+        assert_eq!(latency_micros(256, 10), 8_000);
+        assert_eq!(latency_micros(4_096, 1), 8_000);
     }
 }
