@@ -384,7 +384,7 @@ bugs! {
     UnreachableBrokerLeads,
     /// Large requests and responses may hold a whole memory budget.
     BudgetIgnoresSizeClasses,
-    /// Recovery accepts the leader epoch of a last batch, although the log has recorded another.
+    /// Recovery ignores the leader epochs that a log has recorded, so it accepts a damaged last one.
     RecoveryTrustsLastBatchEpoch,
 }
 

@@ -36,10 +36,11 @@ async fn flip(
 }
 
 /// Writes one batch in epoch 1, and kills the followers. Their high watermarks do not protect their copies of it.
-async fn end_with_first_batch_of_epoch_1(world: &World) -> Result<PartitionFixture> {
-    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+async fn end_with_first_batch_of_epoch_1(
+    world: &World,
+    fixture: &mut PartitionFixture,
+) -> Result<()> {
     let at = fixture.partition.clone();
-    fixture.write(10).await?;
     world.leader(&at).await?.stop().await?;
     start_in_any_order(world).await?;
     world.wait_for_isr_size(&at, 3).await?;
@@ -47,17 +48,27 @@ async fn end_with_first_batch_of_epoch_1(world: &World) -> Result<PartitionFixtu
     fixture.write(1).await?;
 
     world.followers(&at).await?.iter().for_each(Machine::kill);
-    world.wait_for_isr_size(&at, 1).await?;
-    Ok(fixture)
+    world.wait_for_isr_size(&at, 1).await
 }
 
 /// The only batch of epoch 1 seems to be of epoch 0 on the last leader, which has crashed before it could checkpoint
-/// that epoch.
+/// that epoch. Its checkpoint of epoch 0 agrees with the damaged batch, so only `recent-epochs-*` contradicts it.
 pub(super) async fn flipped_epoch_of_an_unsynced_batch_wins_no_election(
     world: World,
 ) -> Result<()> {
-    let mut fixture = end_with_first_batch_of_epoch_1(&world).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let at = fixture.partition.clone();
+    fixture.write(10).await?;
+
+    // A clean shutdown checkpoints epoch 0. Without a checkpoint, the next leader would doubt its last batch anyway.
+    for follower in world.followers(&at).await? {
+        follower.stop().await?;
+        world.wait_for_isr_size(&at, 2).await?;
+        start_in_any_order(&world).await?;
+        world.wait_for_isr_size(&at, 3).await?;
+    }
+
+    end_with_first_batch_of_epoch_1(&world, &mut fixture).await?;
     let leader = world.leader(&at).await?;
     leader.kill();
     flip(&world, &leader, &at, 0, LOWEST_EPOCH_BIT).await?;
@@ -75,8 +86,11 @@ pub(super) async fn flipped_epoch_of_an_unsynced_batch_wins_no_election(
 
 /// The only batch of epoch 1 seems to be of epoch 0 on the last leader, which has lost both files with its epochs.
 pub(super) async fn lowered_epoch_of_a_last_batch_is_not_replicated(world: World) -> Result<()> {
-    let mut fixture = end_with_first_batch_of_epoch_1(&world).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let at = fixture.partition.clone();
+    fixture.write(10).await?;
+
+    end_with_first_batch_of_epoch_1(&world, &mut fixture).await?;
     let leader = world.leader(&at).await?;
     if task_rng().gen_bool(0.5) {
         leader.stop().await?

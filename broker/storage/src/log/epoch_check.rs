@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use protocol::{LeaderEpoch, Offset, records::BatchHeader, records::crc32c};
+use protocol::{LeaderEpoch, Offset, bug, records::BatchHeader, records::crc32c};
 
 use super::Log;
 use crate::{
@@ -64,8 +64,8 @@ impl EpochValidator {
         let recorded =
             self.recent.as_ref().and_then(|recent| recent.epoch_for_offset(header.base_offset));
         let skipped_epochs = self.previous.max(LeaderEpoch(0))..epoch;
-        let is_peak = recorded != Some(epoch)
-            && successor.is_some_and(|successor| skipped_epochs.contains(&successor));
+        let is_peak = successor.is_some_and(|successor| skipped_epochs.contains(&successor))
+            && (recorded != Some(epoch) || bug!(RecoveryTrustsLastBatchEpoch));
 
         let is_valid = is_confirmed || (epoch > self.previous && !is_unelected && !is_peak);
         if is_valid {
@@ -84,7 +84,7 @@ impl Log {
         &self,
         checksums: Option<&Checksums>,
     ) -> Result<Option<Range<Offset>>, Error> {
-        if self.is_last_epoch_recorded() {
+        if self.is_last_epoch_recorded() && !bug!(RecoveryTrustsLastBatchEpoch) {
             return Ok(None);
         }
 
