@@ -138,8 +138,10 @@ impl SchemaRegistry {
                 .error(format!("the request body exceeds the limit of {BODY_BYTES_MAX} bytes")));
         }
 
+        let level = self.cluster.metadata.image().metadata_version();
         let request = &Request::new(&call.method, &call.target, call.body.clone())
-            .in_cluster(&self.cluster.cluster_id);
+            .in_cluster(&self.cluster.cluster_id)
+            .before_upgrade(level < MetadataVersion::PROTOBUF_GROUPS);
         if call.principal.is_some() {
             // The versions remember this first decision's comparisons, so the one that holds up other changes is short.
             if let Some(state) = self.replayed().filter(|_| call.method == "POST") {

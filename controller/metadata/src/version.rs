@@ -58,6 +58,8 @@ impl MetadataVersion {
 
     /// The first level at which every broker can lead `_schemas` for the schema registry, and validates records.
     pub const SCHEMA_REGISTRY: Self = Self(6);
+    /// The first level at which every broker reads Protobuf schemas with groups, and all built-in types.
+    pub const PROTOBUF_GROUPS: Self = Self(7);
 
     /// The first level at which every broker has a trash, and needs no free space to set records aside.
     /// From this level a deleted topic can be undeleted.

@@ -83,10 +83,6 @@ impl Call<'_> {
             schema.text = parsed.print(normalizes, &self.budget())?;
             Ok(parsed)
         });
-        if let (Err(_), Some(former_text)) = (&parsed, &former_text) {
-            // It cannot become a new version, but may be an old one.
-            schema.text.clone_from(former_text);
-        }
         let parsed = parsed.map_err(invalid);
         Ok(Offered { schema, sent_text, former_text, parsed, fingerprint: OnceCell::new() })
     }
@@ -97,6 +93,20 @@ impl Call<'_> {
             Err(error) if error.code == Code::InvalidSchema => Ok(None),
             other => other.map(Some).map_err(invalid),
         }
+    }
+
+    /// Refuses a new version that a node of 0.3.0 could not read, while the cluster may have one.
+    pub(super) fn require_all_nodes_read(&self, parsed: &Parsed) -> Result {
+        if self.request.is_before_upgrade
+            && let Parsed::Protobuf(protobuf) = parsed
+            && let Some(part) = protobuf.recent_part(&self.budget())?
+        {
+            refuse!(
+                NotPermitted,
+                "a schema with {part} needs metadata.version 7; run `ottla cluster upgrade`"
+            );
+        }
+        Ok(())
     }
 
     /// The checks of a schema by itself, before it becomes a version outside the mode `IMPORT`.
