@@ -24,7 +24,7 @@ fn oneofs_are_followed_by_their_numbers() {
             [pair, "oneof q { string a = 1; string b = 2; string c = 3; }", ""],
             [pair, "string a = 1; string b = 2;", ""],
             ["string a = 1;", pair, ""],
-            [with_plain, renamed, "may set b beside a"],
+            [with_plain, renamed, "may set a beside b"],
             [apart, renamed, "may set b beside a"],
             [apart, pair, "may set b beside a"],
             [pair, "oneof q { string a = 1; }", "oneof q lacks the field b"],
