@@ -286,6 +286,26 @@ impl Fixture {
     }
 
     pub(crate) fn create_topic(&mut self, id: u8) -> &mut Self {
+        let records = self.new_topic_records(id);
+        self.commit(records)
+    }
+
+    /// Commits one entry that creates a topic, shrinks its ISR to `isr`, and unregisters a broker.
+    pub(crate) fn create_topic_and_unregister(
+        &mut self,
+        id: u8,
+        isr: &[i32],
+        broker: i32,
+    ) -> &mut Self {
+        let (broker_id, broker_epoch) = (BrokerId(broker), BrokerEpoch(broker.into()));
+        let mut records = self.new_topic_records(id);
+        records.push(self.change(isr).into());
+        records.push(UnregisterBrokerRecord { broker_id, broker_epoch }.into());
+        self.commit(records)
+    }
+
+    /// The records that create a topic, which becomes the fixture's.
+    fn new_topic_records(&mut self, id: u8) -> Vec<MetadataRecord> {
         self.topic = Uuid([id; 16]);
         let partition = PartitionRecord {
             topic_id: self.topic,
@@ -299,7 +319,7 @@ impl Fixture {
             ..PartitionRecord::default()
         };
         let topic = TopicRecord { name: TopicName::from("orders"), topic_id: self.topic };
-        self.commit(vec![topic.into(), partition.into()])
+        vec![topic.into(), partition.into()]
     }
 
     /// With the id of a topic in the trash, this undeletes it.

@@ -29,7 +29,11 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             let partition_id = PartitionId { topic: topic.id, partition };
             let known = entry.model.partitions.get(&partition_id);
             let assigned = known.map(|known| known.assigned.as_slice()).unwrap_or_default();
-            check_partition(decided, assigned, entry.image)
+            let may_be_unregistered = |broker: BrokerId| {
+                assigned.contains(&broker)
+                    || is_unregistered_after_assignment(entry, partition_id, broker)
+            };
+            check_partition(decided, may_be_unregistered, entry.image)
                 .map_err(|finding| (finding, Some(partition_id)))?;
         }
     }
@@ -37,6 +41,23 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
         check_new_members(entry, step).map_err(|finding| (finding, Some(step.partition_id)))?;
     }
     Ok(())
+}
+
+/// Whether the entry makes the broker a replica of the partition, and later unregisters it.
+fn is_unregistered_after_assignment(
+    entry: &Entry<'_>,
+    partition_id: PartitionId,
+    broker: BrokerId,
+) -> bool {
+    let assignment = entry.steps.iter().find(|step| {
+        step.partition_id == partition_id
+            && step.after.as_ref().is_some_and(|after| after.replicas.contains(&broker))
+    });
+    let Some(assignment) = assignment else { return false };
+
+    entry.records[assignment.record..].iter().any(|record| {
+        matches!(record, MetadataRecord::UnregisterBroker(record) if record.broker_id == broker)
+    })
 }
 
 /// Checks that each new ISR member has the broker epoch that the leader proposed. Other invariants
@@ -80,7 +101,7 @@ fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
 
 fn check_partition(
     decided: &Partition,
-    assigned_before: &[BrokerId],
+    may_be_unregistered: impl Fn(BrokerId) -> bool,
     image: &ClusterImage,
 ) -> Verdict {
     let Partition { replicas, isr, elr, leader, .. } = decided;
@@ -100,7 +121,7 @@ fn check_partition(
     }
 
     // A broker that an operator unregisters stays a replica, also across an undelete.
-    let added = replicas.iter().filter(|id| !assigned_before.contains(id));
+    let added = replicas.iter().filter(|id| !may_be_unregistered(**id));
     let unknown =
         added.chain(isr).chain(elr).find(|broker| image.brokers().get(**broker).is_none());
     demand!(unknown.is_none(), ISR_RULES, "{unknown:?} isn't registered: {decided:?}");
@@ -190,6 +211,13 @@ mod tests {
             fixture.trash_topic().unregister(3).create_leaderless_topic(topic);
             assert_eq!(fixture.violated(), violated);
         }
+    }
+
+    #[test]
+    fn broker_that_the_same_entry_unregisters_stays_a_replica_of_a_new_topic() {
+        let mut fixture = Fixture::new();
+        fixture.delete_topic().create_topic_and_unregister(2, &[1, 2], 3);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
