@@ -344,8 +344,13 @@ impl Options {
     /// The command that reproduces this run.
     fn reproduce_command(&self) -> String {
         let sim::run::Plan { scenario, seed, bug, is_blind } = self.plan;
-        let mut command = format!("cargo xtask sim --scenario {} --seed {seed}", scenario.name);
-        command += &self.cluster_flags.to_string();
+
+        // `--config` implies the swarm, and xtask refuses it together with `--scenario`.
+        let mut command = if self.cluster.is_some() {
+            format!("cargo xtask sim --seed {seed}{}", self.cluster_flags)
+        } else {
+            format!("cargo xtask sim --scenario {} --seed {seed}", scenario.name)
+        };
         if let Some(bug) = bug {
             command = format!("{command} --bug {bug:?}");
         }

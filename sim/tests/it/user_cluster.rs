@@ -31,6 +31,7 @@ fn failure_is_replayed_without_the_file() {
     };
     let failure = stdout(&(1..=5).map(run).find(|output| !output.status.success()).unwrap());
     assert!(failure.contains(&format!(" --config '{}'", file.display())), "{failure}");
+    assert!(failure.contains("reproduce: cargo xtask sim --seed "), "{failure}");
 
     std::fs::remove_file(&file).unwrap();
     let schedule = failure.lines().find_map(|line| line.split_once(" schedule ")).unwrap().1;
