@@ -173,11 +173,15 @@ fn of_single_keys(cluster: &UserCluster) -> [Guarantee; 5] {
     let is_clean = cluster.brokers == 1 || !cluster.is_enabled(UNCLEAN_ELECTION);
     let trash = "ottla.deleted.topic.retention.ms";
 
+    // An unclean election takes the first replica that returns, even one that was out of sync.
+    let power_loss = if is_synced {
+        unless(is_clean, UNCLEAN_ELECTION)
+    } else {
+        Some("log.flush.interval.messages is not 1".to_owned())
+    };
+
     [
-        Guarantee::new(
-            "records survive a power loss of all nodes",
-            (!is_synced).then(|| "log.flush.interval.messages is not 1".to_owned()),
-        ),
+        Guarantee::new("records survive a power loss of all nodes", power_loss),
         Guarantee::new(
             "a partition waits for a replica that has all committed records",
             unless(is_clean, UNCLEAN_ELECTION),

@@ -50,6 +50,9 @@ fn each_weak_setting_gives_up_its_guarantee() {
         given_up(&config(synced, 2)),
         ["records survive the loss of one rack", "writes continue while one rack is down"]
     );
+
+    let unclean = config(&format!("{synced}\nunclean.leader.election.enable=true"), 3);
+    assert_eq!(given_up(&unclean)[0], "records survive a power loss of all nodes");
 }
 
 #[test]
