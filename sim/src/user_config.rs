@@ -175,7 +175,10 @@ fn shape(file: &File, nodes: Option<u8>, racks: Option<u8>) -> Result<UserCluste
         true => BROKERS_MIN,
         false => BROKERS_MIN.max(controllers),
     };
-    let brokers = nodes.unwrap_or(if may_be_single { 1 } else { brokers_min });
+    let brokers = nodes.unwrap_or_else(|| match largest_replication_factor(file) {
+        ..=1 if may_be_single => 1,
+        replicas => replicas.min(BROKERS_MAX).max(brokers_min),
+    });
     ensure!(
         (brokers_min..=BROKERS_MAX).contains(&brokers) || may_be_single && brokers == 1,
         "--nodes is {brokers}, but must be from {brokers_min} to {BROKERS_MAX} with these roles and \
@@ -194,6 +197,13 @@ fn shape(file: &File, nodes: Option<u8>, racks: Option<u8>) -> Result<UserCluste
         racks,
         ..UserCluster::default()
     })
+}
+
+/// The largest replication factor that the file sets, or 1. An invalid one is refused later.
+fn largest_replication_factor(file: &File) -> u8 {
+    let factors =
+        REPLICATED.iter().filter_map(|kind| file.get(kind.factor_key)?.parse::<u8>().ok());
+    factors.max().unwrap_or(1)
 }
 
 /// Checks that the topics fit on the brokers, and that a node accepts the fixed keys together.

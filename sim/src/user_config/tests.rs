@@ -83,6 +83,18 @@ fn sole_voter_is_a_single_node() {
 }
 
 #[test]
+fn default_number_of_brokers_fits_the_replicas() {
+    for (shipped, line, brokers) in [
+        (SHIPPED_CLUSTER, "default.replication.factor=2", 3),
+        (SHIPPED_CLUSTER, "offsets.topic.replication.factor=5", 5),
+        (SHIPPED_NODE, "default.replication.factor=2", 3),
+    ] {
+        let config = UserConfig::parse(&format!("{shipped}\n{line}"), None, None).unwrap();
+        assert_eq!(config.cluster.brokers, brokers, "{line}");
+    }
+}
+
+#[test]
 fn description_names_every_key_and_no_secret() {
     let config = config(
         "replica.lag.time.max.ms=45000\noffsets.topic.num.partitions=50\nnum.sheep=3\n\
