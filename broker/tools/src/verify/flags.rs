@@ -84,7 +84,7 @@ pub(super) struct RunFlags {
     #[arg(long, value_name = "SECONDS", requires = "fault_start", value_parser = seconds)]
     #[arg(help_heading = "Faults")]
     fault_interval: Option<Duration>,
-    /// How long the cluster has to recover and to serve the final reads.
+    /// How long the cluster has for the groups' final commits, and then for the final reads.
     #[arg(long, value_name = "SECONDS", default_value = "120", value_parser = seconds)]
     #[arg(help_heading = "Faults")]
     recovery_time: Duration,
