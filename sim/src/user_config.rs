@@ -177,7 +177,7 @@ fn shape(file: &File, nodes: Option<u8>, racks: Option<u8>) -> Result<UserCluste
     };
     let brokers = nodes.unwrap_or_else(|| match largest_replication_factor(file) {
         ..=1 if may_be_single => 1,
-        replicas => replicas.min(BROKERS_MAX).max(brokers_min),
+        replicas => replicas.clamp(brokers_min, BROKERS_MAX),
     });
     ensure!(
         (brokers_min..=BROKERS_MAX).contains(&brokers) || may_be_single && brokers == 1,
