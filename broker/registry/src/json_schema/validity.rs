@@ -8,7 +8,7 @@ use super::{
     JsonSchema,
     decimal::Decimal,
     graph::{Graph, Reading},
-    keywords::{self, one_or_many},
+    keywords::{self, Draft, one_or_many},
     pattern,
     references::{Reason, References, Unresolved},
     rules::{Id, Rule, Types},
@@ -33,6 +33,7 @@ impl JsonSchema {
             }
             budget.spend(1 + references.target_steps(place))?;
             self.check_keywords(place.schema, budget)?;
+            check_draft(place.schema, references.draft(place))?;
 
             let children = keywords::children(place.schema).into_iter();
             pending.extend(children.map(|child| references.enter(place, child)));
@@ -132,6 +133,34 @@ impl JsonSchema {
         };
         (!is_met).then_some(form)
     }
+}
+
+/// Refuses a keyword in the form of another draft, for which a validator refuses the whole schema.
+fn check_draft(schema: &Value, draft: Draft) -> Result {
+    require!(
+        draft < Draft::V2020 || !schema["items"].is_array(),
+        InvalidSchema,
+        "in {}, items must be one schema; use prefixItems for a tuple",
+        draft.path()
+    );
+
+    for (keyword, bound) in [("exclusiveMinimum", "minimum"), ("exclusiveMaximum", "maximum")] {
+        let Some(value) = schema.get(keyword) else { continue };
+        if draft == Draft::V4 {
+            require!(
+                value.is_boolean() && schema.get(bound).is_some(),
+                InvalidSchema,
+                "in draft-04, {keyword} must be a boolean beside {bound}"
+            );
+        } else {
+            require!(
+                value.is_number(),
+                InvalidSchema,
+                "{keyword} must be a number, unless $schema names draft-04"
+            );
+        }
+    }
+    Ok(())
 }
 
 fn check_pattern(text: &str, budget: &Budget) -> Result {

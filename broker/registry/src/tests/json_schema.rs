@@ -113,7 +113,11 @@ fn numbers_are_compared_exactly() {
         ),
         (r#"{"maximum":1e30}"#, r#"{"maximum":999999999999999999999999999999}"#, "maximum"),
         (r#"{"minimum":0.1}"#, r#"{"minimum":0.10000000000000000001}"#, "minimum"),
-        (r#"{"minimum":1}"#, r#"{"minimum":1,"exclusiveMinimum":true}"#, "exclusiveMinimum"),
+        (
+            r#"{"minimum":1}"#,
+            r#"{"$schema":"http://json-schema.org/draft-04/schema","minimum":1,"exclusiveMinimum":true}"#,
+            "exclusiveMinimum",
+        ),
         (r#"{"exclusiveMinimum":1}"#, r#"{"minimum":1}"#, ""),
         (r#"{"multipleOf":0.1}"#, r#"{"multipleOf":0.01}"#, ""),
         (r#"{"multipleOf":3000000000001}"#, r#"{"multipleOf":3000000000000}"#, "multipleOf"),
@@ -270,6 +274,15 @@ fn invalid_schema_is_refused_unless_it_is_stored() {
         (r#"{"multipleOf":0}"#, "a positive number"),
         (r#"{"required":[1]}"#, "an array of strings"),
         (r#"{"not":[{}]}"#, "one schema"),
+        (r#"{"minimum":0,"exclusiveMinimum":true}"#, "unless $schema names draft-04"),
+        (
+            r#"{"$schema":"http://json-schema.org/draft-04/schema","not":{"exclusiveMaximum":0}}"#,
+            "a boolean beside maximum",
+        ),
+        (
+            r#"{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}"#,
+            "use prefixItems",
+        ),
         (r#"{"dependencies":{"a":{"type":"text"}}}"#, "type must be"),
         (r##"{"$ref":"#/x","x":{"uniqueItems":1}}"##, "a boolean"),
         (r##"{"$ref":"#/x"}"##, "points to nothing"),
