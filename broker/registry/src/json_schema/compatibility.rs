@@ -13,7 +13,7 @@ use std::{
 use super::{
     JsonSchema,
     equality::Equality,
-    facts::{Analysis, Choice, Facts},
+    facts::{Analysis, Choice, Constants, Facts, constant_steps},
     graph::{Graph, Reading},
     rules::{ANY, Condition, Id, NOTHING, Rule, Types},
 };
@@ -31,6 +31,9 @@ const CASE_DEPTH_MAX: usize = 16;
 
 /// Up to this many pairs of branches, one branch of the reader may cover all cases of the writer.
 const BRANCH_PAIRS_MAX: usize = 256;
+
+/// The branches whose constants are compared with a value's in one step.
+const BRANCHES_PER_STEP: usize = 8;
 
 /// The claim that `reader` accepts each value that all `writers` accept.
 struct Goal {
@@ -295,6 +298,7 @@ impl<'a> Comparison<'a> {
             was_exclusive = true;
         }
 
+        let mut candidates = self.with_fitting_constants(candidates, branches, facts)?;
         let position = self.find_branch(candidates.iter().map(|index| branches[*index]), facts)?;
         let passed = candidates.remove(position);
         if self.is_lenient && was_exclusive {
@@ -314,6 +318,31 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
+    /// Drops the branches that require another constant than the value has. Proofs for each pair of branches would
+    /// exhaust the budget at about 100 kinds of events.
+    fn with_fitting_constants(
+        &mut self,
+        candidates: Vec<usize>,
+        branches: &[Id],
+        facts: &Facts<'a>,
+    ) -> Result<Vec<usize>> {
+        if facts.types != Types::OBJECT || candidates.len() < 2 {
+            return Ok(candidates);
+        }
+        let known = self.analysis.constants(facts)?;
+        self.budget.spend(candidates.len() * constant_steps(&known) / BRANCHES_PER_STEP)?;
+
+        let mut fitting = Vec::new();
+        for index in candidates {
+            let required = self.analysis.constants_of(branches[index])?;
+            let fits = known
+                .iter()
+                .all(|(name, value)| required.get(name).is_none_or(|other| other == value));
+            fitting.extend(fits.then_some(index));
+        }
+        Ok(fitting)
+    }
+
     fn equal_branches(
         &mut self,
         owner: Id,
@@ -322,10 +351,24 @@ impl<'a> Comparison<'a> {
     ) -> Result<&[Option<usize>]> {
         let key = [owner, written.owner];
         if let Entry::Vacant(entry) = self.equal_branches.entry(key) {
+            // Only branches with the same constants can be equal.
+            let mut by_constants: BTreeMap<Constants<'a>, Vec<usize>> = BTreeMap::new();
+            for (index, branch) in written.branches.iter().enumerate() {
+                let constants = self.analysis.constants_of(*branch)?;
+                self.budget.spend(constant_steps(constants))?;
+                by_constants.entry(constants.clone()).or_default().push(index);
+            }
+
             // Most branches keep their order.
             let (mut equal, mut expected) = (vec![None; branches.len()], 0);
             for (branch, found) in branches.iter().zip(&mut equal) {
-                for index in (expected..written.branches.len()).chain(0..expected) {
+                let constants = self.analysis.constants_of(*branch)?;
+                self.budget.spend(constant_steps(constants))?;
+                let Some(alike) = by_constants.get(constants) else { continue };
+
+                let (earlier, later) =
+                    alike.split_at(alike.partition_point(|index| *index < expected));
+                for &index in later.iter().chain(earlier) {
                     if self.equality.of_subschemas(*branch, written.branches[index])? {
                         (*found, expected) = (Some(index), index + 1);
                         break;

@@ -95,17 +95,28 @@ impl<'a> Facts<'a> {
     }
 }
 
+/// The required properties that can have only one value, such as the `kind` of an event.
+pub(super) type Constants<'a> = BTreeMap<&'a str, &'a Literal<'a>>;
+
+/// The work of comparing or copying them.
+pub(super) fn constant_steps(constants: &Constants<'_>) -> usize {
+    let each = constants.iter().map(|(name, value)| name.len() / BYTES_PER_STEP + value.steps());
+    1 + each.sum::<usize>()
+}
+
 /// Derives facts from the subschemas of a graph.
 pub(super) struct Analysis<'a> {
     graph: &'a Graph<'a>,
     budget: &'a Budget,
     /// The patterns that were needed so far. One that is not supported is `None`.
     patterns: BTreeMap<&'a str, Option<Pattern>>,
+    /// Those of the subschemas that were needed so far.
+    known_constants: BTreeMap<Id, Constants<'a>>,
 }
 
 impl<'a> Analysis<'a> {
     pub(super) fn new(graph: &'a Graph<'a>, budget: &'a Budget) -> Self {
-        Self { graph, budget, patterns: BTreeMap::new() }
+        Self { graph, budget, patterns: BTreeMap::new(), known_constants: BTreeMap::new() }
     }
 
     /// The facts of a value that passes all of `ids`.
@@ -267,6 +278,30 @@ impl<'a> Analysis<'a> {
             }
         }
         Ok(false)
+    }
+
+    /// The constants of an object with these facts.
+    pub(super) fn constants(&mut self, facts: &Facts<'a>) -> Result<Constants<'a>> {
+        let (members, mut constants) = (facts.members(), Constants::new());
+        for name in facts.required().into_iter().flat_map(BTreeMap::keys) {
+            let ids = self.property(&members, name)?;
+            let property = self.facts(&ids)?;
+            if let Some(&[value]) = property.values.as_deref() {
+                constants.insert(*name, value);
+            }
+        }
+        Ok(constants)
+    }
+
+    /// The constants of an object that passes a subschema.
+    pub(super) fn constants_of(&mut self, id: Id) -> Result<&Constants<'a>> {
+        if self.known_constants.contains_key(&id) {
+            return Ok(&self.known_constants[&id]);
+        }
+
+        let facts = self.facts(&[id])?;
+        let constants = self.constants(&facts)?;
+        Ok(self.known_constants.entry(id).or_insert(constants))
     }
 
     /// The subschemas that certainly apply to the property `name`.

@@ -257,6 +257,29 @@ fn wide_schemas_evolve_within_the_budget() {
 }
 
 #[test]
+fn definition_that_all_kinds_of_events_share_evolves() {
+    let events = |header_type: &str| {
+        let branch = |kind: usize| {
+            let mut branch = event(&kind.to_string());
+            branch["properties"]["header"] = json!({ "$ref": "#/definitions/header" });
+            for field in 0..10 {
+                branch["properties"][format!("field{field}")] = json!({ "type": "string" });
+            }
+            branch
+        };
+        let branches: Vec<_> = (0..500).map(branch).collect();
+        json!({ "oneOf": branches, "definitions": { "header": { "type": header_type } } })
+    };
+    let (narrow, wide) = (events("integer"), events("number"));
+    assert_change(&narrow, &wide, "");
+    assert_change(&wide, &narrow, "at header, the writer allows number");
+
+    let mut overlapping = wide;
+    overlapping["oneOf"][499]["properties"]["kind"] = json!({ "enum": ["0", "499"] });
+    assert_change(&narrow, &overlapping, "both branch 0 and branch 499");
+}
+
+#[test]
 fn costly_match_ends_at_the_budget() {
     let mut topic = Topic::default();
     topic.register("s", "JSON", &json!({ "const": "a".repeat(100_000) }).to_string());
