@@ -150,16 +150,18 @@ impl Call<'_> {
         }
     }
 
-    /// Whether the subject's config adds metadata or rules to each version.
-    pub(super) fn has_configured_contract(&self, subject: &str) -> bool {
-        [
-            Metadata::DEFAULT_FIELD,
-            Metadata::OVERRIDE_FIELD,
-            RuleSet::DEFAULT_FIELD,
-            RuleSet::OVERRIDE_FIELD,
-        ]
-        .iter()
-        .any(|field| !contract::is_empty(self.config_field(subject, field)))
+    /// Whether a stored schema has all the defaults and overrides of the subject's config.
+    pub(super) fn has_configured_contract(&self, subject: &str, stored: &Schema) -> bool {
+        self.has_configured::<Metadata>(subject, &stored.metadata)
+            && self.has_configured::<RuleSet>(subject, &stored.rule_set)
+    }
+
+    fn has_configured<T: Part>(&self, subject: &str, stored: &JsonText) -> bool {
+        let adds_nothing = [T::DEFAULT_FIELD, T::OVERRIDE_FIELD]
+            .iter()
+            .all(|field| contract::is_empty(self.config_field(subject, field)));
+        adds_nothing
+            || self.layered::<T>(subject, stored, None).is_ok_and(|all| all.means::<T>(stored))
     }
 
     /// Metadata and rules come from the request or else the latest version, between the config's defaults and overrides.

@@ -101,8 +101,8 @@ impl<'a> Call<'a> {
         is_wanted: &dyn Fn(&Version) -> bool,
     ) -> Result<Option<&'a Version>> {
         // A version from before the config's defaults and overrides would let its producers skip them.
-        if !self.has_configured_contract(subject)
-            && let Some(found) = self.find(subject, offered, is_wanted)?
+        if let Some(found) = self.find(subject, offered, is_wanted)?
+            && self.has_configured_contract(subject, &found.schema)
         {
             return Ok(Some(found));
         }

@@ -114,6 +114,20 @@ fn overrides_reach_a_known_schema_once() {
 }
 
 #[test]
+fn old_version_with_the_overrides_does_not_inherit_from_the_latest() {
+    let mut topic = Topic::default();
+    let overrides = json!({ "properties": { "owner": "sales" } });
+    topic.call("PUT /config/s", &json!({ "overrideMetadata": overrides }));
+    for (names, major) in [(&["a"], "1"), (&["b"], "2")] {
+        let metadata = json!({ "properties": { "major": major } });
+        topic.call(REGISTER, &json!({ "schema": record(names), "metadata": metadata }));
+    }
+
+    assert_eq!(topic.register("s", "AVRO", &record(&["a"]))["version"], 1);
+    assert_eq!(topic.run("GET /subjects/s/versions"), json!([1, 2]));
+}
+
+#[test]
 fn rollback_makes_an_old_schema_the_latest_once() {
     let mut topic = Topic::default();
     topic.register("s", "AVRO", &record(&[]));
