@@ -80,27 +80,32 @@ impl JsonSchema {
     /// The form that a keyword's value must have, if it lacks that form. The form of any draft passes.
     fn unmet_form(&self, keyword: &str, value: &Value) -> Option<&'static str> {
         let is_number = |test: fn(&Decimal) -> bool| self.number(value).as_ref().is_some_and(test);
-        let is_names = |value: &Value| {
-            value.as_array().is_some_and(|names| names.iter().all(Value::is_string))
-        };
+        let is_names =
+            |value: &Value| value.as_array().is_some_and(|names| are_distinct_strings(names));
         let has_members = |test: &dyn Fn(&Value) -> bool| {
             value.as_object().is_some_and(|members| members.values().all(test))
         };
 
         let (is_met, form) = match keyword {
-            "type" => (
-                one_or_many(value).iter().all(|name| Types::named(name).is_some()),
-                "null, boolean, integer, number, string, array or object, or an array of these",
-            ),
+            "type" => {
+                let names = one_or_many(value);
+                let are_known = names.iter().all(|name| Types::named(name).is_some());
+                (
+                    are_known && !names.is_empty() && are_distinct_strings(names),
+                    "null, boolean, integer, number, string, array or object, or an array of different ones",
+                )
+            }
             "enum" | "prefixItems" => (value.is_array(), "an array"),
             "allOf" | "anyOf" | "oneOf" => {
                 (value.as_array().is_some_and(|all| !all.is_empty()), "an array of schemas")
             }
-            "required" => (is_names(value), "an array of strings"),
-            "dependentRequired" => (has_members(&is_names), "an object of arrays of strings"),
+            "required" => (is_names(value), "an array of different strings"),
+            "dependentRequired" => {
+                (has_members(&is_names), "an object of arrays of different strings")
+            }
             "dependencies" => (
                 has_members(&|member| !member.is_array() || is_names(member)),
-                "an object of schemas or of arrays of strings",
+                "an object of schemas or of arrays of different strings",
             ),
             "properties" | "patternProperties" | "dependentSchemas" | "definitions" | "$defs" => {
                 (has_members(&|member| !member.is_array()), "an object of schemas")
@@ -133,6 +138,11 @@ impl JsonSchema {
         };
         (!is_met).then_some(form)
     }
+}
+
+fn are_distinct_strings(values: &[Value]) -> bool {
+    let distinct: BTreeSet<_> = values.iter().filter_map(Value::as_str).collect();
+    distinct.len() == values.len()
 }
 
 /// Refuses a keyword in the form of another draft, for which a validator refuses the whole schema.

@@ -295,7 +295,10 @@ fn invalid_schema_is_refused_unless_it_is_stored() {
         (r#"{"pattern":5}"#, "pattern must be a string"),
         (r#"{"minLength":-1}"#, "minLength must be a count"),
         (r#"{"multipleOf":0}"#, "a positive number"),
-        (r#"{"required":[1]}"#, "an array of strings"),
+        (r#"{"required":[1]}"#, "an array of different strings"),
+        (r#"{"required":["a","a"]}"#, "an array of different strings"),
+        (r#"{"type":["null","null"]}"#, "an array of different ones"),
+        (r#"{"type":[]}"#, "type must be"),
         (r#"{"not":[{}]}"#, "one schema"),
         (r#"{"minimum":0,"exclusiveMinimum":true}"#, "unless $schema names draft-04"),
         (
