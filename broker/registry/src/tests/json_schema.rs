@@ -113,7 +113,11 @@ fn numbers_are_compared_exactly() {
         ),
         (r#"{"maximum":1e30}"#, r#"{"maximum":999999999999999999999999999999}"#, "maximum"),
         (r#"{"minimum":0.1}"#, r#"{"minimum":0.10000000000000000001}"#, "minimum"),
-        (r#"{"minimum":1}"#, r#"{"minimum":1,"exclusiveMinimum":true}"#, "exclusiveMinimum"),
+        (
+            r#"{"minimum":1}"#,
+            r#"{"$schema":"http://json-schema.org/draft-04/schema","minimum":1,"exclusiveMinimum":true}"#,
+            "exclusiveMinimum",
+        ),
         (r#"{"exclusiveMinimum":1}"#, r#"{"minimum":1}"#, ""),
         (r#"{"multipleOf":0.1}"#, r#"{"multipleOf":0.01}"#, ""),
         (r#"{"multipleOf":3000000000001}"#, r#"{"multipleOf":3000000000000}"#, "multipleOf"),
@@ -253,6 +257,29 @@ fn wide_schemas_evolve_within_the_budget() {
 }
 
 #[test]
+fn definition_that_all_kinds_of_events_share_evolves() {
+    let events = |header_type: &str| {
+        let branch = |kind: usize| {
+            let mut branch = event(&kind.to_string());
+            branch["properties"]["header"] = json!({ "$ref": "#/definitions/header" });
+            for field in 0..10 {
+                branch["properties"][format!("field{field}")] = json!({ "type": "string" });
+            }
+            branch
+        };
+        let branches: Vec<_> = (0..500).map(branch).collect();
+        json!({ "oneOf": branches, "definitions": { "header": { "type": header_type } } })
+    };
+    let (narrow, wide) = (events("integer"), events("number"));
+    assert_change(&narrow, &wide, "");
+    assert_change(&wide, &narrow, "at header, the writer allows number");
+
+    let mut overlapping = wide;
+    overlapping["oneOf"][499]["properties"]["kind"] = json!({ "enum": ["0", "499"] });
+    assert_change(&narrow, &overlapping, "both branch 0 and branch 499");
+}
+
+#[test]
 fn costly_match_ends_at_the_budget() {
     let mut topic = Topic::default();
     topic.register("s", "JSON", &json!({ "const": "a".repeat(100_000) }).to_string());
@@ -268,8 +295,20 @@ fn invalid_schema_is_refused_unless_it_is_stored() {
         (r#"{"pattern":5}"#, "pattern must be a string"),
         (r#"{"minLength":-1}"#, "minLength must be a count"),
         (r#"{"multipleOf":0}"#, "a positive number"),
-        (r#"{"required":[1]}"#, "an array of strings"),
+        (r#"{"required":[1]}"#, "an array of different strings"),
+        (r#"{"required":["a","a"]}"#, "an array of different strings"),
+        (r#"{"type":["null","null"]}"#, "an array of different ones"),
+        (r#"{"type":[]}"#, "type must be"),
         (r#"{"not":[{}]}"#, "one schema"),
+        (r#"{"minimum":0,"exclusiveMinimum":true}"#, "unless $schema names draft-04"),
+        (
+            r#"{"$schema":"http://json-schema.org/draft-04/schema","not":{"exclusiveMaximum":0}}"#,
+            "a boolean beside maximum",
+        ),
+        (
+            r#"{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}"#,
+            "use prefixItems",
+        ),
         (r#"{"dependencies":{"a":{"type":"text"}}}"#, "type must be"),
         (r##"{"$ref":"#/x","x":{"uniqueItems":1}}"##, "a boolean"),
         (r##"{"$ref":"#/x"}"##, "points to nothing"),
