@@ -15,6 +15,7 @@ use super::{
     equality::Equality,
     facts::{Analysis, Choice, Constants, Facts, constant_steps},
     graph::{Graph, Reading},
+    keywords::Draft,
     rules::{ANY, Condition, Id, NOTHING, Rule, Types},
 };
 use crate::{
@@ -69,13 +70,29 @@ impl JsonSchema {
 
         for reading in [Reading::OwnDraft, Reading::AllDrafts] {
             let mut graph = Graph::new(reading);
-            let (reader_root, writer_root) = (graph.add(self, budget)?, graph.add(writer, budget)?);
+            let reader_root = graph.add(self, budget)?;
+            require!(
+                is_lenient || !(graph.demands_an_integer() && self.returns_to_draft_4(writer)),
+                Incompatible,
+                "the reader's $schema is draft-04, in which 1.0 is no integer"
+            );
+
+            let writer_root = graph.add(writer, budget)?;
             Comparison::new(&graph, is_lenient, budget).run(reader_root, writer_root)?;
             if !graph.has_skipped_keywords {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Whether a document has draft 4 here, and a later draft in `writer`.
+    fn returns_to_draft_4(&self, writer: &Self) -> bool {
+        let is_draft_4 = |document: &serde_json::Value| Draft::of(document) == Draft::V4;
+        let was_later = |name: &String| {
+            writer.documents.iter().any(|(known, document)| known == name && !is_draft_4(document))
+        };
+        self.documents.iter().any(|(name, document)| is_draft_4(document) && was_later(name))
     }
 }
 

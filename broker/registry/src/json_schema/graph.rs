@@ -46,6 +46,13 @@ impl<'a> Graph<'a> {
         &self.subschemas[id]
     }
 
+    /// Whether a subschema allows integers, and no other numbers.
+    pub(super) fn demands_an_integer(&self) -> bool {
+        self.subschemas.iter().flatten().any(
+            |rule| matches!(rule, Rule::Types(types) if types.and(Types::NUMBER) == Types::INTEGER),
+        )
+    }
+
     /// Adds the subschemas that the root of `schema` reaches, and returns the root.
     pub(super) fn add(&mut self, schema: &'a JsonSchema, budget: &Budget) -> Result<Id> {
         let first_id = self.len();

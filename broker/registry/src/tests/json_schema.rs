@@ -118,6 +118,11 @@ fn numbers_are_compared_exactly() {
             r#"{"$schema":"http://json-schema.org/draft-04/schema","minimum":1,"exclusiveMinimum":true}"#,
             "exclusiveMinimum",
         ),
+        (
+            r#"{"type":"integer"}"#,
+            r#"{"$schema":"http://json-schema.org/draft-04/schema","type":"integer"}"#,
+            "1.0 is no integer",
+        ),
         (r#"{"exclusiveMinimum":1}"#, r#"{"minimum":1}"#, ""),
         (r#"{"multipleOf":0.1}"#, r#"{"multipleOf":0.01}"#, ""),
         (r#"{"multipleOf":3000000000001}"#, r#"{"multipleOf":3000000000000}"#, "multipleOf"),
