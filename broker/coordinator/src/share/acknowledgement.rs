@@ -112,18 +112,18 @@ impl SharePartition {
         for (range, kind) in acknowledgements.0.iter().cloned() {
             let version = self.version + 1;
             let next = |state: &RecordState| {
-                let RecordState::Acquired { deliveries, .. } = *state else { return None };
+                let RecordState::Acquired { deliveries, is_last, .. } = *state else { return None };
                 Some(match kind {
                     AcknowledgeType::Gap | AcknowledgeType::Accept => RecordState::Finished,
                     AcknowledgeType::Release => {
-                        RecordState::failed(deliveries, version, config, now)
+                        RecordState::failed(deliveries, is_last, version, config, now)
                     }
                     AcknowledgeType::Reject => {
                         RecordState::archived(deliveries, true, version, config)
                     }
                     AcknowledgeType::Renew => {
                         let (member, expires_at) = (member.clone(), now + config.lock_duration);
-                        RecordState::Acquired { deliveries, member, expires_at }
+                        RecordState::Acquired { deliveries, member, expires_at, is_last }
                     }
                 })
             };

@@ -130,7 +130,8 @@ impl SharePartition {
                 new_max -= len(&(self.records.end()..range.end));
                 let (deliveries, member) = (deliveries.saturating_add(1), member.clone());
                 let expires_at = now + config.lock_duration;
-                let state = RecordState::Acquired { deliveries, member, expires_at };
+                let is_last = deliveries >= config.delivery_count_limit;
+                let state = RecordState::Acquired { deliveries, member, expires_at, is_last };
                 self.records.update(range.clone(), |_| Some(state.clone()));
                 self.records.extend_to(range.end, state);
                 push(&mut acquired, &range, deliveries, limits.batch_size);

@@ -51,6 +51,8 @@ pub(super) enum RecordState {
         deliveries: i16,
         member: MemberId,
         expires_at: Duration,
+        /// Whether it was delivered as a last attempt, and so alone.
+        is_last: bool,
     },
     /// Waits for its copy in the dead-letter topic. `version` is the first with this state.
     Archiving {
@@ -83,13 +85,17 @@ pub struct SharePartition {
 
 impl RecordState {
     /// The state after an attempt that ended without a verdict on the record.
+    ///
+    /// Lowering the limit does not make a running attempt the last: the record may have failed
+    /// because of another one in its response.
     pub(super) fn failed(
         deliveries: i16,
+        is_last: bool,
         version: u64,
         config: &DeliveryConfig,
         now: Duration,
     ) -> Self {
-        if deliveries >= config.delivery_count_limit {
+        if is_last && deliveries >= config.delivery_count_limit {
             return Self::archived(deliveries, false, version, config);
         }
         let factor = 2_u32.saturating_pow(u32::try_from(deliveries - 1).unwrap_or(0));
@@ -243,9 +249,9 @@ impl SharePartition {
     ) -> i64 {
         let version = self.version + 1;
         let next = |state: &RecordState| match state {
-            RecordState::Acquired { deliveries, member, expires_at } => {
+            RecordState::Acquired { deliveries, member, expires_at, is_last } => {
                 has_failed(member, *expires_at)
-                    .then(|| RecordState::failed(*deliveries, version, config, now))
+                    .then(|| RecordState::failed(*deliveries, *is_last, version, config, now))
             }
             _ => None,
         };

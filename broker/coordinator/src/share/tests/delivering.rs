@@ -110,6 +110,24 @@ fn poison_record_takes_no_other_record_along_at_any_delivery_limit() {
 }
 
 #[test]
+fn lowered_delivery_limit_still_gives_each_record_a_last_attempt_alone() {
+    let mut queue = Queue::new(1, 3);
+    queue.fetch("a", 3);
+    queue.settle("a", 0..3, RELEASE);
+    assert_eq!(queue.fetch("a", 3), [(0, 2, 2)]);
+
+    queue.config.delivery_count_limit = 2;
+    queue.settle("a", 0..2, RELEASE);
+    queue.advance(LOCK_DURATION);
+
+    for offset in 0..3 {
+        assert_eq!(queue.fetch("a", 3), [(offset, offset, 3)]);
+        queue.settle("a", offset..offset + 1, RELEASE);
+    }
+    assert_eq!(queue.partition.start_offset(), Offset(3));
+}
+
+#[test]
 fn one_unfinished_record_does_not_stop_the_partition() {
     let mut queue = Queue::new(1000, 10);
     queue.fetch("slow", 1);
