@@ -62,14 +62,18 @@ impl RefusedBatches {
         error: ErrorCode,
         now: Duration,
     ) {
-        // A batch rejected behind an earlier one will be retried, whatever its error.
-        if self.has_earlier_rejection(&key, header, now) {
-            return;
-        }
-
-        // After any other fatal error, some clients continue with the next sequence.
-        if !error.is_retriable() {
+        // A batch rejected behind an earlier one will be retried, whatever its error. After any
+        // other fatal error, some clients continue with the next sequence.
+        if error.is_retriable() || self.has_earlier_rejection(&key, header, now) {
+            self.await_retry(key, header, now);
+        } else {
             self.clear(&key);
+        }
+    }
+
+    /// Makes the batches behind a rejected one wait for its retry, or for a new producer epoch.
+    pub fn await_retry(&mut self, key: ProducerPartition, header: &BatchHeader, now: Duration) {
+        if self.has_earlier_rejection(&key, header, now) {
             return;
         }
 

@@ -28,10 +28,18 @@ pub(super) struct Withheld(ProduceRequest);
 impl ProduceOrder {
     /// Records that the proxy has responded to a request with `error`.
     pub(super) fn refuse(&mut self, request: &ProduceRequest, error: ErrorCode, now: Duration) {
+        // A broker that rejects a batch's sequence also rejects the later sequences.
+        let rejects_sequence =
+            matches!(error, ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId);
+
         for topic in &request.topic_data {
             let batches = topic.partition_data.iter().filter_map(|data| sequenced(topic, data));
             for (key, header) in batches {
-                self.refused.record_rejection(key, &header, error, now);
+                if rejects_sequence {
+                    self.refused.await_retry(key, &header, now);
+                } else {
+                    self.refused.record_rejection(key, &header, error, now);
+                }
             }
         }
     }
@@ -145,10 +153,13 @@ mod tests {
     }
 
     #[test]
-    fn batches_behind_a_retriable_refusal_are_withheld_until_its_retry() {
-        for (error, is_withheld) in
-            [(ErrorCode::NotEnoughReplicas, true), (ErrorCode::InvalidRecord, false)]
-        {
+    fn batches_behind_a_retriable_refusal_or_a_sequence_error_are_withheld_until_its_retry() {
+        for (error, is_withheld) in [
+            (ErrorCode::NotEnoughReplicas, true),
+            (ErrorCode::OutOfOrderSequenceNumber, true),
+            (ErrorCode::UnknownProducerId, true),
+            (ErrorCode::InvalidRecord, false),
+        ] {
             let mut order = ProduceOrder::default();
             order.refuse(&request(&[(0, 0)]), error, NOW);
 
