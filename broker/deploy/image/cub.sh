@@ -131,6 +131,13 @@ listeners)
 template | render-template | render-properties)
     [[ ${1-} == /etc/confluent/docker/* && ! -e $1 ]] ||
         fail "this image cannot render ${1-a template}; mount the finished file, or write it with the shell"
+
+    # The image's `run` keeps the exports of `configure`. A user's own runs it as a program, and loses them.
+    caller=$(tr '\0' ' ' <"/proc/$PPID/cmdline")
+    if [[ $1 == */kafka[.-]properties* && $caller =~ ^[^\ ]+\ ([^\ ]*configure)\ $ ]]; then
+        echo "warning: the node does not get the variables that ${BASH_REMATCH[1]} exports; source that script" \
+            "instead of running it, or export them in bash-config" >&2
+    fi
     ;;
 *) usage "unsupported command $action" ;;
 esac

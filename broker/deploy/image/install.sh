@@ -40,7 +40,8 @@ for scripts in /etc/{kafka,confluent}/docker; do
     script "$scripts/configure" 'set -e'
     script "$scripts/ensure" 'set -e'
     script "$scripts/launch" "exec $here/entrypoint.sh --launch $scripts/launch"
-    script "$scripts/run" 'set -e' \
+    # In cp-kafka, `sh` is bash.
+    script "$scripts/run" "[ -n \"\${BASH_VERSION-}\" ] || exec bash $scripts/run \"\$@\"" 'set -e' \
         "export IMAGE_SCRIPTS=\"\${IMAGE_SCRIPTS-} $scripts\"" \
         ". $scripts/bash-config" \
         'for variable; do [[ $variable != *=* ]] || export "$variable"; done' \

@@ -107,6 +107,8 @@ def edited_scripts_take_effect_on_every_way_to_start(root, cleanup):
         (f"{confluent}/bash-config", export, ""),
         (f"{confluent}/bash-config", f"set -eu; {export}", f"{confluent}/run"),
         (f"{confluent}/configure", f"sleep 600 & {export}; {template}; exit", "ottla start"),
+        (f"{confluent}/configure", f"trap true EXIT; exec 9>/tmp/lock; {export}", ""),
+        (f"{confluent}/configure", export, f"sh {confluent}/run"),
         (f"{confluent}/ensure", append, "kafka-server-start /etc/kafka/kafka.properties"),
         (f"{confluent}/launch", start, ""),
         (f"{confluent}/run", f"{export}; exec {confluent}/launch", ""),
@@ -132,6 +134,14 @@ def edited_scripts_take_effect_on_every_way_to_start(root, cleanup):
     own_start = ["bash", "-c", f"echo date >>{confluent}/ensure; exec ottla start"]
     node = Container.run("node", command=own_start).wait_until_healthy()
     assert f"{confluent}/ensure is edited" in node.log()
+
+    for text, start in [
+        ("exec true", f"{confluent}/run"),
+        (f"{template}; true", f"{confluent}/configure && exec {confluent}/launch"),
+    ]:
+        command = ["bash", "-c", f"echo '{text}' >>{confluent}/configure; {start}"]
+        node = Container.run("node", command=command).wait_until_healthy()
+        assert "does not get the variables" in node.log(), text
 
 
 def container_for_tools_is_healthy_and_has_confluents_helpers(root, cleanup):
