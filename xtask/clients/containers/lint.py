@@ -154,6 +154,18 @@ def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
         partition = f"\\tTopic: t\\tPartition: %s\\tLeader: 0\\tReplicas: {replicas}\\tIsr: 0"
         return f"printf '{header}\\n'; printf '{partition}\\n' $(seq {listed})"
 
+    def log_dirs(replicas):
+        return f"echo '\"broker\": 3,'; echo '\"replicas\": {replicas}'"
+
+    def check(described, listed, installed, error):
+        programs = {"kafka-topics": described, "ottla": listed}
+        arguments = ["3", "ottla-0:9092,ottla-1:9092"]
+        variables = [] if installed is None else [f"INSTALLED_REPLICAS={installed}"]
+        done = run_script(
+            root, "check-decommissioned.sh", programs, *arguments, variables=variables
+        )
+        assert done.returncode == (1 if error else 0) and (error or "") in done.stderr, done
+
     for described, installed, error in [
         (topic("0,2"), 4, None),
         ("exit 0", 4, None),
@@ -167,12 +179,16 @@ def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
         ("exit 1", "", "does not respond"),
         ("exit 1", None, "does not respond"),
     ]:
-        programs, arguments = {"kafka-topics": described}, ["3", "ottla-0:9092,ottla-1:9092"]
-        variables = [] if installed is None else [f"INSTALLED_REPLICAS={installed}"]
-        done = run_script(
-            root, "check-decommissioned.sh", programs, *arguments, variables=variables
-        )
-        assert done.returncode == (1 if error else 0) and (error or "") in done.stderr, done
+        check(described, log_dirs("[]"), installed, error)
+
+    # ACLs hide every topic.
+    for listed, installed, error in [
+        (log_dirs("["), 4, "broker 3 still has replicas"),
+        (f"{log_dirs('[]')}; exit 1", 4, "every live broker"),
+        ("echo another format", 4, "every live broker"),
+        ("exit 1", 3, None),
+    ]:
+        check("exit 0", listed, installed, error)
 
 
 def rack_that_cannot_be_written_stops_the_pod(root, _cleanup):

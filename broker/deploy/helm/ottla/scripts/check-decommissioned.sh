@@ -11,16 +11,26 @@ refuse() {
     exit 1
 }
 
+# Refuses if one of these brokers, which have replicas, would be removed.
+refuse_removed() {
+    local id errors=()
+    for id in $1; do
+        ((id < replicas)) ||
+            errors+=("broker $id still has replicas; before you lower replicas to $replicas, run: ottla cluster decommission $id")
+    done
+    ((${#errors[@]} == 0)) || refuse "${errors[@]}"
+}
+
 removes_no_pod() {
     [[ ${INSTALLED_REPLICAS-} =~ ^[1-9][0-9]*$ ]] && ((INSTALLED_REPLICAS <= replicas))
 }
 
-flags=(--bootstrap-server "$bootstrap")
-if [[ -n ${CLIENT_PROPERTIES-} ]]; then
-    exec 3< <(echo "$CLIENT_PROPERTIES")
-    flags+=(--command-config /dev/fd/3)
-fi
-if ! described=$(kafka-topics "${flags[@]}" --describe); then
+query() {
+    "$@" --bootstrap-server "$bootstrap" ${CLIENT_PROPERTIES:+--command-config /dev/fd/3} \
+        3< <(echo "${CLIENT_PROPERTIES-}")
+}
+
+if ! described=$(query kafka-topics --describe); then
     # A rollback that removes no pod must work during an outage.
     removes_no_pod && exit 0
     refuse "the cluster does not respond, so the brokers from $replicas on may still have replicas"
@@ -42,9 +52,13 @@ brokers=$(echo "$described" | awk -F '\t' '
     END { for (id in brokers) print id; exit (unread || partitions != expected) }
 ') || refuse "cannot read the replicas of every partition from kafka-topics --describe"
 
-errors=()
-for id in $brokers; do
-    ((id < replicas)) ||
-        errors+=("broker $id still has replicas; before you lower replicas to $replicas, run: ottla cluster decommission $id")
-done
-((${#errors[@]} == 0)) || refuse "${errors[@]}"
+refuse_removed "$brokers"
+removes_no_pod && exit 0
+
+# ACLs hide a topic from kafka-topics without an error, but not from a broker's list of its replicas.
+brokers=$(query ottla cluster log-dirs --output json | awk '
+    $1 == "\"broker\":" { id = $2 + 0; is_read = 1 }
+    $1 == "\"replicas\":" && $2 == "[" { brokers[id] }
+    END { for (id in brokers) print id; exit !is_read }
+') || refuse "cannot read the replicas of every live broker from ottla cluster log-dirs"
+refuse_removed "$brokers"
