@@ -203,6 +203,8 @@ async fn acls_are_checked_and_deleted_exactly(bob: Console<'_>, carol: Console<'
         (changed("resource_type", json!("Any")), "is not a type"),
         (changed("host", json!("client.example")), "is neither"),
         (changed("resource_name", json!("")), "should not be empty"),
+        (changed("resource_name", json!("orders*")), "no topic matches"),
+        (changed("is_prefixed", json!(true)), "no topic matches"),
     ] {
         carol.refuses("create-acls", &body, 400, part).await;
     }

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::security::Resource;
 use hyper::StatusCode;
 use protocol::{
-    acl::{Acl, AclFilter, HostPattern, Operation, Permission, ResourceType},
+    acl::{
+        Acl, AclFilter, HostPattern, Operation, PatternType, Permission, ResourceType, WILDCARD,
+    },
     api::{create_acls::CreateAclsRequest, delete_acls::DeleteAclsRequest},
 };
 use serde::Deserialize;
@@ -118,10 +120,19 @@ fn confirmed_acls(actor: &Actor<'_>, action: &Change) -> Result<BTreeSet<Acl>, F
 
 /// Refuses an ACL that the controller would store, as Kafka's does, but that no request can match.
 fn check_can_apply(acl: &Acl) -> Result<(), Failure> {
-    let Acl { host, operation, resource_type, .. } = acl;
+    let Acl { host, operation, resource_type, resource_name, pattern_type, .. } = acl;
     if *operation != Operation::All && !resource_type.operations().contains(operation) {
         let message = format!("no request needs {operation} on a {resource_type} resource");
         return Err(Failure::invalid(message));
+    }
+
+    // No topic has a `*` in its name, so a Deny for `orders*` would protect nothing.
+    let is_wildcard = *pattern_type == PatternType::Literal && resource_name == WILDCARD;
+    if *resource_type == ResourceType::Topic && resource_name.contains('*') && !is_wildcard {
+        return Err(Failure::invalid(format!(
+            "no topic matches {resource_name:?}; use a prefix without *, or the literal name * for \
+             all topics"
+        )));
     }
 
     match HostPattern::parse(host) {
