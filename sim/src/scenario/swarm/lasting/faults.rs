@@ -3,7 +3,8 @@
 use std::iter::repeat_n;
 
 use anyhow::{Context, Result};
-use protocol::BrokerId;
+use metadata::{ClusterImage, Partition};
+use protocol::{BrokerId, TopicPartition};
 
 use super::small_disks;
 use crate::{
@@ -64,7 +65,7 @@ pub(super) enum Promise {
     OpenConnections,
     /// The metadata cannot change. Coordinators go on, because the voters refuse connections.
     CurrentLeadersAndGroups,
-    /// The metadata cannot change. The voters are silent, so a coordinator may lack its lease.
+    /// The brokers' metadata cannot change. The voters are silent, so a coordinator may lack its lease.
     CurrentLeaders,
 }
 
@@ -84,6 +85,9 @@ pub(super) struct Outage {
     pub(super) promise: Promise,
     /// The node of which nothing is expected.
     pub(super) impaired: Option<BrokerId>,
+    /// The metadata that the brokers keep, if they are cut off from the controllers. A sole voter is still a quorum: it
+    /// fences them all and takes their leaderships away, but none of them learns of that.
+    last_published: Option<ClusterImage>,
     /// A fault of the object store lasts until this is dropped.
     _bucket_fault: Option<InjectedFault>,
 }
@@ -99,6 +103,12 @@ impl Outage {
 
     pub(super) fn spares(&self, node: BrokerId) -> bool {
         self.impaired != Some(node)
+    }
+
+    /// A partition's state in the latest metadata that can reach the brokers.
+    pub(super) fn state_of(&self, world: &World, at: &TopicPartition) -> Option<Partition> {
+        let image = self.last_published.clone().unwrap_or_else(|| world.cast.image());
+        image.topics().get(at.topic.as_str())?.partition(at.partition).cloned()
     }
 }
 
@@ -218,7 +228,8 @@ async fn lose_quorum(world: &World) -> Result<Outage> {
         for node in world.machines() {
             world.network.block_port(node.address(), CONTROLLER_PORT);
         }
-        return Ok(Outage::promising(Promise::CurrentLeaders));
+        let last_published = Some(world.cast.image());
+        return Ok(Outage { last_published, ..Outage::promising(Promise::CurrentLeaders) });
     }
 
     voters.shuffle(&mut task_rng());

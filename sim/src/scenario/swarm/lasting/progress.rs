@@ -129,14 +129,15 @@ impl<'a> Progress<'a> {
         let delivery = delivery.with_context(|| format!("writing to {state:?}"))?;
         let offset = delivery.offset.context("the record has no offset")?;
 
-        let leader = self.world.cast.leader_of(at).context("it has no leader")?;
+        let current_state = || outage.state_of(self.world, at).context("it is deleted");
+        let leader = current_state()?.leader.context("it has no leader")?;
         let response = fetch(&self.pool, leader, at, offset, FETCH_BYTES_MAX).await;
         let response = response.with_context(|| format!("node {leader} answers no fetch"))?;
         let error_code = response.error_code;
         let has_records = response.records.is_some_and(|records| !records.is_empty());
         ensure!(has_records, "node {leader} does not serve offset {offset}: {error_code:?}");
 
-        let isr = self.world.cast.isr_of(at);
+        let isr = current_state()?.isr;
         let lagging = state.original_replicas().find(|id| outage.spares(*id) && !isr.contains(id));
         ensure!(lagging.is_none(), "the healthy replica {lagging:?} is not in the ISR {isr:?}");
         Ok(())
@@ -158,12 +159,11 @@ impl<'a> Progress<'a> {
 
     /// The state of a partition, if it exists and [`could_work`].
     fn state_if_able(&self, at: &TopicPartition, outage: &Outage) -> Option<Partition> {
-        let image = self.world.cast.image();
-        let state = image.topics().get(at.topic.as_str())?.partition(at.partition)?;
+        let state = outage.state_of(self.world, at)?;
 
         let replicas: Vec<_> = state.original_replicas().collect();
         let min_isr = state.effective_min_insync_replicas(&self.world.topic_config(&at.topic));
-        could_work(&replicas, min_isr, outage.impaired).then(|| state.clone())
+        could_work(&replicas, min_isr, outage.impaired).then_some(state)
     }
 }
 
