@@ -230,6 +230,7 @@ scenarios! {
         unclean::emptied_log_forgets_its_truncated_epochs,
         unclean::consumer_detects_the_loss_of_a_whole_epoch,
         new_topics::log_creation_is_retried_after_full_disk,
+        new_topics::leader_that_cannot_create_its_log_is_replaced,
         new_topics::new_log_keeps_first_segment_after_power_loss,
         new_topics::late_leader_keeps_first_batches_in_order,
         zero_copy::stalled_fetch_survives_truncation,

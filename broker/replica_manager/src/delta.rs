@@ -183,7 +183,7 @@ impl ReplicaManager {
                 if is_unavailable {
                     // The log returns with its directory. In another directory it would restart
                     // empty.
-                    let missing = MissingLog { request, retry: Retry::Never };
+                    let missing = MissingLog { request, retry: Retry::Never, was_retried: false };
                     self.partitions.missing().insert((*id, *index), missing);
                 } else {
                     requests.push(request);
@@ -216,7 +216,9 @@ impl ReplicaManager {
                     hosted.insert(key, partition);
                 }
                 Err(retry) => {
-                    self.partitions.missing().insert(key, MissingLog { request, retry });
+                    let mut missing = self.partitions.missing();
+                    let was_retried = missing.contains_key(&key);
+                    missing.insert(key, MissingLog { request, retry, was_retried });
                 }
             }
         }
@@ -381,7 +383,7 @@ impl ReplicaManager {
                 let key = (*id, *index);
                 let newer = &change.newer;
                 let Some(partition) = hosted.get(&key) else {
-                    self.report_unopened_replica(key, newer.directory(node_id));
+                    self.report_unopened_replica(image, key, newer);
                     continue;
                 };
                 if !newer.replicas.contains(&node_id) {
@@ -413,13 +415,29 @@ impl ReplicaManager {
         self.fetchers.update_partitions(following, image, delta);
     }
 
-    /// Reports a replica to the controller if the open of its log has failed permanently, or hangs.
-    fn report_unopened_replica(&self, key: Key, assigned_dir: Option<DirectoryId>) {
+    /// Reports a replica to the controller if the open of its log has failed permanently, hangs, or
+    /// keeps failing on the leader.
+    fn report_unopened_replica(
+        &self,
+        image: &ClusterImage,
+        key: Key,
+        registration: &metadata::Partition,
+    ) {
+        let node_id = self.cluster.node_id;
+        let assigned_dir = registration.directory(node_id);
+
         // A failed directory is reported in the broker heartbeat instead.
         let has_dir_failed = assigned_dir
             .is_some_and(|dir| self.log_dirs.is_failed(dir) || self.log_dirs.is_left_out(dir));
 
-        if self.partitions.has_open_failed_permanently(&key) && !has_dir_failed {
+        // A follower leaves the ISR by its lag. A leader without a successor stays: if all replicas
+        // returned with new logs, none would count as complete.
+        let must_hand_over = registration.leader == Some(node_id)
+            && self.partitions.does_open_keep_failing(&key)
+            && image.has_successor(registration);
+        let is_lost = must_hand_over || self.partitions.has_open_failed_permanently(&key);
+
+        if is_lost && !has_dir_failed {
             self.directory_assignments.report_lost(key, assigned_dir);
         } else if let Some(dir) = self.partitions.pending_dir(&key) {
             // The controller has to know that the replica is on the directory that hangs.

@@ -70,8 +70,8 @@ impl DirectoryAssignments {
         }
     }
 
-    /// Reports a replica's directory as LOST, because its log cannot be opened or used until a
-    /// restart. The controller then elects another leader.
+    /// Reports a replica's directory as LOST, because its log cannot be opened or used. The
+    /// controller then elects another leader.
     pub(crate) fn report_lost(&self, key: Key, assigned_dir: Option<DirectoryId>) {
         if assigned_dir != Some(DirectoryId::LOST) {
             self.pending.lock().insert(key, DirectoryId::LOST);

@@ -29,6 +29,8 @@ pub struct Partitions {
 pub(crate) struct MissingLog {
     pub(crate) request: OpenRequest,
     pub(crate) retry: Retry,
+    /// Whether this was not the first attempt.
+    pub(crate) was_retried: bool,
 }
 
 impl Partitions {
@@ -128,6 +130,13 @@ impl Partitions {
 
     pub(crate) fn has_open_failed_permanently(&self, key: &Key) -> bool {
         self.missing().get(key).is_some_and(|missing| missing.retry == Retry::Never)
+    }
+
+    /// Whether an open that is still retried has failed more than once.
+    pub(crate) fn does_open_keep_failing(&self, key: &Key) -> bool {
+        let keeps_failing =
+            |missing: &MissingLog| missing.retry == Retry::Later && missing.was_retried;
+        self.missing().get(key).is_some_and(keeps_failing)
     }
 
     pub(crate) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, MissingLog>> {

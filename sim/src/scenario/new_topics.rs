@@ -11,6 +11,7 @@ use super::partition_fixture::{PartitionFixture, reliable_options, sleep_up_to};
 use crate::{
     convergence,
     entity::{Rng, task_rng},
+    machine::Machine,
     workload::{Flush, create, sender::Sender, small_topic},
     world::World,
 };
@@ -30,6 +31,25 @@ pub(super) async fn log_creation_is_retried_after_full_disk(world: World) -> Res
         world.wait_for_isr_size(&fixture.partition, 3).await?;
         fixture.write(5).await?;
     }
+    fixture.expect_acked_records().await
+}
+
+/// A leader that cannot create its log hands the partition over, and rejoins the ISR once it can. The broker has
+/// no reserve, so its heartbeats report no full directory.
+pub(super) async fn leader_that_cannot_create_its_log_is_replaced(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let replicas: Vec<_> = world.brokers().map(Machine::id).collect();
+    let leader = world.machine(replicas[0]);
+    leader.disk().limit_free_space(0);
+
+    let topic = small_topic("new", 1, Flush::Sometime).partitions(None).assignments([replicas]);
+    fixture.partition = create(&fixture.cluster, topic).await?.remove(0);
+    world.wait_for_new_leader(&fixture.partition, leader.id()).await?;
+    fixture.write(5).await?;
+
+    leader.disk().restore_capacity();
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(5).await?;
     fixture.expect_acked_records().await
 }
 

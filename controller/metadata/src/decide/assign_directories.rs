@@ -89,6 +89,17 @@ impl ClusterImage {
         Decision { records, response: Ok(responses) }
     }
 
+    /// Whether another complete replica could lead, if the leader reported its directory as lost.
+    #[must_use]
+    pub fn has_successor(&self, partition: &Partition) -> bool {
+        partition.replicas.iter().copied().any(|id| {
+            partition.leader != Some(id)
+                && partition.is_electable(id)
+                && !partition.is_damaged(id)
+                && self.may_lead(partition, id)
+        })
+    }
+
     /// The record that assigns a replica to `directory`, or `None` if it is already there.
     fn directory_change(
         &self,

@@ -182,3 +182,21 @@ fn stale_broker_epoch_is_rejected() {
     let decision = cluster.image.assign_directories(BrokerId(1), stale, &nothing, settings);
     assert_eq!(decision.response, Err(ErrorCode::StaleBrokerEpoch));
 }
+
+#[test]
+fn replica_whose_directory_is_lost_is_no_successor() {
+    let mut cluster = TestCluster::with_brokers(2);
+    let topic = cluster.create_on("t", &[&[1, 2]]);
+    assert!(cluster.image.has_successor(cluster.partition("t", 0)));
+
+    let lost = BTreeMap::from([((topic, PartitionIndex(0)), DirectoryId::LOST)]);
+    let epoch = cluster.epoch(1);
+    let responses = cluster.decide(|image, context| {
+        image.assign_directories(BrokerId(1), epoch, &lost, context.settings)
+    });
+    assert_eq!(responses, Ok(vec![ErrorCode::None]));
+
+    let partition = cluster.partition("t", 0);
+    assert_eq!(partition.leader, Some(BrokerId(2)));
+    assert!(!cluster.image.has_successor(partition));
+}
