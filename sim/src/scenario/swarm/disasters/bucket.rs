@@ -8,7 +8,7 @@ use bytes::Bytes;
 use controller::disaster_recovery::generation::ManageRecoveryRequest;
 use futures_util::future::join_all;
 use protocol::{
-    Offset,
+    ErrorCode, Offset,
     api::manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest},
 };
 use tiering::{Manifest, unseal};
@@ -24,7 +24,7 @@ use crate::{
     machine::Machine,
     nemesis::{self, TEARDOWN_DELAY, operations::give_up_lost_replicas, restart::stop_or_kill},
     object_store::{DIVERGED, Effect, Fault, InjectedFault, LANDING_TIME_MAX, Objects},
-    property::{RESTORE_MATCHES, STORE_OFF_PRODUCE_PATH},
+    property::{RESTORE_MATCHES, RETRIES_SUCCEED, STORE_OFF_PRODUCE_PATH},
     scenario::{
         checks::eventually,
         group_fixture::require,
@@ -204,12 +204,26 @@ pub(super) async fn lose_store(site: &Site) -> Result<()> {
     cluster.finish().await
 }
 
+/// Repeats the request until it is decided. A connection stays half-open after the faults have ended, and a broker
+/// notices that of its shared one to the controller only after `request.timeout.ms`.
 async fn forget_store(world: &World) -> Result<()> {
-    let store_id = world.cast.image().remote_logs().store_id().context("the store has no id")?;
+    let current_id = || world.cast.image().remote_logs().store_id();
+    let store_id = current_id().context("the store has no id")?;
     let request = ManageRemoteLogsRequest { action: FORGET_STORE, store_id, ..Default::default() };
 
-    let response = world.client().await?.any().await?.call(&request).await?;
-    ensure!(response.error_code.is_none(), "the store is not forgotten: {response:?}");
+    let mut decided = None;
+    let send = async || -> Result<()> {
+        let response = world.client().await?.any().await?.call(&request).await?;
+        ensure!(response.error_code != ErrorCode::NotController, "no controller responds");
+        decided = Some(response);
+        Ok(())
+    };
+    eventually(RETRIES_SUCCEED, STEP_TIME_MAX, send).await?;
+
+    // A retry is refused if an attempt that timed out has taken effect.
+    let response = decided.context("no response")?;
+    let is_forgotten = response.error_code.is_none() || current_id() != Some(store_id);
+    ensure!(is_forgotten, "the store is not forgotten: {response:?}");
     Ok(())
 }
 
