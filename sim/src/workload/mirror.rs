@@ -172,7 +172,7 @@ impl Mirror {
         let replace = request(REPLACE_SCHEMAS, None);
 
         if self.target.spec().number(DELETED_TOPIC_RETENTION_MS) == 0 && !self.has_set_retention() {
-            let result = self.try_to_send(&replace).await;
+            let result = self.send(&replace).await;
             ensure!(id_of() == own, "the schemas are replaced while the trash is off: {result:?}");
             self.turn_trash_on().await?;
         }
@@ -239,7 +239,7 @@ impl Mirror {
         let deadline = Instant::now() + ACTION_TIME_MAX;
         let is_done = || is_done(&self.record()) || self.record().is_stopped();
         while !is_done() {
-            let result = self.try_to_send(&request).await;
+            let result = self.send(&request).await;
             if !is_done() {
                 ensure!(Instant::now() < deadline, "{request:?} has no effect: {result:?}");
                 sleep(RETRY_PAUSE).await;
@@ -248,18 +248,11 @@ impl Mirror {
         Ok(())
     }
 
-    /// Sends a request whose outcome the caller checks in the metadata.
-    async fn try_to_send(&self, request: &ManageMirrorRequest) -> Result<()> {
-        timeout(REQUEST_TIMEOUT, self.send(request)).await?
-    }
-
-    /// Sends a request, with all of the client's retries. Even in a healed cluster, a broker's connection to the
-    /// controller may be half-open, which delays the request for up to `request.timeout.ms`.
     async fn send(&self, request: &ManageMirrorRequest) -> Result<()> {
         let ManageMirrorRequest { action, topics, .. } = request;
         self.target.trace.note(format_args!("operator: mirror action {action}, topics {topics:?}"));
         let admin = Admin::new(self.target_cluster.clone());
-        admin.manage_mirror(request).await?;
+        timeout(REQUEST_TIMEOUT, admin.manage_mirror(request)).await??;
         Ok(())
     }
 }
