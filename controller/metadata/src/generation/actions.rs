@@ -223,7 +223,7 @@ impl ClusterImage {
         records.extend(adoption);
         records.extend(image.resume_remote_logs(reports, context.settings));
         records.extend(image.elections(&survey, context.settings));
-        records.push(self.releasing_kept(id, name).into());
+        records.push(self.releasing_kept(&survey, id, name).into());
         Ok(records)
     }
 
@@ -244,7 +244,7 @@ impl ClusterImage {
                 "Partition {name}-{index} has no leader yet, and may need a kept log."
             )));
         }
-        let mut record = self.releasing_kept(id, name);
+        let mut record = self.releasing_kept(&survey, id, name);
         record.discarded_topics.push(id);
         Ok(vec![record.into()])
     }
@@ -337,12 +337,20 @@ impl ClusterImage {
         record
     }
 
-    /// Also releases the name under which the trash has the topic.
-    fn releasing_kept(&self, id: TopicId, name: &TopicName) -> RecoveryRecord {
+    /// Also releases the name under which the trash has the topic. A name stays reserved for another
+    /// deleted topic with kept logs, which could otherwise be purged before the next report.
+    fn releasing_kept(&self, survey: &Survey<'_>, id: TopicId, name: &TopicName) -> RecoveryRecord {
         let mut record = self.releasing(name);
         if let Some(deleted) = self.deleted_topics().by_id(id) {
             record.reserved_names.retain(|reserved| *reserved != deleted.name);
         }
+
+        let others = survey.kept_topics().into_keys().filter(|other| *other != id);
+        let undecided = others
+            .filter_map(|other| self.deleted_topics().by_id(other))
+            .filter(|topic| topic.is_restorable())
+            .map(|topic| topic.name.clone());
+        record.reserved_names = sorted(record.reserved_names.iter().cloned().chain(undecided));
         record
     }
 

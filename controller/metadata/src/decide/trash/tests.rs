@@ -621,12 +621,15 @@ fn recovered_with_deleted_topic() -> (TestCluster, TopicId) {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.enable_tiering();
     let id = cluster.create_and_delete("t", TIERED);
+    recover(&mut cluster);
+    (cluster, id)
+}
 
+fn recover(cluster: &mut TestCluster) {
     let generation = QuorumGeneration { number: 1, id: Uuid([9; 16]) };
     let new = NewGeneration { generation, ..NewGeneration::default() };
     cluster.image = cluster.image.start_generation(&new).unwrap();
     (1..=3).for_each(|id| cluster.join(id));
-    (cluster, id)
 }
 
 #[test]
@@ -661,6 +664,34 @@ fn deleted_topic_with_kept_logs_is_not_purged_until_they_are_discarded() {
     let discard = RecoveryAction::Discard("t".into());
     cluster.decide(|image, context| image.act_on_recovery(&discard, &reports, context)).unwrap();
     assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS).expired.len(), 1);
+}
+
+#[test]
+fn discard_releases_no_other_deleted_topic_of_the_same_name() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.enable_tiering();
+    let first = cluster.create_and_delete("t", TIERED);
+    let second = cluster.create_and_delete("t", TIERED);
+    recover(&mut cluster);
+
+    let mut reports = cluster.reports(first, &[(1, 5), (2, 5)]);
+    let log = ReportedLog {
+        topic: "t".into(),
+        topic_id: second,
+        is_kept: true,
+        ..ReportedLog::default()
+    };
+    reports.insert(BrokerId(3), cluster.epoch(3), vec![log]);
+    cluster.decide(|image, context| image.apply_log_reports(&reports, context.settings));
+
+    for (action, expired) in [
+        (RecoveryAction::Finish, 0),
+        (RecoveryAction::Discard(first.to_string()), 0),
+        (RecoveryAction::Discard(second.to_string()), 2),
+    ] {
+        cluster.decide(|image, context| image.act_on_recovery(&action, &reports, context)).unwrap();
+        assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS).expired.len(), expired, "{action:?}");
+    }
 }
 
 #[test]
