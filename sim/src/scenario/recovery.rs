@@ -14,7 +14,7 @@ use controller::disaster_recovery::{
 };
 use futures_util::future::try_join;
 use metadata::MetadataVersion;
-use protocol::ErrorCode;
+use protocol::{ErrorCode, TopicId};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -422,12 +422,49 @@ pub(super) async fn manage(
     world: &World,
     request: &ManageRecoveryRequest,
 ) -> Result<ManageRecoveryResponse> {
-    let call = || async {
-        let response = world.client().await?.any().await?.call(request).await?;
-        ensure!(response.error_code == ErrorCode::None, "{response:?}");
-        Ok(response)
-    };
-    repeat("ManageRecovery", call).await
+    repeat("ManageRecovery", || manage_once(world, request)).await
+}
+
+async fn manage_once(
+    world: &World,
+    request: &ManageRecoveryRequest,
+) -> Result<ManageRecoveryResponse> {
+    let response = world.client().await?.any().await?.call(request).await?;
+    ensure!(response.error_code == ErrorCode::None, "{response:?}");
+    Ok(response)
+}
+
+/// Decides about the kept logs that reserve the name of a deleted topic, which until then does not expire,
+/// and can be neither purged nor undeleted. Those of the `wanted` topics are adopted, and the others
+/// discarded. It repeats no request, since a second decision is refused: call it again after an error.
+pub(super) async fn release_deleted_topics(world: &World, wanted: &[TopicId]) -> Result<()> {
+    let image = world.cast.image();
+    let reserved: Vec<_> = image
+        .deleted_topics()
+        .restorable()
+        .filter(|topic| image.recovery().reserved_names.contains(&topic.name))
+        .map(|topic| (topic.id, topic.name.clone()))
+        .collect();
+
+    for (id, name) in reserved {
+        let state = manage_once(world, &ManageRecoveryRequest::default()).await?;
+        ensure!(state.awaited_brokers.is_empty(), "{:?} have not reported", state.awaited_brokers);
+        let kept = state.kept_topics.iter().find(|kept| kept.topic_id == id || kept.name == name);
+
+        let mut request = ManageRecoveryRequest::default();
+        match kept.map(|kept| kept.topic_id) {
+            Some(kept) if wanted.contains(&kept) => {
+                request.adopt = Some(kept.to_string());
+                request.replace = true;
+            }
+            Some(kept) => request.discard = Some(kept.to_string()),
+            // A name stays reserved after a fault has destroyed its kept logs.
+            None => request.discard = Some(name.to_string()),
+        }
+        world.trace.note(format_args!("the deleted topic {name} is released: {request:?}"));
+        manage_once(world, &request).await?;
+    }
+    Ok(())
 }
 
 /// Repeats a step of the operator until it succeeds.

@@ -158,7 +158,8 @@ impl Undeletes {
         self.world.cast.image().topics().get(NAME).map(|topic| topic.id)
     }
 
-    fn restorable(&self) -> Vec<TopicId> {
+    /// The generations that are in the trash.
+    pub(crate) fn restorable(&self) -> Vec<TopicId> {
         let image = self.world.cast.image();
         let ids = self.generations.keys().copied();
         ids.filter(|id| image.deleted_topics().is_restorable(*id)).collect()

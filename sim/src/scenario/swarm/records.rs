@@ -24,6 +24,7 @@ use crate::{
     scenario::{
         checks::{as_violation, eventually},
         partition_fixture::by_offset,
+        recovery::release_deleted_topics,
     },
     workload::{
         FEW_REPLICAS, StopSignal,
@@ -253,6 +254,8 @@ pub(super) async fn undelete_topics(part: &Part<'_>) -> Result<()> {
 
     // A late request may delete a topic again, and a new leader has yet to end the restored transactions.
     let is_restored = async || -> Result<()> {
+        let wanted = workload.restorable();
+        Box::pin(release_deleted_topics(world, &wanted)).await?;
         workload.undelete_all().await?;
         for (id, generation) in &workload.generations {
             invariant::undeletes::check(world, cluster, *id, generation).await?;

@@ -9,8 +9,12 @@ use protocol::Timestamp;
 use storage::trash::TrashClass;
 
 use crate::{
-    convergence::topic_id, env::true_time, observer::trash::EntryName,
-    property::DELETION_COMPLETES, scenario::checks::eventually, workload::trash::purge,
+    convergence::topic_id,
+    env::true_time,
+    observer::trash::EntryName,
+    property::DELETION_COMPLETES,
+    scenario::{checks::eventually, recovery::release_deleted_topics},
+    workload::trash::purge,
     world::World,
 };
 
@@ -22,6 +26,7 @@ const TIME_MAX: Duration = Duration::from_secs(90);
 
 /// Ends the retention of the deleted topics in a healed cluster, and waits until they and all due entries
 /// are gone. A topic whose deletion time the majority's clock may not have reached is purged instead.
+/// One of which a disaster recovery has kept logs waits for the operator, who discards them.
 pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
     let now = majority_time_min(world);
     if world.is_blind || check_empty(world, now).is_ok() {
@@ -35,6 +40,8 @@ pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
     results.into_values().collect::<Result<(), _>>()?;
 
     let is_empty = async || -> Result<()> {
+        Box::pin(release_deleted_topics(world, &[])).await?;
+
         let image = world.cast.image();
         let ahead = image.deleted_topics().restorable().filter(|topic| topic.deleted_at > now);
         let ahead: Vec<_> = ahead.map(|topic| topic.id).collect();
