@@ -167,6 +167,9 @@ struct State {
     /// The usual time in each direction.
     latency: Duration,
     last_request: (Duration, String),
+    /// Like `last_request`, without the searches for remote logs.
+    last_request_but_searches: (Duration, String),
+    searches: u64,
     requests: u64,
     /// The number of writes and the bytes read, for each object.
     traffic: BTreeMap<String, (u64, u64)>,
@@ -236,6 +239,29 @@ impl SimBucket {
     /// The time and a description of the latest request, other than for the store's id or heartbeat.
     pub(crate) fn last_request(&self) -> (Duration, String) {
         self.state.lock().last_request.clone()
+    }
+
+    /// Like [`Self::last_request`], without the searches for remote logs.
+    pub(crate) fn last_request_but_searches(&self) -> (Duration, String) {
+        self.state.lock().last_request_but_searches.clone()
+    }
+
+    /// The number of searches for remote logs that have started. They list all of the cluster's objects.
+    pub(crate) fn searches(&self) -> u64 {
+        self.state.lock().searches
+    }
+
+    /// Whether a search for remote logs would find one.
+    pub(crate) fn has_remote_log(&self) -> bool {
+        let root = self.root();
+        let state = self.state.lock();
+        let own = state.objects.keys().filter(|key| key.starts_with(&root));
+        own.filter_map(|key| ObjectKey::parse(key)).any(|key| key.kind == Kind::Manifest)
+    }
+
+    /// The prefix of the cluster's objects.
+    fn root(&self) -> String {
+        format!("{}/", self.observer.cluster_id())
     }
 
     pub(crate) fn requests(&self) -> u64 {
@@ -352,9 +378,14 @@ impl Client {
         }
 
         let hit = {
-            let State { faults, stream, last_request, .. } = &mut *bucket.state.lock();
+            let is_search = verb == Verb::List && own == Some("/");
+            let State { faults, stream, last_request, last_request_but_searches, .. } =
+                &mut *bucket.state.lock();
             if StoreIdentity::parse(key).is_none() {
                 *last_request = (now(), format!("{verb:?} of {key} by node {broker}"));
+                if !is_search {
+                    last_request_but_searches.clone_from(last_request);
+                }
             }
             let mut selected = faults.iter().filter(|(_, it)| it.selects(*broker, verb, key));
             selected
@@ -470,6 +501,10 @@ impl ObjectStore for Client {
 
     fn list<'a>(&'a self, prefix: &'a str, after: Option<&'a str>) -> StoreFuture<'a, Listing> {
         Box::pin(async move {
+            if after.is_none() && prefix == self.bucket.root() {
+                self.bucket.state.lock().searches += 1;
+            }
+
             let (bucket, effect) = (&self.bucket, self.admit(Verb::List, prefix).await?);
             sleep(bucket.delay()).await;
             let count = match effect {

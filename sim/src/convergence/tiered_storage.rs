@@ -1,5 +1,6 @@
 //! `tiering-settles`: once faults and writes have ended, every closed segment is copied, every orphan is deleted,
-//! and the brokers stop sending requests to the object store.
+//! and the brokers stop sending requests to the object store. Only a recovered cluster that still looks for its store
+//! goes on searching.
 
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster_spec::LONG_ORPHAN_GRACE,
+    object_store::SimBucket,
     property::{TIERING_SETTLES, Violation},
     trace::now,
     world::World,
@@ -33,7 +35,11 @@ pub(crate) async fn wait_for_tiering(world: &World) -> Result<()> {
     };
     let (bucket, deadline) = (world.bucket()?, Instant::now() + TIME_MAX + 2 * grace);
     loop {
-        let (at, request) = bucket.last_request();
+        let (at, request) = if looks_for_its_store(world, bucket) {
+            bucket.last_request_but_searches()
+        } else {
+            bucket.last_request()
+        };
         let is_idle = now() > at + IDLE_TIME;
         let busy =
             || violation(None, format!("an idle cluster sends requests, such as the {request}"));
@@ -50,8 +56,38 @@ pub(crate) async fn wait_for_tiering(world: &World) -> Result<()> {
             Err(_) => sleep(POLL_INTERVAL).await,
         }
     }
+    if looks_for_its_store(world, bucket) {
+        check_search_rate(world, bucket).await?;
+    }
+
     world.trace.note("tiering has settled");
     check_producers(world).await
+}
+
+/// Whether the brokers have to repeat their search for remote logs. Recovered metadata that names no store cannot
+/// tell a cluster that has never tiered from one with the wrong bucket.
+fn looks_for_its_store(world: &World, bucket: &SimBucket) -> bool {
+    let image = world.cast.image();
+    image.generation().is_recovered()
+        && image.remote_logs().store_id().is_none()
+        && !bucket.has_remote_log()
+}
+
+/// Checks that the brokers search at most once in each task interval.
+async fn check_search_rate(world: &World, bucket: &SimBucket) -> Result<()> {
+    let before = bucket.searches();
+    sleep(IDLE_TIME).await;
+    let searches = bucket.searches() - before;
+
+    let interval_ms = world.spec().number("remote.log.manager.task.interval.ms");
+    let per_broker = u64::try_from(IDLE_TIME.as_millis())?.div_ceil(interval_ms) + 1;
+    let bound = per_broker * u64::try_from(world.brokers().count())?;
+    if searches > bound {
+        let details =
+            format!("an idle cluster searches {searches} times in {IDLE_TIME:?}, not {bound}");
+        return Err(violation(None, details).into());
+    }
+    Ok(())
 }
 
 /// Checks that the current leader has written a manifest with all its closed segments.
