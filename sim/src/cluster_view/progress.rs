@@ -84,7 +84,10 @@ impl Progress {
             }
             Event::Appended { header, .. } => replica.end = header.next_offset(),
             Event::Truncating { from } => replica.synced_end = replica.synced_end.min(*from),
-            Event::Truncated { log_end_offset } => replica.end = *log_end_offset,
+            Event::Truncated { log_end_offset } => {
+                replica.end = *log_end_offset;
+                replica.synced_end = replica.synced_end.min(*log_end_offset);
+            }
             Event::HighWatermark { high_watermark, .. } => {
                 replica.high_watermark = *high_watermark;
             }

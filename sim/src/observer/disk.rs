@@ -259,6 +259,11 @@ pub(super) fn is_segment(path: &Path) -> bool {
     [LOG, SWAP].iter().any(|extension| base_offset_of(name, extension).is_some())
 }
 
+/// The base offset of a segment's `.log` file; `None` for any other path.
+pub(super) fn segment_base_offset(path: &Path) -> Option<Offset> {
+    base_offset_of(path.file_name()?.to_str()?, LOG)
+}
+
 /// Whether a path is that of a directory which only awaits its removal.
 pub(super) fn is_deleted_directory(path: &Path) -> bool {
     path.to_string_lossy().ends_with("-delete")

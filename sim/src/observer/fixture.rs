@@ -754,6 +754,17 @@ impl Fixture {
         self.emit(broker, &Event::Truncating { from: Offset(from) })
     }
 
+    /// A truncation moves the whole segment at `base_offset` to the trash.
+    pub(crate) fn trash_segment_on_full_disk(
+        &mut self,
+        broker: i32,
+        base_offset: i64,
+    ) -> &mut Self {
+        let id = PartitionId { topic: self.topic, partition: PARTITION };
+        self.model.segment_trashed(id, BrokerId(broker), Offset(base_offset));
+        self
+    }
+
     pub(crate) fn truncate(&mut self, broker: i32, end: i64) -> &mut Self {
         self.emit(broker, &Event::Truncated { log_end_offset: Offset(end) })
     }

@@ -1,6 +1,9 @@
 //! The model of one replica.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, ProducerId};
 use replica::Assignment;
@@ -24,6 +27,10 @@ pub(crate) struct Replica {
     pub(crate) is_discarding: bool,
     /// The role in which any truncation has begun that is not reported as finished.
     pub(crate) truncates_as: Option<Role>,
+    /// The offset that such a truncation has announced.
+    truncates_from: Option<Offset>,
+    /// The earlier offsets that it has moved to the trash too, since a full disk could not split their segment.
+    pub(crate) unsplit: Option<Range<Offset>>,
     pub(crate) high_watermark: Offset,
     /// The epoch in which the high watermark last rose, in this process or an earlier one.
     high_watermark_epoch: LeaderEpoch,
@@ -122,6 +129,8 @@ impl Replica {
             recovered_end: log.end(),
             is_discarding: false,
             truncates_as: None,
+            truncates_from: None,
+            unsplit: None,
             last_by_producer: producers_of(&log),
             log,
             deleted: std::mem::take(&mut self.deleted),
@@ -182,7 +191,22 @@ impl Replica {
     pub(crate) fn begin_truncation(&mut self, from: Offset) {
         self.is_discarding = from <= self.log.start();
         self.truncates_as = Some(self.role.clone());
+        self.truncates_from = Some(from);
         self.unsync(from);
+    }
+
+    /// Records that a truncation has moved a segment to the trash. The newest goes first, and only the one in
+    /// which the truncation starts may take earlier records along.
+    pub(crate) fn trash_segment(&mut self, base_offset: Offset) {
+        if let Some(from) = self.truncates_from.take_if(|from| base_offset <= *from) {
+            self.unsplit = Some(base_offset..from);
+            self.unsync(base_offset);
+        }
+    }
+
+    /// Whether the batch has gone to the trash only because its segment could not be split.
+    pub(crate) fn is_unsplit(&self, batch: &BatchInfo) -> bool {
+        self.unsplit.as_ref().is_some_and(|offsets| offsets.contains(&batch.end.plus(-1)))
     }
 
     /// Drops the durability guarantee from `from` on.
@@ -193,6 +217,7 @@ impl Replica {
 
     pub(crate) fn truncate(&mut self, end: Offset) {
         (self.is_discarding, self.truncates_as) = (false, None);
+        (self.truncates_from, self.unsplit) = (None, None);
         self.log.truncate(end);
         self.join_deleted_to_log();
         self.last_by_producer = producers_of(&self.log);

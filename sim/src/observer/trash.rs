@@ -42,6 +42,11 @@ impl<'a> EntryName<'a> {
         self.reason == KEPT_REASON
     }
 
+    /// Whether it has the records that a follower has truncated.
+    pub(crate) fn is_truncated_tail(self) -> bool {
+        self.reason == "lossy_truncation"
+    }
+
     pub(crate) fn class(self) -> TrashClass {
         match self.reason {
             "topic_deleted" | "topic_replaced" => TrashClass::DeletedTopic,

@@ -22,9 +22,10 @@ use storage::{
 
 use super::{
     Observer,
-    disk::{is_deleted_directory, is_segment, segments_below},
+    disk::{is_deleted_directory, is_segment, segment_base_offset, segments_below},
     invariant::last_copy::Removal,
     shadow::DiskChange,
+    trash::EntryName,
 };
 
 /// Only a fault leaves less free space than this.
@@ -38,7 +39,7 @@ pub(crate) struct WatchedDisk {
     observer: Observer,
     /// Whether the process has found the disk full. An eviction may come much later.
     was_full: Arc<AtomicBool>,
-    /// Whether a call of the process has failed. Only shadow recovery allows for that: it excuses no removal.
+    /// Whether a call of the process has failed. It excuses no removal of a last copy.
     had_error: Arc<AtomicBool>,
 }
 
@@ -86,6 +87,24 @@ impl WatchedDisk {
         }
     }
 
+    /// Reports a rename by which a truncation has moved a segment to the trash, if it may have lacked space.
+    fn report_trashed_segment(&self, from: &Path, to: &Path) {
+        let is_tail = to.parent().and_then(EntryName::of).is_some_and(EntryName::is_truncated_tail);
+        let Some(base_offset) = segment_base_offset(from).filter(|_| is_tail) else { return };
+        let Some(directory) = from.parent().and_then(Path::file_name) else { return };
+
+        let may_lack_space = self.was_full.load(Ordering::SeqCst)
+            || self.had_error.load(Ordering::SeqCst)
+            || self.disk.has_failed()
+            || self.disk.space(to).is_ok_and(|space| space.free < AMPLE_BYTES);
+        if may_lack_space {
+            let mut model = self.observer.model();
+            for id in model.partitions_in(directory) {
+                model.segment_trashed(id, self.broker, base_offset);
+            }
+        }
+    }
+
     fn has_swap_beside(&self, segment: &Path) -> bool {
         let directory = segment.parent().unwrap_or(segment);
         let swaps = self.disk.look_at_names(directory, |names| {
@@ -115,7 +134,10 @@ impl Disk for WatchedDisk {
         // A segment is gone once it or its directory is renamed for deletion, or another file replaces it.
         let is_deletion = is_deleted_directory(to) || is_segment(from) && !is_segment(to);
         let removed = if is_deletion { from } else { to };
-        self.remove(removed, 0, || self.disk.rename(from, to))
+        self.remove(removed, 0, || self.disk.rename(from, to))?;
+
+        self.report_trashed_segment(from, to);
+        Ok(())
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {

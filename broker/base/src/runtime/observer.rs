@@ -54,7 +54,7 @@ pub enum Event<'a> {
     /// offsets from `from` on no longer count as synced.
     Truncating {
         /// The first offset to remove. The batch that contains it is removed whole; earlier batches
-        /// stay.
+        /// stay, unless a full disk cannot split their segment and it goes to the trash whole.
         from: Offset,
     },
     /// The log was truncated.

@@ -78,7 +78,9 @@ fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
     );
     // Compaction may remove any batch but the last.
     let first = if context.is_compacted() { log.end() } else { log.start() };
-    let missing = before.batches().find(|batch| batch.end > first && !log.has(batch));
+    let missing = before
+        .batches()
+        .find(|batch| batch.end > first && !log.has(batch) && !replica.is_unsplit(batch));
     let Some(missing) = missing else { return Ok(()) };
     demand!(
         missing.end > synced_end,
@@ -157,6 +159,19 @@ mod tests {
         fixture.append(1, 3).append(1, 2).append(1, 2).sync(1, 7).begin_truncation(1, 5);
         fixture.lose_power(1, 3).opens(1);
         assert_eq!(fixture.violated(), Some(SYNCED_DATA_DURABLE), "offsets before 5 must survive");
+    }
+
+    #[test]
+    fn crash_during_truncation_may_lose_only_the_segment_that_was_not_split() {
+        for (left, violated) in [(3, None), (0, Some(SYNCED_DATA_DURABLE))] {
+            let mut fixture = Fixture::new();
+            fixture.append(1, 3).append(1, 2).replicate_to_all().append(1, 2).sync(1, 7);
+            fixture.commit_isr(&[2, 3], Some(2)).assign(2).assign(1);
+
+            fixture.begin_truncation(1, 5).trash_segment_on_full_disk(1, 3);
+            fixture.kill(1).lose_suffix(1, left).opens(1);
+            assert_eq!(fixture.violated(), violated, "the log ends at {left} after the crash");
+        }
     }
 
     #[test]

@@ -7,18 +7,51 @@
 //! committed records. A replica of a compacted topic outside the ISR and the ELR may discard its
 //! whole log, and a damaged one outside them any part. As in Raft, a commit binds only the followers of
 //! its own and later leader epochs.
+//!
+//! If a full disk cannot split the segment in which a truncation into the trash starts, a replica outside the
+//! ISR and the ELR may move that whole segment there, and fetch its first records again.
+
+use std::ffi::OsStr;
 
 use broker::observer::Event;
-use protocol::Offset;
+use protocol::{BrokerId, Offset};
 
 use super::EventContext;
 use crate::{
     observer::{
         log::{BatchInfo, Log},
+        model::Model,
+        partition::PartitionId,
         replica::Role,
     },
     property::{SAFE_TRUNCATION, Verdict, demand},
 };
+
+impl Model {
+    /// The partitions whose logs have this directory name. A deleted topic may share its name with another.
+    pub(crate) fn partitions_in(&self, directory: &OsStr) -> Vec<PartitionId> {
+        let has_name =
+            |id: &PartitionId| self.name(*id).is_some_and(|name| *directory == *name.to_string());
+        self.partitions.keys().copied().filter(has_name).collect()
+    }
+
+    /// Records that a truncation on a full disk has moved a whole segment to the trash.
+    pub(crate) fn segment_trashed(
+        &mut self,
+        id: PartitionId,
+        broker: BrokerId,
+        base_offset: Offset,
+    ) {
+        let Some(partition) = self.partitions.get_mut(&id) else { return };
+        let is_electable = partition.may_elect(broker);
+        let Some(replica) = partition.replicas.get_mut(&broker) else { return };
+
+        // An unclean election may choose the replica without its knowledge.
+        if !is_electable || replica.awaits_role(broker, &partition.elected) {
+            replica.trash_segment(base_offset);
+        }
+    }
+}
 
 /// Whether a follower of a mirror removes only gap batches, and batches that its leader lacked when it took over.
 /// That leader may have copied them again since. `leader-completeness` still demands them of a candidate.
@@ -53,6 +86,10 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     if context.model.is_under_repair(*broker) && !partition.may_elect(*broker) {
         return Ok(());
     }
+
+    // The records from the announced offset on are still checked.
+    let unsplit = replica.unsplit.as_ref().filter(|offsets| offsets.start == end);
+    let end = unsplit.map_or(end, |offsets| offsets.end);
     if is_copied_again(context, &replica.role, end) {
         return Ok(());
     }
@@ -108,6 +145,39 @@ mod tests {
     fn truncation_of_committed_records_is_detected() {
         let mut fixture = deposed();
         fixture.truncate(1, 0);
+        assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
+    }
+
+    /// Broker 1 has two committed batches, and a third that the new leader lacks.
+    fn diverged_with_isr(isr: &[i32]) -> Fixture {
+        let mut fixture = Fixture::new();
+        fixture.append(1, 3).append(1, 2).replicate_to_all().append(1, 2);
+        fixture.commit_isr(isr, Some(2)).assign(2).assign(1);
+        assert_eq!(fixture.violated(), None);
+        fixture
+    }
+
+    #[test]
+    fn only_a_replica_outside_the_isr_may_trash_a_segment_that_it_cannot_split() {
+        for (isr, violated) in [(&[2, 3][..], None), (&[1, 2, 3][..], Some(SAFE_TRUNCATION))] {
+            let mut fixture = diverged_with_isr(isr);
+            fixture.begin_truncation(1, 5).trash_segment_on_full_disk(1, 3).truncate(1, 3);
+            assert_eq!(fixture.violated(), violated, "the ISR is {isr:?}");
+        }
+    }
+
+    #[test]
+    fn full_disk_excuses_no_earlier_segment() {
+        let mut fixture = diverged_with_isr(&[2, 3]);
+        fixture.begin_truncation(1, 5).trash_segment_on_full_disk(1, 3);
+        fixture.trash_segment_on_full_disk(1, 0).truncate(1, 0);
+        assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
+    }
+
+    #[test]
+    fn full_disk_excuses_no_truncation_from_a_committed_offset() {
+        let mut fixture = diverged_with_isr(&[2, 3]);
+        fixture.begin_truncation(1, 3).trash_segment_on_full_disk(1, 0).truncate(1, 0);
         assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
     }
 
