@@ -33,6 +33,9 @@ const FAST_STEPS_PER_TIMEOUT: u32 = 16;
 #[derive(Debug)]
 pub(super) struct ElectionTimer {
     timeout: Duration,
+    /// When the process started. It gives a leader one timeout to reach it, whatever the latency: a
+    /// request that has waited out a partition would otherwise stretch that wait long after it ended.
+    started_at: Instant,
     /// This node does not vote before this time, because a leader's lease may depend on it.
     no_vote_until: Instant,
     /// The time of the last vote, for this node or another. Cleared when a leader is acknowledged.
@@ -52,8 +55,9 @@ impl ElectionTimer {
         let no_vote_until = if may_have_granted_lease { now + timeout } else { now };
         Self {
             timeout,
+            started_at: now,
             no_vote_until,
-            voted_at: Some(now),
+            voted_at: None,
             leader_contact: None,
             elected: None,
             resigned_term: None,
@@ -91,7 +95,8 @@ impl ElectionTimer {
     /// When this node starts a pre-vote. `jitter`, from 0 to 1, keeps voters from starting
     /// together.
     pub(super) fn campaign_at(&self, step: Duration, jitter: f64) -> Instant {
-        let leader_is_silent = self.no_vote_until + self.timeout.mul_f64(jitter);
+        let heard_by = self.no_vote_until.max(self.started_at + self.timeout);
+        let leader_is_silent = heard_by + self.timeout.mul_f64(jitter);
         let election_time = self.timeout + STEPS_AFTER_VOTE * step;
         let election_failed = self.voted_at.map(|at| at + election_time.mul_f64(1.0 + jitter));
         election_failed.map_or(leader_is_silent, |at| at.max(leader_is_silent))
@@ -165,6 +170,19 @@ mod tests {
         let now = Instant::now();
         let timer = ElectionTimer::new(TIMEOUT, true, now);
         assert!(!timer.may_vote(now + TIMEOUT / 2) && timer.may_vote(now + TIMEOUT));
+    }
+
+    #[test]
+    fn latency_does_not_delay_the_first_election_after_a_start() {
+        let now = Instant::now();
+        for may_have_granted_lease in [false, true] {
+            let timer = ElectionTimer::new(TIMEOUT, may_have_granted_lease, now);
+            for step in [FAST, SLOW] {
+                assert!(timer.may_pre_vote(step, now + TIMEOUT));
+                assert_eq!(timer.campaign_at(step, 0.0), now + TIMEOUT);
+                assert_eq!(timer.campaign_at(step, 1.0), now + 2 * TIMEOUT);
+            }
+        }
     }
 
     #[test]
