@@ -96,6 +96,8 @@ impl Log {
         let base_offset = self.floor_base_offset(from);
         let start = self.truncation_point(from)?;
         if let Some((&next, _)) = self.segments.range(base_offset.plus(1)..).next() {
+            // This still covers the tail's first batch, and a lack of space here can be retried.
+            self.dir.lower_high_watermark(&self.topic_partition, next)?;
             self.move_segments(entry, next, start.next_offset, now)?;
         }
 
@@ -149,6 +151,9 @@ impl Log {
             }
         }
 
+        // Not before the renames: after a crash, the tail would look uncommitted and skip the trash.
+        // If the crash comes first, recovery lowers it.
+        self.dir.lower_high_watermark(&self.topic_partition, moved.end)?;
         self.end_truncation(moved.end)?;
         moved.result
     }

@@ -110,6 +110,7 @@ impl Log {
         let BatchEnd { position, next_offset: end } = self.truncation_point(offset)?;
         self.lower_checkpoints(end, end)?;
         let copy = self.copy_if_shared(base_offset, position)?;
+        self.lower_high_watermark(end, copy.as_deref())?;
         self.is_partially_truncated = true;
 
         // Remove the newest segments first, so that a crash leaves a prefix of the log.
@@ -175,6 +176,7 @@ impl Log {
         self.lower_checkpoints(Offset(0), offset)?;
         let is_backwards = offset < self.first_base_offset();
         let copy = self.copy_if_shared(self.first_base_offset(), 0)?;
+        self.lower_high_watermark(offset, copy.as_deref())?;
         self.is_partially_truncated = true;
 
         // The log start offset in `partition.checksums` would make the new first segment look like the
@@ -299,8 +301,8 @@ impl Log {
         (error.is_resource_exhausted() || error.is_damage()) && !self.is_partially_truncated
     }
 
-    /// Leaves the journal, and lowers the checkpoints. These writes need disk space, so they precede
-    /// the removal of any record.
+    /// Leaves the journal, and lowers all checkpoints but the high watermark. These writes need disk
+    /// space, so they precede the removal of any record.
     pub(super) fn lower_checkpoints(
         &mut self,
         recovery_point: Offset,
@@ -327,11 +329,21 @@ impl Log {
             let reason = if is_restart { StartReason::Restarting } else { self.start_reason };
             self.start_job(log_start_offset, reason).run()?;
         }
+        Ok(())
+    }
 
-        // Records appended after the truncation may be uncommitted, so the old high watermark must
-        // not cover them after a restart.
-        let end = recovery_point.max(log_start_offset);
-        self.dir.lower_high_watermark(&self.topic_partition, end)
+    /// Records appended after the truncation may be uncommitted, so the old high watermark must not
+    /// cover them after a restart. This is the last step that can be retried: records that stay in
+    /// the log must still look committed. A failure removes `copy`.
+    fn lower_high_watermark(&self, end: Offset, copy: Option<&SegmentFile>) -> Result<(), Error> {
+        let lowered = self.dir.lower_high_watermark(&self.topic_partition, end);
+        if lowered.is_err()
+            && let Some(copy) = copy
+        {
+            // If this removal fails too, the next attempt or the next start cleans up.
+            let _removed = self.dir.remove_if_exists(copy.path());
+        }
+        lowered
     }
 
     /// Brings the offsets, leader epochs and producer snapshots in line with segments that now end at

@@ -136,6 +136,31 @@ fn segment_that_cannot_be_split_moves_whole_only_if_its_records_can_be_refetched
 }
 
 #[test]
+fn tail_stays_below_the_high_watermark_until_it_is_in_the_trash() {
+    for calls in 0..60 {
+        let disk = SimDisk::new(calls);
+        let (mut log, model) = filled_log(&disk, 20_000);
+        let from = batch_offset(&model, 100);
+        log.log_dir().set_high_watermark(&partition(), log.log_end_offset());
+        log.log_dir().checkpoint_high_watermarks().unwrap();
+        disk.limit_free_space(300);
+        disk.fail_after(Call::Name, calls);
+
+        let _interrupted = log.truncate_into_trash(&Tail { may_refetch: true, ..tail(from) }, NOW);
+        drop(log);
+        disk.crash(Crash::Process);
+        let disk = disk.reopen();
+        disk.clear_faults();
+
+        let log = open_log(&disk, config()).unwrap().0;
+        let high_watermark = log.log_dir().high_watermark(&partition()).unwrap();
+        let is_in_trash = batches_in_trash(&disk, log.log_dir()).contains_key(&from);
+        assert!(is_in_trash || high_watermark > from, "{calls}");
+        assert!(high_watermark <= log.log_end_offset(), "{calls}");
+    }
+}
+
+#[test]
 fn lack_of_space_at_any_step_of_a_truncation_loses_no_record() {
     for (call, calls) in (0..40).flat_map(|calls| [(Call::Name, calls), (Call::Write, calls)]) {
         let disk = SimDisk::new(calls);
