@@ -228,7 +228,9 @@ impl ClusterImage {
     }
 
     fn discard(&self, topic: &str, reports: &LogReports) -> Result<Vec<MetadataRecord>, Refusal> {
-        if self.recovery().is_collecting {
+        // A new active controller starts without reports, and a missing one may have kept logs for
+        // which the name must stay reserved.
+        if self.recovery().is_collecting || !self.awaited_brokers(reports).is_empty() {
             return Err(self.incomplete(reports));
         }
         let survey = Survey::new(self, reports);

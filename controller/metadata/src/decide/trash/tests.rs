@@ -667,6 +667,24 @@ fn deleted_topic_with_kept_logs_is_not_purged_until_they_are_discarded() {
 }
 
 #[test]
+fn discard_waits_for_all_reports_after_a_controller_failover() {
+    let (mut cluster, id) = recovered_with_deleted_topic();
+    let reports = cluster.reports(id, &[(1, 5), (2, 9), (3, 5)]);
+    cluster.decide(|image, context| image.apply_log_reports(&reports, context.settings));
+    let finish = RecoveryAction::Finish;
+    cluster.decide(|image, context| image.act_on_recovery(&finish, &reports, context)).unwrap();
+
+    let discard = RecoveryAction::Discard("t".into());
+    for partial in [LogReports::default(), cluster.reports(id, &[(1, 5), (2, 9)])] {
+        let refusal = cluster
+            .decide(|image, context| image.act_on_recovery(&discard, &partial, context))
+            .unwrap_err();
+        assert!(refusal.message.contains("have not reported"), "{refusal:?}");
+        assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS), ExpiredTrash::default());
+    }
+}
+
+#[test]
 fn discard_releases_no_other_deleted_topic_of_the_same_name() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.enable_tiering();
