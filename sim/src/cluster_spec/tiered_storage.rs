@@ -21,6 +21,10 @@ pub(crate) const LONG_ORPHAN_GRACE: Duration = Duration::from_secs(80);
 /// chunk for each of the default ten readers.
 const PARALLEL_BYTES_MIN: u32 = 10 * 256;
 
+/// Only this fraction of a small cache is being downloaded at once. Prefetches leave a third of it to reads, each entry
+/// has an overhead, and a chunk with a large batch may take all the rest.
+const DOWNLOADING_CACHE_DIVISOR: u64 = 4;
+
 fn grace_setting(grace: Duration) -> String {
     format!("ottla.remote.orphan.grace.ms={}", grace.as_millis())
 }
@@ -49,14 +53,18 @@ impl ClusterSpec {
         graces.find(|grace| self.settings.contains(&grace_setting(*grace)))
     }
 
-    /// The store's latency for this cluster. With small chunks and few readers, the `drawn` one would allow only
-    /// a hundred records per second, and no broker could serve the final reads in time. So it shrinks with them.
+    /// The store's latency for this cluster. With few downloads of small chunks, or with a small cache, the `drawn` one
+    /// would allow only one or two hundred records per second, and no broker could serve the final reads in time. So it
+    /// shrinks with them.
     pub(crate) fn store_latency(&self, drawn: Duration) -> Duration {
         // That operation may leave a single reader for good.
         let may_change = choices::has_made("Reconfigure");
         let readers = if may_change { 1 } else { self.number("remote.log.reader.threads") };
+        let downloads = readers.min(self.number("remote.log.reader.max.pending.tasks"));
 
-        let parallel_bytes = readers.saturating_mul(self.number("ottla.remote.chunk.bytes"));
+        let cache_share = self.number("ottla.remote.cache.bytes") / DOWNLOADING_CACHE_DIVISOR;
+        let parallel_bytes =
+            downloads.saturating_mul(self.number("ottla.remote.chunk.bytes")).min(cache_share);
         let parallel_bytes = u32::try_from(parallel_bytes).unwrap_or(u32::MAX);
         drawn * parallel_bytes.min(PARALLEL_BYTES_MIN) / PARALLEL_BYTES_MIN
     }
@@ -67,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn store_is_faster_only_for_small_chunks_with_few_readers() {
+    fn store_is_faster_for_small_chunks_with_few_readers() {
         let latency_micros = |chunk_bytes: u32, readers: u32| {
             let spec = ClusterSpec::combined(3)
                 .with(format!("ottla.remote.chunk.bytes={chunk_bytes}"))
@@ -78,5 +86,18 @@ mod tests {
         assert_eq!(latency_micros(256, 1), 800);
         assert_eq!(latency_micros(256, 10), 8_000);
         assert_eq!(latency_micros(4_096, 1), 8_000);
+    }
+
+    #[test]
+    fn store_is_faster_for_a_small_cache_or_few_pending_reads() {
+        let latency_micros = |setting: &str| {
+            let spec = ClusterSpec::combined(3).with("ottla.remote.chunk.bytes=1024").with(setting);
+            spec.store_latency(Duration::from_millis(8)).as_micros()
+        };
+
+        assert_eq!(latency_micros("ottla.remote.cache.bytes=4096"), 3_200);
+        assert_eq!(latency_micros("ottla.remote.cache.bytes=16384"), 8_000);
+        assert_eq!(latency_micros("remote.log.reader.max.pending.tasks=1"), 3_200);
+        assert_eq!(latency_micros("remote.log.reader.max.pending.tasks=3"), 8_000);
     }
 }
