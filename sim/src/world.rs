@@ -101,6 +101,7 @@ impl World {
             )
         };
         let machines = spec.nodes.iter().map(machine).collect::<Result<Vec<_>>>()?;
+
         Ok(Self {
             network: network.clone(),
             trace: trace.clone(),

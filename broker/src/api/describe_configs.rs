@@ -176,6 +176,7 @@ fn describe_broker_resource(
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
     let dynamic = |resource: &ConfigResource| image.configs().of(resource);
+
     let dynamic_cluster = dynamic(&ConfigResource::every_broker());
     if name.is_empty() {
         let empty = Overrides::new();
@@ -186,6 +187,7 @@ fn describe_broker_resource(
             static_broker: &empty,
         }));
     }
+
     let node_id = broker.id();
     match name.parse().map(BrokerId) {
         Ok(id) if id == node_id => Ok(describe_broker(&Layers {

@@ -162,6 +162,7 @@ fn welcome(
         port => port,
     };
     let address = Address::new(&listener.host, port);
+
     let data: Vec<_> = config
         .log_dirs
         .iter()

@@ -113,11 +113,13 @@ impl Connect {
         if settings.client_id.is_some() {
             options.connection.client_id.clone_from(&settings.client_id);
         }
+
         // Addresses are tried in order, and an unresponsive one must leave time for the others.
         if let Ok(count @ 2..) = u32::try_from(bootstrap.len()) {
             let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
             options.connection.connect_timeout = options.connection.connect_timeout.min(share);
         }
+
         let (env, endpoints) = (settings.env.clone(), bootstrap.clone());
         let connecting = async {
             match listener {

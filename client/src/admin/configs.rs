@@ -251,6 +251,7 @@ impl Admin {
                 }
             }
         }
+
         match failure {
             Some(error) if results.values().all(Result::is_err) => Err(error),
             _ => Ok(results),

@@ -97,6 +97,7 @@ impl Progress {
             Event::IsrProposed { isr, .. } => replica.proposed_isr.clone_from(isr),
             _ => {}
         }
+
         let Replica { end: log_end_offset, high_watermark, .. } = *replica;
         if before != (log_end_offset, high_watermark) {
             journal::record(Change::Offsets { replica: id, log_end_offset, high_watermark });

@@ -112,6 +112,7 @@ impl FaultPlan {
         let mut faults = period.events(Fault::named).into_iter().peekable();
         let mut tasks = object_store::spawn(world, period);
         tasks.extend(holds::spawn(world, period));
+
         let mut supervise_at = Instant::now() + SUPERVISION_INTERVAL;
         loop {
             let next = faults.peek().map_or(supervise_at, |(_, due)| due.at.min(supervise_at));

@@ -89,6 +89,7 @@ impl Campaign {
         let next = AtomicU64::new(first);
         let tally = Mutex::new(Tally { limit: last, ..Tally::default() });
         let progress = Progress::new(last - first + 1);
+
         std::thread::scope(|scope| {
             for _ in 0..cores() {
                 scope.spawn(|| {
@@ -106,6 +107,7 @@ impl Campaign {
                 });
             }
         });
+
         progress.end();
         let mut tally = tally.into_inner().expect("the tally lock is not poisoned");
         if let Some(error) = tally.error {

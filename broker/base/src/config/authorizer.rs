@@ -62,6 +62,7 @@ impl AuthorizerSettings {
                 return Ok(None);
             }
         }
+
         let allows_without_acls = settings.boolean(ALLOW_EVERYONE);
         let authorizer = Self { super_users: super_users(settings)?, allows_without_acls };
         if settings.names_zookeeper && settings.has_implied_controller_listener {

@@ -103,6 +103,7 @@ impl Image<'_> {
             .unwrap_or_default()
             .to_string_lossy()
             .into_owned();
+
         // Versions before 0.3.0 ignored Kafka's volumes and the mounted file.
         // An unreadable working directory, such as `/root`, counts only on a volume.
         let counts = |dir: &str| {
@@ -122,6 +123,7 @@ impl Image<'_> {
                 )?;
             }
         }
+
         let used = settings.overrides().remove(key).unwrap_or_else(|| working.clone());
         if let (Some(earlier), Some(Origin::File(..))) = (earlier, settings.origin(key))
             && !used.split(',').any(|dir| self.is_formatted(dir.trim()))

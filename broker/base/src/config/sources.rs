@@ -222,6 +222,7 @@ impl Settings {
         let mut variables: Vec<_> = variables.iter().collect();
         variables.retain(|(variable, value)| !environment::is_service_link(variable, value));
         variables.sort_by_key(|&(variable, _)| (environment::precedence(variable), variable));
+
         let mut assignments = Vec::new();
         for (variable, value) in variables {
             let candidates = environment::candidate_keys(variable);

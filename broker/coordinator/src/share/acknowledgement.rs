@@ -109,6 +109,7 @@ impl SharePartition {
                 return wrong_state("The group has share.renew.acknowledge.enable=false.");
             }
         }
+
         for (range, kind) in acknowledgements.0.iter().cloned() {
             let version = self.version + 1;
             let next = |state: &RecordState| {

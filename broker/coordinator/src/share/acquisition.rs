@@ -94,6 +94,7 @@ impl SharePartition {
         now: Duration,
     ) -> Vec<AcquiredRecords> {
         let (mut position, mut acquired) = (from, Vec::<AcquiredRecords>::new());
+
         let mut new_max = config.unfinished_max - self.unfinished();
         for LogBatch { offsets, is_deliverable } in batches {
             self.skip(position..if *is_deliverable { offsets.start } else { offsets.end });
@@ -104,6 +105,7 @@ impl SharePartition {
             if limits.records_max <= 0 {
                 break;
             }
+
             for (mut range, deliveries) in self.candidates(offsets, new_max, limits, config) {
                 let is_suspect = deliveries >= suspect_from(config);
                 match acquired.first().map(|first| first.delivery_count - 1) {

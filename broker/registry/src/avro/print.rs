@@ -73,6 +73,7 @@ impl<'a> Printer<'a> {
             put("namespace", (own != enclosing).then(|| own.into()));
             put("doc", notes.doc.as_deref().map(Node::from));
         }
+
         match kind {
             Kind::Array(items) => put("items", Some(self.node(*items, namespace)?)),
             Kind::Map(values) => put("values", Some(self.node(*values, namespace)?)),
@@ -92,6 +93,7 @@ impl<'a> Printer<'a> {
             }
             Kind::Primitive | Kind::Union(_) => {}
         }
+
         members.extend(self.properties(notes));
         members.extend(self.aliases(notes, namespace).filter(|_| name.is_some()));
         Ok(Node::Object(members))

@@ -63,12 +63,14 @@ impl Union {
                 Kind::Union(_) => {}
             }
         }
+
         ranked.sort_unstable();
         union.scalars = ranked.iter().map(|(_, position)| *position).collect();
         // Null and booleans, of rank 0, take no other branch's values.
         for (_, position) in ranked.iter().filter(|(rank, _)| *rank > 0).skip(1) {
             union.branches[*position].bare = Bare::Sometimes;
         }
+
         let mut shapes = HashSet::new();
         for branch in &mut union.branches {
             let Kind::Record(record) = &types[branch.type_id].kind else { continue };

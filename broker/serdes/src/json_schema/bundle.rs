@@ -108,6 +108,7 @@ impl<'a> Copier<'a> {
             self.nodes[index].steps = cost::size(place.schema);
             return self.literal(place.schema, path);
         };
+
         let (mut node, mut copy) = (Node::default(), Map::new());
         let draft = self.references.draft(place);
         let unresolved = |Unresolved { keyword, text, reason }: Unresolved<'_>| {

@@ -40,6 +40,7 @@ impl SchemaCheck for SchemaRegistry {
                     "The topic validates schemas, but no broker has ottla.registry.listener.",
                 ));
             }
+
             // The producer may just have registered the schema through another broker.
             let is_current = self.catch_up(Instant::now()).await;
             // Every client retries this error, and knows that nothing was appended.
@@ -49,6 +50,7 @@ impl SchemaCheck for SchemaRegistry {
                     "The schema cannot be validated yet: the registry is loading, or _schemas has no leader.",
                 )
             };
+
             let (state, topic, ids) =
                 (self.replayed().ok_or_else(unavailable)?, topic.clone(), ids.clone());
             let permit = Arc::clone(&self.permits.brief).acquire_owned().await;

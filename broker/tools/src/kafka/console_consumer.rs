@@ -230,6 +230,7 @@ pub(super) fn options(
     let mut group = GroupOptions::new(&*format!("console-consumer-{}", SystemEntropy.uuid()));
     (group.protocol, group.consumer.offset_reset, group.consumer.isolation) =
         (GroupProtocol::Classic, OffsetReset::Latest, Isolation::ReadUncommitted);
+
     for (key, value) in properties.iter().map(|(key, value)| (&**key, value.trim())) {
         match (key, &*value.to_lowercase()) {
             ("group.id", _) => group.group_id = value.into(),

@@ -162,6 +162,7 @@ impl Formatter {
                 },
             });
         }
+
         let mut line = cells.join(self.separator.as_bytes());
         line.extend(self.line_separator.bytes().filter(|_| !cells.is_empty()));
         Ok(line)

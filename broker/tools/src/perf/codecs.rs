@@ -94,6 +94,7 @@ impl Codecs {
         if batches.is_empty() {
             return Err(Error::Usage(format!("{file} is empty")));
         }
+
         let mut comparison = Comparison {
             file,
             records: batches
@@ -105,6 +106,7 @@ impl Codecs {
             codecs: Vec::new(),
             interrupted: false,
         };
+
         let stop_flag = StopFlag::default();
         let tried = Arc::new(AtomicUsize::new(0));
         let line = || format!("codec {} of {}", tried.load(Ordering::Relaxed) + 1, all().count());

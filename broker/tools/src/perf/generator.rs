@@ -79,6 +79,7 @@ pub(super) async fn generate(
             }
         }
     }
+
     drop(in_flight);
     producer.flush().await;
     collector.await.expect("the result task panicked");

@@ -154,6 +154,7 @@ impl Reassign {
             Some(plan) => plan.targets.clone(),
             None => self.targets(&admin, &snapshot, &brokers).await?,
         };
+
         let (mut moves, mut changes, mut on_fewer_racks) =
             (Vec::new(), ReassignmentTargets::new(), 0);
         for (at, to) in targets {

@@ -76,6 +76,7 @@ fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
          were deleted",
         log.start()
     );
+
     // Compaction may remove any batch but the last.
     let first = if context.is_compacted() { log.end() } else { log.start() };
     let missing = before
@@ -87,6 +88,7 @@ fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
         SYNCED_DATA_DURABLE,
         "broker {broker} had synced up to offset {synced_end}, but {missing} is missing"
     );
+
     // A process may die between truncating and reporting it. It never truncates committed batches,
     // unless other replicas have deleted them, or `safe-truncation` allows it.
     let must_survive = partition.committed.has(missing)

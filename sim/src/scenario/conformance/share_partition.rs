@@ -56,6 +56,7 @@ pub(in crate::scenario) async fn share_partition_conforms_to_model(world: World)
     // A read ends with its segment.
     let topic = Some(fixture.partition.topic.as_str());
     RawClient::of_broker(&world).set_config(topic, "internal.segment.bytes", "10000000").await?;
+
     let (mut run, mut sessions) = (Run { fixture, model: Model::new(settings) }, Vec::new());
     for (member, name) in MEMBERS.into_iter().enumerate() {
         let mut session = run.fixture.session(name).await?;

@@ -302,6 +302,7 @@ impl Plan {
         if self.has(Feature::Monitoring) {
             spec = monitoring::with_probes(spec);
         }
+
         let selector =
             "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
         let settings = [
@@ -312,6 +313,7 @@ impl Plan {
             (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
         ];
         spec.settings.extend(settings.iter().filter(|it| self.has(it.0)).map(|it| it.1.to_owned()));
+
         let spec = spec
             .with(format!("group.streams.session.timeout.ms={}", streams::TIMEOUT.as_millis()))
             .with_drawn_settings(self.prefix);

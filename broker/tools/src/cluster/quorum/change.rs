@@ -145,6 +145,7 @@ pub(crate) async fn add(
         }
         sleep(POLL_INTERVAL).await;
     };
+
     let added = admin.add_raft_voter(id, directory_id, vec![listener]).await;
     let is_voter = |quorum: &Quorum| voter_directory(quorum, id) == Some(directory_id);
     // A request that is repeated after a change of the leader finds its own result.
