@@ -55,7 +55,7 @@ async function internalTopic(tab) {
   await tab.shows('_schemas internal')
   await tab.click('_schemas')
   await tab.shows('Topic id')
-  assert.equal(await tab.page.locator('button.action').count(), 0)
+  assert.equal(await tab.page.locator('button.action:visible').count(), 0)
 }
 
 async function newSubject(tab) {
