@@ -235,11 +235,9 @@ impl ClusterImage {
         }
         let survey = Survey::new(self, reports);
         let Some((id, name)) = find_kept(&survey, topic)? else {
-            // The logs were removed by hand, or their brokers are gone.
-            let reserved = self.recovery().reserved_names.iter().find(|it| it.as_str() == topic);
-            let name = reserved.ok_or_else(|| no_kept_logs(topic))?;
-            return Ok(vec![self.releasing(name).into()]);
+            return self.discard_name(topic, &survey);
         };
+
         let mut partitions = self.topics().by_id(id).into_iter().flat_map(|it| it.partitions());
         if let Some((index, _)) = partitions.find(|(_, it)| self.awaits_log_reports(it)) {
             return Err(refusal(format!(
@@ -249,6 +247,28 @@ impl ClusterImage {
         let mut record = self.releasing_kept(&survey, id, name);
         record.discarded_topics.push(id);
         Ok(vec![record.into()])
+    }
+
+    /// Releases a reserved name that no kept log has, because the logs were removed by hand or their
+    /// brokers are gone.
+    fn discard_name(
+        &self,
+        topic: &str,
+        survey: &Survey<'_>,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let reserved = self.recovery().reserved_names.iter().find(|name| name.as_str() == topic);
+        let name = reserved.ok_or_else(|| no_kept_logs(topic))?;
+
+        // The lost history may have undeleted the topic under another name. It would expire once released.
+        for (id, kept_name) in survey.kept_topics() {
+            let deleted = self.deleted_topics().by_id(id);
+            if deleted.is_some_and(|deleted| deleted.name == *name && deleted.is_restorable()) {
+                return Err(refusal(format!(
+                    "The deleted topic {name} has kept logs under the name {kept_name}. Adopt or discard those."
+                )));
+            }
+        }
+        Ok(vec![self.releasing(name).into()])
     }
 
     /// The records that add the reported partitions of a topic, and the topic if it is unknown.

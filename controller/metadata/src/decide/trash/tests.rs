@@ -713,6 +713,32 @@ fn discard_releases_no_other_deleted_topic_of_the_same_name() {
 }
 
 #[test]
+fn name_of_a_deleted_topic_is_not_released_while_its_logs_have_another() {
+    let (mut cluster, id) = recovered_with_deleted_topic();
+    let mut reports = LogReports::default();
+    for broker in 1..=3 {
+        let log = ReportedLog {
+            topic: "renamed".into(),
+            topic_id: id,
+            is_kept: true,
+            ..ReportedLog::default()
+        };
+        reports.insert(BrokerId(broker), cluster.epoch(broker), vec![log]);
+    }
+    cluster.decide(|image, context| image.apply_log_reports(&reports, context.settings));
+    let finish = RecoveryAction::Finish;
+    cluster.decide(|image, context| image.act_on_recovery(&finish, &reports, context)).unwrap();
+
+    let discard = RecoveryAction::Discard("t".into());
+    let refusal = cluster
+        .decide(|image, context| image.act_on_recovery(&discard, &reports, context))
+        .unwrap_err();
+
+    assert!(refusal.message.contains("under the name renamed"), "{refusal:?}");
+    assert_eq!(cluster.expire(LIMITS, 2 * DAY_MS), ExpiredTrash::default());
+}
+
+#[test]
 fn log_that_missed_the_deletion_is_compared_with_those_in_the_trash() {
     let (mut cluster, id) = recovered_with_deleted_topic();
     let mut reports = cluster.reports(id, &[(3, 5)]);
