@@ -261,8 +261,7 @@ impl ClusterImage {
 
         // The lost history may have undeleted the topic under another name. It would expire once released.
         for (id, kept_name) in survey.kept_topics() {
-            let deleted = self.deleted_topics().by_id(id);
-            if deleted.is_some_and(|deleted| deleted.name == *name && deleted.is_restorable()) {
+            if self.restorable_name(id) == Some(name) {
                 return Err(refusal(format!(
                     "The deleted topic {name} has kept logs under the name {kept_name}. Adopt or discard those."
                 )));
@@ -353,6 +352,12 @@ impl ClusterImage {
         Some(advanced_epoch(last, 1)?.max(advanced_epoch(first, self.generation().number)?))
     }
 
+    /// The name under which the trash has a deleted topic that can still be restored.
+    fn restorable_name(&self, id: TopicId) -> Option<&TopicName> {
+        let deleted = self.deleted_topics().by_id(id)?;
+        deleted.is_restorable().then_some(&deleted.name)
+    }
+
     fn releasing(&self, name: &TopicName) -> RecoveryRecord {
         let mut record = self.recovery().clone();
         record.reserved_names.retain(|reserved| reserved != name);
@@ -368,10 +373,7 @@ impl ClusterImage {
         }
 
         let others = survey.kept_topics().into_keys().filter(|other| *other != id);
-        let undecided = others
-            .filter_map(|other| self.deleted_topics().by_id(other))
-            .filter(|topic| topic.is_restorable())
-            .map(|topic| topic.name.clone());
+        let undecided = others.filter_map(|other| self.restorable_name(other)).cloned();
         record.reserved_names = sorted(record.reserved_names.iter().cloned().chain(undecided));
         record
     }
