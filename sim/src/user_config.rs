@@ -43,7 +43,7 @@ type File = BTreeMap<String, String>;
 #[derive(Debug)]
 pub struct UserConfig {
     cluster: UserCluster,
-    /// What became of each key of the file.
+    /// The treatment of each key of the file.
     treatments: BTreeMap<String, Treatment>,
 }
 

@@ -51,7 +51,7 @@ impl Registry {
         })
     }
 
-    /// What the names in a schema stand for now. `None` if one does not resolve.
+    /// The current targets of the names in a schema. `None` if one does not resolve.
     pub(crate) fn referenced_guids<'a>(
         &'a self,
         schema: &'a Schema,

@@ -90,7 +90,7 @@ impl Durability {
         }
     }
 
-    /// What the seeds of such a cluster prove.
+    /// The claim that the seeds of such a cluster prove.
     pub(super) fn checks(self) -> &'static str {
         match self {
             Self::WithinBudget => {

@@ -39,7 +39,7 @@ const ADAPTABLE: &str = "broker.session.timeout.ms replica.lag.time.max.ms";
 const BOUNDED: &str = "group.* *remote.* log.retention.check.interval.ms replica.socket.timeout.ms \
                        replica.fetch.wait.max.ms ottla.log.dir.free.bytes.min";
 
-/// What the simulator does with a key.
+/// The simulator's treatment of a key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
     /// Every node has the file's value. `beyond_range` is the swarm's range, if it never has that value.

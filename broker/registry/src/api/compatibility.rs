@@ -19,7 +19,7 @@ use crate::{
     subject,
 };
 
-/// What a subject's config demands of each pair.
+/// The demands of a subject's config on each pair.
 #[derive(Debug)]
 struct Policy<'a> {
     level: &'a str,

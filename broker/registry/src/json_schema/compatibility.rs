@@ -398,7 +398,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn prove_condition(&mut self, read: Condition, facts: &Facts<'a>) -> Result {
-        // What the writer demands under the same test is known in each case.
+        // The writer's rules under the same test are known in each case.
         let (mut if_passed, mut if_failed) = (vec![read.test], Vec::new());
         for rule in &facts.rules {
             if let Rule::Condition(written) = rule

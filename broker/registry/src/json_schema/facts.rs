@@ -1,4 +1,4 @@
-//! What is known of a value that passes some subschemas, and whether such a value can exist.
+//! The facts about a value that passes some subschemas, and whether such a value can exist.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -44,7 +44,7 @@ pub struct Pattern {
     states: Vec<State>,
     classes: Vec<ClassUnicode>,
     start: usize,
-    /// What counts towards [`SIZE_MAX`].
+    /// The size that counts towards [`SIZE_MAX`].
     size: usize,
 }
 

@@ -1,4 +1,4 @@
-//! What a subschema demands of a value: one rule for each keyword, or for keywords that act together.
+//! A subschema's demands on a value: one rule for each keyword, or for keywords that act together.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -117,7 +117,7 @@ impl Literal<'_> {
         }
     }
 
-    /// What a [`Bound`] limits: a number itself, and the length of anything else.
+    /// The quantity that a [`Bound`] limits: a number itself, and the length of anything else.
     pub(super) fn measure(&self) -> Decimal {
         match self {
             Self::Null | Self::Boolean(_) => Decimal::default(),

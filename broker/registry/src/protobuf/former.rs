@@ -1,4 +1,4 @@
-//! What Ottla 0.3.0 made of a schema. That release left some parts out, and its versions must still be found by the
+//! A schema as Ottla 0.3.0 stored it. That release left some parts out, and its versions must still be found by the
 //! clients that registered them. It could not read some others, which must wait until no node runs it.
 
 use std::borrow::Cow;

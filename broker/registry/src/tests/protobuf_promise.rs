@@ -65,7 +65,7 @@ impl Field {
         Self { number, label, of, has_default: choices.one_in(4) }
     }
 
-    /// What the syntax or the type does not allow is left out.
+    /// Parts that the syntax or the type does not allow are left out.
     fn text(&self, is_proto3: bool) -> String {
         let of = TYPES[self.of];
         let is_message = matches!(of, "Inner" | "Outer");

@@ -42,7 +42,7 @@ pub(super) enum Admitted {
 /// A large key of `patternProperties`. Unlike a `pattern`, it cannot be replaced by a format.
 pub(super) struct LargeKey {
     exact: Pattern,
-    /// What the schema's usual validator has instead: the pattern without its upper limits, or else [`NO_MATCH`].
+    /// Its replacement in the schema's usual validator: the pattern without its upper limits, or else [`NO_MATCH`].
     stand_in: Regex,
     stand_in_bytes: usize,
 }

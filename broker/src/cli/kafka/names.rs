@@ -52,7 +52,7 @@ const CLASSES: [(&str, &str); 38] = [
     ("VerifiableProducer", "kafka-verifiable-producer"),
 ];
 
-/// What to do instead of running a script that this binary does not implement.
+/// The advice for a script that this binary does not implement.
 pub(super) fn advice(script: &str) -> Option<&'static str> {
     EQUIVALENTS.lines().find_map(|line| line.strip_prefix(script)?.strip_prefix(' '))
 }

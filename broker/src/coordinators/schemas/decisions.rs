@@ -34,7 +34,7 @@ impl Default for Permits {
     }
 }
 
-/// What a request is waiting for. Its timeout names that.
+/// The reason for a request's wait, which its timeout names.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Waiting {
     Leader,

@@ -331,10 +331,12 @@ async fn relay_responses(
             // With no response due, this is the node closing the connection.
             frame = frames.next(&mut from) => (frame, Duration::ZERO),
         };
+
         if !delay.is_zero() {
             sleep(delay).await;
         }
         link.wait_until_connected().await;
+
         let Some(frame) = frame? else { return Ok(to.shutdown().await?) };
         write_frame(&mut to, &[frame]).await?;
         hit.map(Hit::complete);

@@ -6,7 +6,7 @@ use regex_syntax::ast;
 
 const TEXT_BYTES_MAX: usize = 8192;
 
-/// What parsing costs. Slow syntax counts as memory too.
+/// The cost of parsing. Slow syntax counts as memory too.
 const BYTES_PER_CHARACTER: usize = 256;
 const BYTES_PER_UNICODE_CLASS: usize = 16 << 10;
 const BYTES_PER_CASELESS_CLASS: usize = 256 << 10;

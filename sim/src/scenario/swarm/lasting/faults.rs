@@ -53,7 +53,7 @@ pub(super) enum LastingFault {
     NoQuorum,
 }
 
-/// What keeps working during a fault, besides the writes and reads of the partitions that worked before.
+/// The operations that keep working during a fault, besides the writes and reads of the partitions that worked before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Promise {
     /// All operations on the nodes that are not impaired.
