@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The crates that perform no I/O.
-const PURE: [&str; 11] = [
+const PURE: [&str; 12] = [
     "properties",
     "protocol",
     "sasl",
@@ -18,6 +18,7 @@ const PURE: [&str; 11] = [
     "coordinator",
     "storage",
     "tiering",
+    "archive",
     "registry",
     "simdisk",
     "jepsen",

@@ -196,6 +196,14 @@ api_keys! {
     DescribeTrash = 10_102,
     /// Ottla's extension, broker listeners only: erases entries of the broker's trash.
     PurgeTrash = 10_103,
+    /// Ottla's extension, broker listeners only: holds back commits for the cut of a backup.
+    ManageCut = 10_110,
+    /// Ottla's extension: creates the topics for the restore of a backup, or opens them to clients.
+    ManageRestore = 10_111,
+    /// Ottla's extension, broker listeners only: appends a backup's batches at their offsets.
+    AppendRestored = 10_112,
+    /// Ottla's extension: creates SCRAM credentials from a backup's stored keys.
+    RestoreUsers = 10_113,
 }
 
 impl ApiKey {

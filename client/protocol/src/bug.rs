@@ -386,6 +386,10 @@ bugs! {
     BudgetIgnoresSizeClasses,
     /// Recovery ignores the leader epochs that a log has recorded, so it accepts a damaged last one.
     RecoveryTrustsLastBatchEpoch,
+    /// A backup reads offsets and ends while commits go on, and calls itself consistent.
+    BackupSkipsCut,
+    /// A backup accepts a tail from which the cleaner or a purge has removed records.
+    BackupTrustsTails,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -68,6 +68,8 @@ impl MetadataVersion {
     pub const LIVES: Self = Self(7);
     /// The first level at which a registration lists the brokers that cannot connect to it.
     pub const REACHABILITY: Self = Self(7);
+    /// The first level at which every broker takes part in the restore of a backup.
+    pub const BACKUP_RESTORE: Self = Self(7);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]
