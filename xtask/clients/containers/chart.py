@@ -2,6 +2,8 @@
 
 import os
 import re
+from contextlib import ExitStack
+from pathlib import Path
 
 import engine
 import shipped
@@ -74,6 +76,23 @@ def broker_is_removed_only_after_its_decommission(root, cleanup):
     client.run("cluster", "decommission", "3", "--yes")
     client.wait_until_healthy()
     client.expect_acknowledged()
+
+
+def stopped_broker_with_a_hidden_topic_is_not_removed(root: Path, cleanup: ExitStack) -> None:
+    release = Release(root, cleanup)
+    config = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": True,
+    }
+    release.apply({"replicas": 2, "controllers": 1, "config": config})
+    client = release.client(1)
+    client.run("topic", "create", "hidden", "--replication-factor=2")
+    client.run("acl", "add", "--deny=User:ANONYMOUS", "--operation=describe", "--topic=hidden")
+    wait_until("the topic is hidden", lambda: "hidden" not in client.run("topic", "list"))
+
+    Container("ottla-1").stop()
+    assert "decommissioned" in release.try_apply({"replicas": 1})
+    assert "broker 1 is down" in Container("hook").log()
 
 
 def rollback_during_an_outage_removes_no_pod(root, cleanup):
@@ -171,6 +190,7 @@ run_checks(
         release_of_0_2_0_upgrades_and_survives_empty_volumes,
         typo_stops_only_the_first_pod,
         broker_is_removed_only_after_its_decommission,
+        stopped_broker_with_a_hidden_topic_is_not_removed,
         rollback_during_an_outage_removes_no_pod,
         emptied_controllers_do_not_start_a_second_cluster,
         secure_release_takes_over_the_volume_of_a_single_pod,

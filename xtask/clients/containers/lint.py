@@ -1,5 +1,6 @@
 """Lints the Dockerfile, the compose file and the chart, and checks what the chart renders."""
 
+import json
 import os
 import re
 import sys
@@ -154,11 +155,22 @@ def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
         partition = f"\\tTopic: t\\tPartition: %s\\tLeader: 0\\tReplicas: {replicas}\\tIsr: 0"
         return f"printf '{header}\\n'; printf '{partition}\\n' $(seq {listed})"
 
-    def log_dirs(replicas):
-        return f"echo '\"broker\": 3,'; echo '\"replicas\": {replicas}'"
+    def printed(value: object) -> str:
+        return f"echo '{json.dumps(value, indent=2)}'"
 
-    def check(described, listed, installed, error):
-        programs = {"kafka-topics": described, "ottla": listed}
+    def log_dirs(broker: int = 3, state: str = "online", replicas: int = 0) -> str:
+        directories = [
+            {"state": "online", "replicas": []},
+            {"state": state, "replicas": [{"partition": "t-0"}] * replicas},
+        ]
+        return printed([{"broker": broker, "log_dirs": directories}])
+
+    def rights(reason: str) -> str:
+        return printed([{"allowed": True, "reason": reason}])
+
+    def check(described, listed, installed, error, explained="exit 1"):
+        ottla = f"case $1 in cluster) {listed};; acl) {explained};; esac"
+        programs = {"kafka-topics": described, "ottla": ottla}
         arguments = ["3", "ottla-0:9092,ottla-1:9092"]
         variables = [] if installed is None else [f"INSTALLED_REPLICAS={installed}"]
         done = run_script(
@@ -179,16 +191,29 @@ def check_before_scaling_down_passes_only_on_evidence(root, _cleanup):
         ("exit 1", "", "does not respond"),
         ("exit 1", None, "does not respond"),
     ]:
-        check(described, log_dirs("[]"), installed, error)
+        check(described, log_dirs(), installed, error)
 
     # ACLs hide every topic.
     for listed, installed, error in [
-        (log_dirs("["), 4, "broker 3 still has replicas"),
-        (f"{log_dirs('[]')}; exit 1", 4, "every live broker"),
+        (log_dirs(replicas=1), 4, "broker 3 still has replicas"),
+        (f"{log_dirs()}; exit 1", 4, "every live broker"),
         ("echo another format", 4, "every live broker"),
         ("exit 1", 3, None),
     ]:
         check("exit 0", listed, installed, error)
+
+    # A removed broker does not list all its replicas, so no topic may be hidden.
+    for listed, installed, error in [
+        (log_dirs(broker=0), 4, "broker 3 is down"),
+        (log_dirs(broker=13), 4, "broker 3 is down"),
+        (log_dirs(), 5, "broker 4 is down"),
+        (log_dirs(state="failed"), 4, "failed log directory"),
+        (log_dirs(), None, "number of brokers is unknown"),
+    ]:
+        for explained in [rights("AllowAcl"), f"{rights('SuperUser')}; exit 1", "exit 0"]:
+            check("exit 0", listed, installed, error, explained)
+        for explained in [rights("NoAuthorizer"), rights("SuperUser")]:
+            check("exit 0", listed, installed, None, explained)
 
 
 def rack_that_cannot_be_written_stops_the_pod(root, _cleanup):

@@ -56,9 +56,35 @@ refuse_removed "$brokers"
 removes_no_pod && exit 0
 
 # ACLs hide a topic from kafka-topics without an error, but not from a broker's list of its replicas.
-brokers=$(query ottla cluster log-dirs --output json | awk '
-    $1 == "\"broker\":" { id = $2 + 0; is_read = 1 }
-    $1 == "\"replicas\":" && $2 == "[" { brokers[id] }
-    END { for (id in brokers) print id; exit !is_read }
-') || refuse "cannot read the replicas of every live broker from ottla cluster log-dirs"
+log_dirs=$(query ottla cluster log-dirs --output json) && [[ $log_dirs == *'"broker":'* ]] ||
+    refuse "cannot read the replicas of every live broker from ottla cluster log-dirs"
+
+# brokers_with KEY VALUE: prints the brokers that have a log directory with this field.
+brokers_with() {
+    echo "$log_dirs" | awk -v key="\"$1\":" -v value="$2" '
+        $1 == "\"broker\":" { id = $2 + 0 }
+        $1 == key && $2 == value { printf " %d ", id }
+    '
+}
+unread="cannot read the output of ottla cluster log-dirs"
+brokers=$(brokers_with replicas '[') || refuse "$unread"
+listed=$(brokers_with log_dirs '[') || refuse "$unread"
+failed=$(brokers_with state '"failed",') || refuse "$unread"
 refuse_removed "$brokers"
+
+# A broker that is down lists no replicas, and neither does a failed log directory.
+if [[ ${INSTALLED_REPLICAS-} =~ ^[1-9][0-9]*$ ]]; then
+    gap=
+    for ((id = replicas; id < INSTALLED_REPLICAS; id++)); do
+        [[ $listed == *" $id "* && $failed != *" $id "* ]] || gap="broker $id is down or has a failed log directory"
+    done
+    [[ -n $gap ]] || exit 0
+else
+    gap="the current number of brokers is unknown"
+fi
+
+# The topics' descriptions are then the only evidence, so none may be hidden.
+rights=$(query ottla acl why --cluster --operation describe --output json) &&
+    [[ $rights =~ \"reason\":\ \"(NoAuthorizer|SuperUser)\" ]] ||
+    refuse "$gap, and ACLs may hide topics from this check, so the brokers from $replicas on may still have replicas" \
+        "start those brokers; or decommission them as a super user, and pass --no-hooks to helm"
