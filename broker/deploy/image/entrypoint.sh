@@ -21,6 +21,34 @@ edited_directory() {
     echo "$found"
 }
 
+# omits SCRIPT FILE: whether the file exists, and the script names it at most in a comment.
+omits() {
+    [[ -f $2 ]] && ! grep -qs "^[^#]*${2##*/}" "$1"
+}
+
+# Runs a program. A user's own `run` need not call these scripts: cp-kafka's `configure` sources
+# bash-config too, and Bitnami's entry point runs kafka-env.sh and setup.sh.
+# shellcheck disable=SC1090,SC1091
+exec_program() {
+    local bitnami=/opt/bitnami/scripts
+    case $1 in
+    /etc/kafka/docker/run | /etc/confluent/docker/run)
+        if omits "$1" "${1%/*}/bash-config"; then
+            . "${1%/*}/bash-config"
+        fi
+        ;;
+    /run.sh | "$bitnami/kafka/run.sh")
+        if omits "$1" $bitnami/kafka/setup.sh; then
+            . $bitnami/kafka-env.sh
+            $bitnami/kafka/setup.sh
+        elif omits "$1" $bitnami/kafka-env.sh; then
+            . $bitnami/kafka-env.sh
+        fi
+        ;;
+    esac
+    exec "$@"
+}
+
 # IMAGE_SCRIPTS lists the scripts that have run. The node warns about any other that is edited.
 run_edited_scripts() {
     [[ -z ${IMAGE_SCRIPTS-} ]] || return 0
@@ -31,7 +59,7 @@ run_edited_scripts() {
     if [[ $IMAGE_SCRIPTS == /opt/bitnami/scripts ]]; then
         exec "$IMAGE_SCRIPTS"/kafka/{entrypoint,run}.sh
     fi
-    exec "$IMAGE_SCRIPTS/run"
+    exec_program "$IMAGE_SCRIPTS/run"
 }
 
 start_node() {
@@ -80,6 +108,6 @@ kafka-server-start* | */kafka-server-start*)
 esac
 
 if [[ ${1-} == */* ]] || type -P -- "${1-}" >/dev/null; then
-    exec "$@"
+    exec_program "$@"
 fi
 exec ottla "$@"

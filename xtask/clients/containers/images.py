@@ -5,6 +5,7 @@ import re
 import shlex
 import shutil
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import engine
@@ -142,6 +143,34 @@ def edited_scripts_take_effect_on_every_way_to_start(root, cleanup):
         command = ["bash", "-c", f"echo '{text}' >>{confluent}/configure; {start}"]
         node = Container.run("node", command=command).wait_until_healthy()
         assert "does not get the variables" in node.log(), text
+
+
+def own_run_script_gets_the_edits_that_it_does_not_call(root: Path, cleanup: ExitStack) -> None:
+    cleanup.callback(engine.remove_all, root)
+    confluent, bitnami = "/etc/confluent/docker", "/opt/bitnami/scripts"
+    run, run_sh = f"{confluent}/run", f"{bitnami}/kafka/run.sh"
+    config, edit = f"{confluent}/bash-config", "export EDITS=${EDITS-}x"
+    for own, text, edited, edited_text, command, expected in [
+        (run, "# no bash-config", config, edit, "start", "x\n"),
+        (run, f"{confluent}/configure", config, edit, run, "x\n"),
+        (run, f". {config}", config, edit, "start", "x\n"),
+        (run, "", config, "false; true", "start", None),
+        ("/etc/kafka/docker/run", "", "/etc/kafka/docker/bash-config", edit, "start", "x\n"),
+        (run_sh, "", f"{bitnami}/kafka-env.sh", edit, "start", "x\n"),
+        (run_sh, "", f"{bitnami}/kafka/setup.sh", "echo -n set-up", "/run.sh", "set-up\n"),
+        (run_sh, "", f"{bitnami}/kafka/setup.sh", "false", "start", None),
+    ]:
+        mounts = []
+        for name, path, lines in [
+            ("own", own, f"{text}\necho $EDITS"),
+            ("edited", edited, edited_text),
+        ]:
+            (root / name).write_text(f"#!/bin/bash\n{lines}\n")
+            (root / name).chmod(0o755)
+            mounts.append(f"--volume={root}/{name}:{path}")
+
+        done = attempt("podman", "run", "--rm", "--network=none", *mounts, engine.IMAGE, command)
+        assert (done.returncode, done.stdout) == ((0, expected) if expected else (1, "")), done
 
 
 def container_for_tools_is_healthy_and_has_confluents_helpers(root, cleanup):
@@ -343,6 +372,7 @@ run_checks(
         manuals_command_runs_a_node_with_a_console,
         data_that_the_next_container_may_not_get_causes_a_warning,
         edited_scripts_take_effect_on_every_way_to_start,
+        own_run_script_gets_the_edits_that_it_does_not_call,
         container_for_tools_is_healthy_and_has_confluents_helpers,
         dev_cluster_is_healthy_and_reachable,
         unusable_definitions_stop_with_their_remedy,
