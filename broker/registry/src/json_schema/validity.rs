@@ -34,6 +34,7 @@ impl JsonSchema {
             budget.spend(1 + references.target_steps(place))?;
             self.check_keywords(place.schema, budget)?;
             check_draft(place.schema, references.draft(place))?;
+            check_annotations(place.schema, references.draft(place))?;
 
             let children = keywords::children(place.schema).into_iter();
             pending.extend(children.map(|child| references.enter(place, child)));
@@ -169,6 +170,29 @@ fn check_draft(schema: &Value, draft: Draft) -> Result {
                 "{keyword} must be a number, unless $schema names draft-04"
             );
         }
+    }
+    Ok(())
+}
+
+/// Refuses an annotation or an identifier of the wrong type. In a draft that lacks the keyword, any value is valid.
+fn check_annotations(schema: &Value, draft: Draft) -> Result {
+    for (keyword, value) in schema.as_object().into_iter().flatten() {
+        let string = (value.is_string(), "a string");
+        let boolean = (value.is_boolean(), "a boolean");
+
+        let (is_in_draft, (is_met, form)) = match keyword.as_str() {
+            "$schema" | "title" | "description" | "format" => (true, string),
+            "id" => (draft == Draft::V4, string),
+            "$id" => (draft >= Draft::V6, string),
+            "examples" => (draft >= Draft::V6, (value.is_array(), "an array")),
+            "$comment" | "contentEncoding" | "contentMediaType" => (draft >= Draft::V7, string),
+            "readOnly" | "writeOnly" => (draft >= Draft::V7, boolean),
+            "$anchor" => (draft >= Draft::V2019, string),
+            "deprecated" => (draft >= Draft::V2019, boolean),
+            "$dynamicAnchor" => (draft >= Draft::V2020, string),
+            _ => continue,
+        };
+        require!(is_met || !is_in_draft, InvalidSchema, "{keyword} must be {form}, not {value}");
     }
     Ok(())
 }

@@ -298,6 +298,13 @@ fn invalid_schema_is_refused_unless_it_is_stored() {
         (r#"{"pattern":"(("}"#, "a group is not closed"),
         (r#"{"patternProperties":{"[a":{}}}"#, "a class is not closed"),
         (r#"{"pattern":5}"#, "pattern must be a string"),
+        (r#"{"title":5}"#, "title must be a string, not 5"),
+        (r#"{"properties":{"a":{"description":null}}}"#, "description must be a string"),
+        (r#"{"examples":{}}"#, "examples must be an array"),
+        (
+            r#"{"$schema":"https://json-schema.org/draft/2020-12/schema","deprecated":"use b"}"#,
+            "deprecated must be a boolean",
+        ),
         (r#"{"minLength":-1}"#, "minLength must be a count"),
         (r#"{"multipleOf":0}"#, "a positive number"),
         (r#"{"required":[1]}"#, "an array of different strings"),
@@ -328,6 +335,17 @@ fn invalid_schema_is_refused_unless_it_is_stored() {
         assert_eq!(topic.call("POST /subjects/s", &body)["id"], 7, "{text}");
         assert_eq!(topic.register("s", "JSON", text)["id"], 7, "{text}");
         assert_eq!(topic.register("s", "JSON", "{}")["version"], 2, "{text}");
+    }
+}
+
+#[test]
+fn name_that_is_no_annotation_in_its_place_or_draft_takes_any_value() {
+    for text in [
+        r#"{"properties":{"title":{"type":"integer"}},"default":{"title":5}}"#,
+        r#"{"deprecated":"use b","id":5}"#,
+        r#"{"$schema":"http://json-schema.org/draft-04/schema","examples":{}}"#,
+    ] {
+        assert_eq!(Topic::default().register("s", "JSON", text)["id"], 1, "{text}");
     }
 }
 
