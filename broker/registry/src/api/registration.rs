@@ -29,8 +29,10 @@ impl<'a> Call<'a> {
         );
 
         let (mut body, is_import) = (self.request.json()?, self.mode(subject) == "IMPORT");
-        let [id, number] = ["id", "version"].map(|key| int(&body[key]).filter(|it| *it > 0));
-        let is_rollback = !is_import && body["version"] == -1;
+        let (id, number) = (integer_field(&body, "id")?, integer_field(&body, "version")?);
+        let is_rollback = !is_import && number == Some(-1);
+        let [id, number] = [id, number].map(|sent| sent.filter(|value| *value > 0));
+
         let latest = self.registry.latest(subject);
         let last = self.registry.versions_of(subject).next_back();
         let next = last.map_or(1, |it| it.number.saturating_add(1));
@@ -186,6 +188,18 @@ impl<'a> Call<'a> {
         };
         Ok(Version::new(subject, number, id, schema))
     }
+}
+
+/// As in Confluent's registry, the integer may be in a string, and an empty string is null.
+fn integer_field(body: &Value, key: &str) -> Result<Option<i32>> {
+    let value = &body[key];
+    if value.is_null() || value.as_str() == Some("") {
+        return Ok(None);
+    }
+
+    let integer = int(value).or_else(|| value.as_str()?.parse::<i32>().ok());
+    require!(integer.is_some(), BadRequest, "the {key} must be a 32-bit integer, not {value}");
+    Ok(integer)
 }
 
 /// Completes a body that has only metadata or rules. Returns whether it is one.

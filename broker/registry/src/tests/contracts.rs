@@ -146,6 +146,26 @@ fn rollback_makes_an_old_schema_the_latest_once() {
 }
 
 #[test]
+fn version_and_id_may_be_integers_in_strings_but_nothing_else() {
+    let mut topic = Topic::default();
+    topic.register("s", "AVRO", &record(&[]));
+    topic.register("s", "AVRO", &record(&["mistake"]));
+    let with = |key: &str, value: Value| json!({ "schema": record(&[]), key: value });
+
+    for value in [json!("latest"), json!(1.5), json!(true), json!(1_i64 << 31)] {
+        for key in ["version", "id"] {
+            let response = topic.call(REGISTER, &with(key, value.clone()));
+            assert_eq!(response["error_code"], 400, "{key}: {value}");
+        }
+    }
+    assert_eq!(topic.call(REGISTER, &with("version", json!("")))["version"], 1);
+    assert_eq!(topic.call(REGISTER, &with("version", json!("-1")))["version"], 3);
+
+    topic.call("PUT /mode/other", &json!({ "mode": "IMPORT" }));
+    assert_eq!(topic.call("POST /subjects/other/versions", &with("id", json!("70")))["id"], 70);
+}
+
+#[test]
 fn request_that_names_the_next_version_states_it() {
     let mut topic = Topic::default();
     topic.register("s", "AVRO", &record(&[]));
