@@ -4,11 +4,13 @@ use std::{collections::BTreeMap, sync::LazyLock};
 
 use prost_reflect::{DescriptorPool, prost::Message as _};
 
-use super::{File, deserialize, parse, symbols::Symbols};
+use super::{File, Message, deserialize, parse, symbols::Symbols};
 use crate::{error::Result, limits::Budget};
 
 /// The files that define options. A schema may set those without importing them, as in Confluent's registry.
-pub(super) const IMPLICIT: [&str; 2] = ["google/protobuf/descriptor.proto", "confluent/meta.proto"];
+pub(super) const IMPLICIT: [&str; 2] = [DESCRIPTOR, "confluent/meta.proto"];
+
+const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
 
 /// Each directory, with the names of its files.
 const DIRECTORIES: [(&str, &str); 6] = [
@@ -36,6 +38,18 @@ const RECORD_OPTIONS: &str = "package google.protobuf;
     message OneofOptions {} message EnumOptions {} message EnumValueOptions {}
     message ExtensionRangeOptions {}";
 
+/// The parts of `descriptor.proto` that are newer than the library's copy, and that a proto2 or proto3 file may use.
+const DESCRIPTOR_ADDITIONS: &str = "
+    message FieldOptions {
+      optional FeatureSupport feature_support = 22;
+      message FeatureSupport { optional Edition edition_introduced = 1;
+        optional Edition edition_deprecated = 2; optional string deprecation_warning = 3;
+        optional Edition edition_removed = 4; optional string removal_error = 5; } }
+    message EnumValueOptions { optional FieldOptions.FeatureSupport feature_support = 4; }
+    message FeatureSet { extensions 1002 to 9994, 10000; }
+    enum Edition { EDITION_LEGACY = 900; EDITION_2024 = 1001; EDITION_2026 = 1002;
+      EDITION_MAX = 2147483647; }";
+
 /// By the path that imports them.
 pub(super) static FILES: LazyLock<BTreeMap<String, File>> = LazyLock::new(|| {
     let mut files = BTreeMap::new();
@@ -59,7 +73,29 @@ fn from_library(path: &str, budget: &Budget) -> Result<File> {
 
     let options = parse::file(RECORD_OPTIONS, budget)?;
     let symbols = Symbols::new([&options], budget)?;
-    deserialize::file(&bytes, &symbols)
+    let mut file = deserialize::file(&bytes, &symbols)?;
+
+    if path == DESCRIPTOR {
+        merge(&mut file.body, parse::file(DESCRIPTOR_ADDITIONS, budget)?.body);
+    }
+    Ok(file)
+}
+
+/// Adds fields, ranges and types. A type that `parent` already has gains the members of the added one.
+fn merge(parent: &mut Message, added: Message) {
+    parent.fields.extend(added.fields);
+    parent.extensions.extend(added.extensions);
+
+    for (types, added_types) in
+        [(&mut parent.messages, added.messages), (&mut parent.enums, added.enums)]
+    {
+        for added_type in added_types {
+            match types.iter().position(|known| known.name == added_type.name) {
+                Some(position) => merge(&mut types[position], added_type),
+                None => types.push(added_type),
+            }
+        }
+    }
 }
 
 /// The declarations of a file that the library lacks.

@@ -11,7 +11,7 @@ use super::{
 use crate::{Code, error::Result, limits::Budget};
 
 /// The standard options that it did not know.
-const UNKNOWN_OPTIONS: [&str; 8] = [
+const UNKNOWN_OPTIONS: [&str; 9] = [
     "message_set_wire_format",
     "deprecated_legacy_json_field_conflicts",
     "unverified_lazy",
@@ -19,11 +19,12 @@ const UNKNOWN_OPTIONS: [&str; 8] = [
     "retention",
     "targets",
     "edition_defaults",
+    "feature_support",
     "php_generic_services",
 ];
 
 /// The types of `google.protobuf` that it did not know, at any depth.
-const UNKNOWN_TYPES: [&str; 20] = [
+const UNKNOWN_TYPES: [&str; 21] = [
     "OneofDescriptorProto",
     "EnumValueDescriptorProto",
     "ServiceDescriptorProto",
@@ -40,6 +41,7 @@ const UNKNOWN_TYPES: [&str; 20] = [
     "Declaration",
     "VerificationState",
     "EditionDefault",
+    "FeatureSupport",
     "OptionRetention",
     "OptionTargetType",
     "Kind",

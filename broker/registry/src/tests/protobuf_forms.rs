@@ -297,6 +297,32 @@ fn option_keeps_the_map_of_a_built_in_type() {
 }
 
 #[test]
+fn feature_support_is_kept_in_each_form() {
+    let text = "import 'google/protobuf/descriptor.proto';
+        extend google.protobuf.FeatureSet { optional Features own = 1002; }
+        message Features {
+          optional Level level = 1 [feature_support = { edition_introduced: EDITION_2024 }]; }
+        enum Level { LOW = 0 [feature_support.edition_removed = EDITION_2023]; }";
+    let mut topic = Topic::default();
+    assert_eq!(topic.register("s", "PROTOBUF", text)["id"], 1);
+    fuzz_protobuf(text.as_bytes());
+
+    // The libraries lack the option, so its bytes are spelled out: the editions are 1001 and 1000.
+    let served = topic.run("GET /schemas/ids/1?format=serialized");
+    let served = served["schema"].as_str().unwrap();
+    let bytes = BASE64_STANDARD.decode(served).unwrap();
+    for option in [delimited(22, &[0x08, 0xe9, 0x07]), delimited(4, &[0x20, 0xe8, 0x07])] {
+        assert!(bytes.windows(option.len()).any(|window| window == option), "{option:?}");
+    }
+
+    // Ottla 0.3.0 dropped the option from a descriptor.
+    let budget = &Budget::default();
+    let former = Protobuf::parse(served, &[], budget).unwrap().former_text(false, budget).unwrap();
+    assert!(stored(served, false).contains("edition_introduced: EDITION_2024"));
+    assert!(!former.contains("feature_support"), "{former}");
+}
+
+#[test]
 fn schema_that_an_older_release_cannot_read_waits_for_the_upgrade() {
     let decide = |text: &str| {
         let body = json!({ "schemaType": "PROTOBUF", "schema": text }).to_string();
