@@ -60,6 +60,13 @@ fn invalid_rules_and_metadata_are_refused_in_versions_and_configs() {
 }
 
 #[test]
+fn rules_of_different_lists_may_share_a_name() {
+    let rules = json!({ "domainRules": [rule()], "encodingRules": [rule()] });
+    let body = json!({ "schema": record(&[]), "ruleSet": rules });
+    assert_eq!(Topic::default().call(REGISTER, &body)["id"], 1);
+}
+
+#[test]
 fn size_is_checked_before_the_shape() {
     let body = json!({ "schema": record(&[]), "metadata": { "labels": "x".repeat(600_000) } });
     let response = Topic::default().call("POST /compatibility/subjects/s/versions", &body);
