@@ -25,7 +25,7 @@ mod validation;
 pub use api::{Access, Decision, Request, Right};
 pub use error::{Code, Error};
 pub use limits::Work;
-pub use protobuf::{MessageIndexes, ProtoLayout, fuzz_protobuf};
+pub use protobuf::{MessageIndexes, ProtoLayout, fuzz_protobuf, printed_protobuf};
 pub use record::{RawRecord, topic_configs};
 pub use schema::{SchemaId, hyphenated, parse_uuid};
 pub use state::Registry;

@@ -217,6 +217,14 @@ impl File {
     }
 }
 
+/// `.proto` text in the layout of a stored schema, without its comments. Any other text stays as it is.
+pub fn printed_protobuf(text: &str) -> String {
+    match parse::file(text.trim_start_matches('\u{feff}'), &Budget::default()) {
+        Ok(file) if file.loss.is_none() => file.to_string(),
+        _ => text.to_owned(),
+    }
+}
+
 /// `.proto` text is never valid base64.
 fn descriptor_bytes(text: &str) -> Option<Vec<u8>> {
     BASE64_STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())

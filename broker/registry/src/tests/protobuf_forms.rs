@@ -6,7 +6,9 @@ use protox::prost::encoding::encode_varint;
 use serde_json::{Value, json};
 
 use super::{Topic, protobuf_oracle::compiled};
-use crate::{Code, Registry, Request, fuzz_protobuf, limits::Budget, protobuf::Protobuf};
+use crate::{
+    Code, Registry, Request, fuzz_protobuf, limits::Budget, printed_protobuf, protobuf::Protobuf,
+};
 
 /// Uses most of the language.
 const RICH: &str = include_str!("../../../fuzz/seeds/proto_files/proto2");
@@ -124,6 +126,14 @@ fn stored_text_keeps_groups_weak_imports_and_the_options_of_ranges() {
     }
     assert_eq!(stored(&text, false), text);
     fuzz_protobuf(RICH.as_bytes());
+}
+
+#[test]
+fn only_text_that_would_be_stored_whole_is_printed_for_a_difference() {
+    assert_eq!(printed_protobuf(RICH), stored(RICH, false));
+    for other in ["", "message M {", "package a; package b;", r#"{"type": "int"}"#] {
+        assert_eq!(printed_protobuf(other), other);
+    }
 }
 
 #[test]

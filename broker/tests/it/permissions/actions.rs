@@ -8,7 +8,7 @@ use protocol::{
         Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write},
         ResourceType,
     },
-    api::{envelope::EnvelopeRequest, fetch::FetchRequest},
+    api::{call_registry::CallRegistryRequest, envelope::EnvelopeRequest, fetch::FetchRequest},
 };
 use serde_json::{Value, json};
 
@@ -308,9 +308,40 @@ async fn schema_is_registered_as_previewed() {
     carol.refuses("register-schema", &long, 409, "another latest version").await;
     assert_eq!(carol.act("register-schema", &with(long, "latest", 1)).await["version"], 2);
 
+    preview_ignores_the_layout_of_protobuf_and_names_the_mode(&node, admin, carol).await;
+
     assert_eq!(admin.get("topics").await["total"], 0);
     assert_eq!(admin.get("topic?name=_schemas").await["topic"]["is_internal"], true);
     admin.refuses("produce", &json!({ "topic": "_schemas" }), 400, "internal topic").await;
+}
+
+async fn preview_ignores_the_layout_of_protobuf_and_names_the_mode(
+    node: &TestNode,
+    admin: Console<'_>,
+    carol: Console<'_>,
+) {
+    let offer = |fields: &str| {
+        let schema = format!("syntax='proto3'; /* A key. */ message Key{{{fields}}}");
+        json!({ "subject": "orders-key", "type": "PROTOBUF", "schema": schema })
+    };
+    admin.act("register-schema", &offer("int32 a=1;")).await;
+
+    let wider = offer("int32 a=1;int32 b=2;");
+    let preview = admin.act("preview-schema", &wider).await;
+    let lines = preview["lines"].as_array().unwrap().iter().filter_map(Value::as_str);
+    let changed: Vec<_> = lines.filter(|line| !line.starts_with(' ')).collect();
+    assert_eq!(changed, ["+   int32 b = 2;"]);
+    assert_eq!(preview["mode"], "READWRITE");
+
+    let freeze = CallRegistryRequest {
+        method: "PUT".to_owned(),
+        target: "/mode/orders-key".to_owned(),
+        body: Bytes::from_static(br#"{"mode":"READONLY"}"#),
+        ..Default::default()
+    };
+    assert_eq!(node.connect().await.call(0, &freeze).await.status, 200);
+    assert_eq!(admin.act("preview-schema", &wider).await["mode"], "READONLY");
+    assert_eq!(carol.act("preview-schema", &wider).await["mode"], Value::Null);
 }
 
 async fn only_a_node_may_enclose_a_request_of_an_action(node: &TestNode) {

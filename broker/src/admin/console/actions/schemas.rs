@@ -6,7 +6,7 @@
 use base::runtime::blocking;
 use hyper::StatusCode;
 use protocol::api::call_registry::CallRegistryRequest;
-use registry::{Code, limits::SCHEMA_BYTES_MAX};
+use registry::{Code, limits::SCHEMA_BYTES_MAX, printed_protobuf};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use serdes::subject_path;
@@ -116,11 +116,13 @@ pub(super) async fn preview(actor: &Actor<'_>, offer: Offer) -> Result<Value, Fa
         }
     };
 
-    // The level needs DescribeConfigs, which a user who may register can lack.
-    let config = call(actor, "GET", format!("/config/{subject}?defaultToGlobal=true"), "").await?;
+    // An alias has the level and the mode of the subject that it stands for.
+    let target = latest["subject"].as_str().map_or(subject, subject_path);
+    let (level, mode) = level_and_mode(actor, &target).await?;
 
     let old = latest["schema"].as_str().unwrap_or_default().to_owned();
-    let lines = blocking::spawn(move || difference(&old, &offer.schema)).await;
+    let compare = move || difference(&printed_protobuf(&old), &printed_protobuf(&offer.schema));
+    let lines = blocking::spawn(compare).await;
     let lines = lines.map_err(|_| ApiError::unavailable("the request was interrupted"))?;
 
     Ok(json!({
@@ -129,7 +131,8 @@ pub(super) async fn preview(actor: &Actor<'_>, offer: Offer) -> Result<Value, Fa
         "registered_as": registered_as,
         "is_compatible": verdict["is_compatible"],
         "problems": verdict["messages"],
-        "level": config.json["compatibilityLevel"],
+        "level": level,
+        "mode": mode,
     }))
 }
 
@@ -153,6 +156,17 @@ pub(super) async fn register(actor: &Actor<'_>, offer: Offer) -> Result<Value, F
     let registered = reply.into_result()?;
     actor.entry.add(format!("version={} id={}", registered["version"], registered["id"]));
     Ok(json!({ "version": registered["version"], "id": registered["id"] }))
+}
+
+/// Both are null without DescribeConfigs, which a user who may register can lack.
+async fn level_and_mode(actor: &Actor<'_>, subject: &str) -> Result<(Value, Value), Failure> {
+    let config = call(actor, "GET", format!("/config/{subject}?defaultToGlobal=true"), "").await?;
+    if config.has_code(Code::Forbidden) {
+        return Ok((Value::Null, Value::Null));
+    }
+
+    let mode = call(actor, "GET", format!("/mode/{subject}?defaultToGlobal=true"), "").await?;
+    Ok((config.into_result()?["compatibilityLevel"].take(), mode.into_result()?["mode"].take()))
 }
 
 /// Null if the subject has no version.

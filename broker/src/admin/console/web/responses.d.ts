@@ -494,6 +494,8 @@ export interface SchemaPreview extends Response {
   problems: string[]
   /** The subject's compatibility level. Null without DescribeConfigs on its topic. */
   level: string | null
+  /** The subject's mode, which needs the same right. Only `READWRITE` admits the schema. */
+  mode: string | null
 }
 
 export interface Sample {

@@ -70,21 +70,28 @@ function previewStep(offer, preview) {
     : h('p', {}, `The text is that of version ${latest}.`)
   return {
     content: [verdict(preview), difference],
-    submit: is_compatible && registered_as === null ? { label: 'Register', run } : undefined,
+    submit: is_compatible && registered_as === null && !isRefusedByMode(preview) ? { label: 'Register', run } : undefined,
     back: 'Back',
   }
 }
 
+/** The mode IMPORT needs an id, which the dialog does not send. @param {SchemaPreview} preview */
+function isRefusedByMode({ mode }) {
+  return mode !== null && mode !== 'READWRITE'
+}
+
 /** @param {SchemaPreview} preview */
-function verdict({ latest, registered_as, is_compatible, problems, level }) {
+function verdict(preview) {
+  const { latest, registered_as, is_compatible, problems, level, mode } = preview
   if (registered_as !== null) return notice('info', `The subject already has this schema, as version ${registered_as}.`)
   if (!is_compatible) {
     return notice('critical', [h('strong', {}, 'The registry refuses this schema'), problems.map((problem) => h('p', {}, problem))])
   }
+  if (isRefusedByMode(preview)) return notice('critical', `The subject's mode is ${mode}. Registering this schema needs the mode READWRITE.`)
 
   if (latest === null) return notice('good', 'The schema is valid, and the subject is new.')
   if (level === 'NONE') return notice('warning', "The schema is valid. Its compatibility is not checked, because the subject's level is NONE.")
-  if (level === null) return notice('info', "The schema passes the subject's compatibility level, which you may not see. That level may be NONE.")
+  if (level === null) return notice('info', "The schema passes the subject's compatibility level. You may not see that level, which may be NONE, or the subject's mode, which may be READONLY.")
   return notice('good', `The schema is compatible at the subject's level, ${level}.`)
 }
 
