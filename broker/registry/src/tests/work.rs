@@ -70,6 +70,18 @@ fn cancelled_or_exhausted_search_is_an_error_and_not_an_answer() {
 }
 
 #[test]
+fn refusal_names_the_printed_text_if_only_that_is_too_large() {
+    // Printing escapes each apostrophe.
+    let text = format!("option go_package = \"{}\";", "'".repeat(SCHEMA_BYTES_MAX / 2));
+    let refused = Topic::default().register("s", "PROTOBUF", &text);
+    let message = refused["message"].as_str().unwrap();
+
+    assert_eq!(refused["error_code"], 42209);
+    assert!(message.contains("prints and stores it"), "{message}");
+    assert!(message.ends_with(&format!("limit of {SCHEMA_BYTES_MAX}")), "{message}");
+}
+
+#[test]
 fn version_too_large_to_compare_fails_lookups_but_not_registrations() {
     let mut topic = Topic::default();
     topic.store("s", 1, 1, json!({ "schema": " ".repeat(SCHEMA_BYTES_MAX) + r#""int""# }));
