@@ -22,7 +22,8 @@ pub fn fuzz_protobuf(bytes: &[u8]) {
 
 fn valid(source: &str) -> Result<Protobuf> {
     let schema = Protobuf::parse(source, &[], &Budget::default())?;
-    schema.former_text(true, &Budget::default())?;
+    // It fails for a type that 0.3.0 lacked, and such a schema must be checked too.
+    let _former = schema.former_text(true, &Budget::default());
     schema.print(false, &Budget::default())?;
     schema.validate(&Budget::default())?;
     Ok(schema)
