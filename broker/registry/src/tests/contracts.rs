@@ -60,6 +60,13 @@ fn invalid_rules_and_metadata_are_refused_in_versions_and_configs() {
 }
 
 #[test]
+fn rules_of_different_lists_may_share_a_name() {
+    let rules = json!({ "domainRules": [rule()], "encodingRules": [rule()] });
+    let body = json!({ "schema": record(&[]), "ruleSet": rules });
+    assert_eq!(Topic::default().call(REGISTER, &body)["id"], 1);
+}
+
+#[test]
 fn size_is_checked_before_the_shape() {
     let body = json!({ "schema": record(&[]), "metadata": { "labels": "x".repeat(600_000) } });
     let response = Topic::default().call("POST /compatibility/subjects/s/versions", &body);
@@ -143,6 +150,26 @@ fn rollback_makes_an_old_schema_the_latest_once() {
         let next = topic.register("s", "AVRO", &record(&["a"]));
         assert_eq!(next["metadata"]["properties"]["confluent:version"], "4");
     }
+}
+
+#[test]
+fn version_and_id_may_be_integers_in_strings_but_nothing_else() {
+    let mut topic = Topic::default();
+    topic.register("s", "AVRO", &record(&[]));
+    topic.register("s", "AVRO", &record(&["mistake"]));
+    let with = |key: &str, value: Value| json!({ "schema": record(&[]), key: value });
+
+    for value in [json!("latest"), json!(1.5), json!(true), json!(1_i64 << 31)] {
+        for key in ["version", "id"] {
+            let response = topic.call(REGISTER, &with(key, value.clone()));
+            assert_eq!(response["error_code"], 400, "{key}: {value}");
+        }
+    }
+    assert_eq!(topic.call(REGISTER, &with("version", json!("")))["version"], 1);
+    assert_eq!(topic.call(REGISTER, &with("version", json!("-1")))["version"], 3);
+
+    topic.call("PUT /mode/other", &json!({ "mode": "IMPORT" }));
+    assert_eq!(topic.call("POST /subjects/other/versions", &with("id", json!("70")))["id"], 70);
 }
 
 #[test]
