@@ -79,7 +79,7 @@ impl Quorum {
         if !can_campaign || self.is_catching_up() || self.is_stopping() {
             return self.config.election_timeout;
         }
-        let step = self.step_latency();
+        let step = self.election_step_latency();
         self.timer.lock().campaign_at(step, jitter).saturating_duration_since(Instant::now())
     }
 
@@ -164,9 +164,14 @@ impl Quorum {
         if self.is_catching_up() || self.term_with_quorum().is_some() {
             return false;
         }
-        let (step, now) = (self.step_latency(), Instant::now());
+        let (step, now) = (self.election_step_latency(), Instant::now());
         let timer = self.timer.lock();
         if is_pre_vote { timer.may_pre_vote(step, now) } else { timer.may_vote(now) }
+    }
+
+    fn election_step_latency(&self) -> Duration {
+        let voters = self.voter_count();
+        self.latencies.lock().election_step_latency(voters, Instant::now())
     }
 
     /// When this node last acknowledged a leader.

@@ -33,12 +33,42 @@ impl Peak {
     }
 }
 
+/// The response times of one voter.
+#[derive(Clone, Copy, Debug)]
+struct ResponseTimes {
+    peak: Peak,
+    /// The last sample that did not overlap its predecessor, and when it ended.
+    latest: Peak,
+    latest_ended_at: Instant,
+    /// The lower of `latest` and its predecessor. `None` if the predecessor had expired.
+    sustained: Option<Duration>,
+}
+
+impl ResponseTimes {
+    fn updated(times: Option<Self>, sent: Instant, now: Instant) -> Self {
+        let peak = Peak::updated(times.map(|times| times.peak), sent, now);
+        // One partition delays all requests that are in flight together, so they count once.
+        if let Some(overlapped) = times.filter(|times| sent < times.latest_ended_at) {
+            return Self { peak, ..overlapped };
+        }
+
+        let latest = Peak::updated(None, sent, now);
+        let previous = times.and_then(|times| times.latest.at(now));
+        let sustained = previous.map(|previous| previous.min(latest.latency));
+        Self { peak, latest, latest_ended_at: now, sustained }
+    }
+
+    fn sustained_at(&self, now: Instant) -> Option<Duration> {
+        self.latest.at(now).and(self.sustained)
+    }
+}
+
 /// The latency samples that this node has measured.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
     store: Option<Peak>,
     write_started: Option<Instant>,
-    peers: BTreeMap<VoterKey, Peak>,
+    peers: BTreeMap<VoterKey, ResponseTimes>,
     commits: Histogram,
     syncs: Histogram,
 }
@@ -78,7 +108,7 @@ impl Latencies {
 
     /// Records a voter's response time, which includes its sync and any connection setup.
     pub(super) fn responded(&mut self, peer: VoterKey, sent: Instant, now: Instant) {
-        self.peers.insert(peer, Peak::updated(self.peers.get(&peer).copied(), sent, now));
+        self.peers.insert(peer, ResponseTimes::updated(self.peers.get(&peer).copied(), sent, now));
     }
 
     /// How long the store's current write has been running.
@@ -88,22 +118,40 @@ impl Latencies {
 
     /// The latency of the slowest voter in the fastest quorum. A slow minority has no effect.
     pub(super) fn quorum_latency(&self, voters: usize, now: Instant) -> Duration {
-        let mut known: Vec<_> = self.peers.values().filter_map(|peak| peak.at(now)).collect();
-        known.sort_unstable();
-        known.into_iter().take(voters / 2).next_back().unwrap_or_default()
+        slowest_of_fastest_quorum(self.peers.values().filter_map(|peer| peer.peak.at(now)), voters)
     }
 
-    /// The latency of one step of an election or a commit: the longer of a local sync and a quorum
+    /// The latency of one step of a leader's work: the longer of a local sync and a quorum
     /// round trip.
     pub(super) fn step_latency(&self, voters: usize, now: Instant) -> Duration {
-        let synced = self.store.and_then(|peak| peak.at(now)).unwrap_or_default();
-        synced.max(self.pending_write(now)).max(self.quorum_latency(voters, now)).min(LATENCY_MAX)
+        self.store_latency(now).max(self.quorum_latency(voters, now))
     }
+
+    /// Like [`Self::step_latency`], but a round trip counts only if two in a row took that long. A
+    /// single one may have waited out a partition, and a voter that waits for an election sends no
+    /// request that would correct it. A voter with a slow disk protects its election itself, by
+    /// refusing pre-votes.
+    pub(super) fn election_step_latency(&self, voters: usize, now: Instant) -> Duration {
+        let round_trips = self.peers.values().filter_map(|peer| peer.sustained_at(now));
+        self.store_latency(now).max(slowest_of_fastest_quorum(round_trips, voters))
+    }
+
+    fn store_latency(&self, now: Instant) -> Duration {
+        let synced = self.store.and_then(|peak| peak.at(now)).unwrap_or_default();
+        synced.max(self.pending_write(now)).min(LATENCY_MAX)
+    }
+}
+
+fn slowest_of_fastest_quorum(peers: impl Iterator<Item = Duration>, voters: usize) -> Duration {
+    let mut known: Vec<_> = peers.collect();
+    known.sort_unstable();
+    known.into_iter().take(voters / 2).next_back().unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::timer::ElectionTimer;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -117,6 +165,50 @@ mod tests {
         latencies.write_ended(start + 3 * SECOND);
         assert_eq!(latencies.step_latency(3, start + 9 * SECOND), 2 * SECOND);
         assert_eq!(latencies.step_latency(3, start + 10 * SECOND), Duration::ZERO);
+    }
+
+    #[test]
+    fn requests_that_waited_out_a_partition_delay_no_election() {
+        let (mut latencies, start) = (Latencies::default(), Instant::now());
+        let mut timer = ElectionTimer::new(SECOND, false, start);
+        let healed_at = start + 12 * SECOND;
+        for peer in [2_u64, 3].map(VoterKey::from) {
+            latencies.responded(peer, start, start);
+            // A vote and a pre-vote were both in flight.
+            latencies.responded(peer, start, healed_at);
+            latencies.responded(peer, start + SECOND, healed_at);
+        }
+
+        // The first election after the partition ends in a split vote.
+        timer.voted(healed_at);
+        let step = latencies.election_step_latency(3, healed_at);
+        assert!(timer.may_pre_vote(step, healed_at));
+        assert_eq!(timer.campaign_at(step, 0.0), healed_at + SECOND);
+
+        let later = healed_at + SECOND;
+        latencies.responded(VoterKey::from(2), later, later);
+        assert_eq!(latencies.election_step_latency(3, later), Duration::ZERO);
+    }
+
+    #[test]
+    fn slow_link_lengthens_elections_from_its_second_round_trip() {
+        let (mut latencies, start) = (Latencies::default(), Instant::now());
+        let at = |seconds: u32| start + seconds * SECOND;
+        for (sent, expected) in [(0, Duration::ZERO), (1, Duration::ZERO), (2, 2 * SECOND)] {
+            latencies.responded(VoterKey::from(2), at(sent), at(sent + 2));
+            assert_eq!(latencies.election_step_latency(3, at(sent + 2)), expected);
+        }
+
+        assert_eq!(latencies.election_step_latency(3, at(11)), 2 * SECOND);
+        assert_eq!(latencies.election_step_latency(3, at(12)), Duration::ZERO);
+    }
+
+    #[test]
+    fn one_slow_sync_lengthens_elections() {
+        let (mut latencies, start) = (Latencies::default(), Instant::now());
+        latencies.write_started(start);
+        latencies.write_ended(start + 2 * SECOND);
+        assert_eq!(latencies.election_step_latency(3, start + 3 * SECOND), 2 * SECOND);
     }
 
     #[test]

@@ -164,7 +164,7 @@ impl Quorum {
         self.latencies.lock().step_latency(self.voter_count(), Instant::now())
     }
 
-    fn voter_count(&self) -> usize {
+    pub(super) fn voter_count(&self) -> usize {
         voter_count(&self.raft.metrics().borrow_watched())
     }
 
