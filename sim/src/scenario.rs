@@ -318,6 +318,7 @@ scenarios! {
         slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_links,
         damaged_store::damaged_voter_neither_votes_nor_leads_until_refilled,
         slow_quorum::leader_with_a_hung_disk_is_replaced,
+        silence::half_open_controller_connection_does_not_block_forwarding,
     }
     SPARE_CONTROLLERS on (voter_changes::one_voter_and_four_spares) {
         voter_changes::voters_grow_and_shrink_under_crashes,

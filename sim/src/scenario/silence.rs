@@ -6,12 +6,18 @@ use anyhow::{Context, Result, ensure};
 use client::{Admin, admin::Election};
 use tokio::time::{sleep, timeout};
 
-use super::partition_fixture::{PartitionFixture, sleep_up_to};
+use super::{
+    partition_fixture::{PartitionFixture, sleep_up_to},
+    slow_quorum::create_topic,
+};
 use crate::{machine::Machine, workload::Flush, world::World};
 
 /// How long a caught-up replica may stay outside the ISR: one session timeout plus the time to
 /// rejoin.
 const REJOIN_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// How long a forwarded request may take if it finds the shared connection half-open.
+const FORWARDING_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// `initial.broker.registration.timeout.ms`.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,6 +50,21 @@ pub(super) async fn half_open_controller_connection_does_not_block_isr_expansion
     rejoined.context("a caught-up replica did not rejoin the ISR in time")??;
     fixture.write(10).await?;
     fixture.expect_acked_records().await
+}
+
+/// The only broker's shared connection to the active controller has become half-open while it was idle.
+pub(super) async fn half_open_controller_connection_does_not_block_forwarding(
+    world: World,
+) -> Result<()> {
+    world.start().await?;
+    create_topic(&world, "before").await?;
+
+    world.network.silence(world.any_broker().address(), world.active_controller()?.address());
+    // Heartbeats and metadata polls replace their own connections meanwhile.
+    sleep(REJOIN_TIME_MAX).await;
+
+    let created = timeout(FORWARDING_TIME_MAX, create_topic(&world, "after")).await;
+    created.context("a forwarded request waited on a half-open connection")?
 }
 
 /// A broker is paused while it looks for a controller, for longer than its registration timeout.

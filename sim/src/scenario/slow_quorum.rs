@@ -71,7 +71,7 @@ async fn wait_for_new_leader(world: &World, leader: &Machine) -> Result<()> {
     world.wait_for("another active controller", is_replaced).await
 }
 
-async fn create_topic(world: &World, name: &str) -> Result<()> {
+pub(super) async fn create_topic(world: &World, name: &str) -> Result<()> {
     let admin = Admin::new(world.client().await?);
     let created = admin.create_topics(&[NewTopic::new(name).replication_factor(1)], false).await?;
     // The client retries a request that takes long, and its first attempt may have succeeded.

@@ -8,11 +8,13 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use client::{Connection, ConnectionOptions, net::Net, warnings::Warnings};
+use client::{
+    Connection, ConnectionOptions, connection::api_versions_request, net::Net, warnings::Warnings,
+};
 use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
 use futures_util::future::BoxFuture;
 use protocol::{ErrorCode, Request, sync::Mutex};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     GenerationGate,
@@ -28,6 +30,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// connections, and this broker's session runs out meanwhile. After a timeout the next attempt gets
 /// twice as long, up to the configured limit, so that slow name lookups succeed.
 const INITIAL_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long the shared connection may leave a probe without a response before a new one is tried.
+const PROBE_WAIT: Duration = Duration::from_secs(1);
 
 /// The timeouts of a channel.
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +86,13 @@ impl ControllerChannels {
         self.open_with(ChannelTimeouts { connect: self.connect_timeout, request: request_timeout })
     }
 
+    /// Like [`Self::open`], for requests with a long timeout that may be unsafe to send twice. The
+    /// channel probes its connection before it uses it.
+    pub(super) fn open_shared(&self, request_timeout: Duration) -> ControllerChannel {
+        let probed_at = Some(tokio::sync::Mutex::new(Instant::now()));
+        ControllerChannel { probed_at, ..self.open(request_timeout) }
+    }
+
     pub fn open_with(&self, timeouts: ChannelTimeouts) -> ControllerChannel {
         let (net, active) = (Arc::clone(&self.net), Arc::clone(&self.active));
         let channel = ControllerChannel::new(net, active, self.controllers.clone(), timeouts);
@@ -100,6 +112,9 @@ pub struct ControllerChannel {
     options: ConnectionOptions,
     connect_timeout: Mutex<Duration>,
     state: Mutex<ChannelState>,
+    /// When the last probe ended, if this channel probes. Locked during a probe, so that concurrent
+    /// requests share it.
+    probed_at: Option<tokio::sync::Mutex<Instant>>,
     gate: Arc<GenerationGate>,
     /// Limits the warnings about refused logins and certificates, for all channels together.
     refusals: Arc<Mutex<Warnings>>,
@@ -108,7 +123,7 @@ pub struct ControllerChannel {
 /// The channel's connection, and the state that selects its next target.
 #[derive(Default)]
 struct ChannelState {
-    /// Incremented each time the channel gives up on a controller.
+    /// Incremented each time the channel gives up on a controller or a connection.
     attempt: usize,
     /// The round-robin position among the candidates, modulo their number.
     next: usize,
@@ -159,6 +174,7 @@ impl ControllerChannel {
             options,
             connect_timeout,
             state,
+            probed_at: None,
             gate,
             refusals: Arc::default(),
         }
@@ -265,13 +281,20 @@ impl ControllerChannel {
     /// Returns a connection to the preferred controller, and opens one if needed.
     pub(crate) fn connection(&self) -> BoxFuture<'_, Result<ControllerConnection, client::Error>> {
         Box::pin(async move {
+            if let Some(probed_at) = &self.probed_at {
+                let called_at = Instant::now();
+                let mut probed_at = probed_at.lock().await;
+                if *probed_at <= called_at {
+                    self.replace_if_half_open().await;
+                    *probed_at = Instant::now();
+                }
+            }
+
             let (active, generation) = self.active.address();
             let (attempt, address) = {
                 let state = self.state.lock();
                 let active = state.unless_just_failed(active, generation);
-                if let Some((address, connection)) = state.open()
-                    && active.as_ref().is_none_or(|active| active == address)
-                {
+                if let Some((address, connection)) = state.open_to(active.as_ref()) {
                     let (connection, address) = (connection.clone(), address.clone());
                     return Ok(ControllerConnection {
                         connection,
@@ -319,6 +342,43 @@ impl ControllerChannel {
         })
     }
 
+    /// Probes the open connection, and replaces it if a new one responds first. No timeout
+    /// distinguishes a half-open connection from a slow one, so it stays until then.
+    async fn replace_if_half_open(&self) {
+        let (active, generation) = self.active.address();
+        let (attempt, open) = {
+            let state = self.state.lock();
+            let active = state.unless_just_failed(active, generation);
+            (state.attempt, state.open_to(active.as_ref()).cloned())
+        };
+        let Some((address, connection)) = open else { return };
+
+        let probe = api_versions_request();
+        let reconnect = async {
+            loop {
+                sleep(PROBE_WAIT).await;
+                if let Ok(opened) = self.connect(&address.0, address.1).await {
+                    return opened;
+                }
+            }
+        };
+        let (replacement, quorum) = tokio::select! {
+            biased;
+            // A probe that fails or times out closes the connection.
+            _response = connection.call(&probe) => return,
+            () = self.active.wait_for_move_from(&address, generation) => return,
+            opened = reconnect => opened,
+        };
+
+        let mut state = self.state.lock();
+        if state.attempt == attempt {
+            // A request that fails on the old connection must not drop the new one.
+            state.attempt = attempt.wrapping_add(1);
+            state.connection = Some((address.clone(), replacement));
+            state.quorum = quorum;
+        }
+    }
+
     async fn connect(
         &self,
         host: &str,
@@ -327,7 +387,7 @@ impl ControllerChannel {
         let next_timeout = || self.connect_timeout.lock();
         let connect_timeout = self.options.connect_timeout.min(*next_timeout());
         let options = ConnectionOptions { connect_timeout, ..self.options.clone() };
-        let started_at = tokio::time::Instant::now();
+        let started_at = Instant::now();
         let opened = Connection::open(&*self.net, host, port, &options).await;
         let exchanged = async {
             let connection = opened?;
@@ -381,9 +441,12 @@ impl ChannelState {
         })
     }
 
-    /// The connection, if it is still open: the controller closes idle connections.
-    fn open(&self) -> Option<&(Address, Connection)> {
-        self.connection.as_ref().filter(|(_, connection)| connection.ended().is_none())
+    /// The connection, unless another controller is preferred or it has ended: the controller closes
+    /// idle connections.
+    fn open_to(&self, preferred: Option<&Address>) -> Option<&(Address, Connection)> {
+        self.connection.as_ref().filter(|(address, connection)| {
+            connection.ended().is_none() && preferred.is_none_or(|preferred| preferred == address)
+        })
     }
 }
 

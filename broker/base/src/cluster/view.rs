@@ -66,7 +66,7 @@ impl ClusterView {
             clock,
             purged_remote_logs: Mutex::default(),
             reachability: PeerReachability::default(),
-            channel: channels.open(config.request_timeout),
+            channel: channels.open_shared(config.request_timeout),
             channels,
         }
     }
