@@ -33,7 +33,7 @@ pub mod wipe;
 use std::{iter::successors, time::Duration};
 
 use anyhow::Result;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -60,6 +60,11 @@ pub use crate::deprecated::{
 /// The delay between killing a process and restarting it, in which its tasks are dropped.
 pub(crate) const TEARDOWN_DELAY: Duration = Duration::from_millis(2);
 
+/// For how long after healing a node's start may still time out because of the faults: a request that they
+/// have stalled must time out, and the controllers may need an election.
+const START_GRACE: Duration = Duration::from_secs(15);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
 /// Times within `duration` that are separated by the given gaps.
 pub(crate) fn event_times(duration: Duration, mut gap: impl FnMut() -> Duration) -> Vec<Duration> {
     let times = successors(Some(Duration::ZERO), |at| Some(*at + gap()));
@@ -83,13 +88,21 @@ pub async fn heal(world: &World) -> Result<()> {
         }
     }
     sleep(TEARDOWN_DELAY).await;
+
+    let is_starting =
+        |machine: &&Machine| machine.is_running() && !machine.serves() && !machine.is_stopping();
+    let starting: Vec<&Machine> = world.machines().iter().filter(is_starting).collect();
     for machine in world.machines().iter().filter(|machine| !machine.is_running()) {
         machine.start();
     }
+
     // The task that requested these shutdowns may have been aborted, and a controlled shutdown may
     // need the other nodes to be running.
     let stopping = world.machines().iter().filter(|machine| machine.is_stopping());
-    join_all(stopping.map(restart_stopping)).await;
+    let stopped = join_all(stopping.map(restart_stopping));
+    let timed_out = join_all(starting.into_iter().map(restart_if_start_times_out));
+    join(stopped, timed_out).await;
+
     world.wait_until_all_serve().await?;
     file_damage::expect_repaired(world).await
 }
@@ -98,6 +111,17 @@ async fn restart_stopping(machine: &Machine) {
     restart::stop_or_kill(machine).await;
     sleep(TEARDOWN_DELAY).await;
     machine.start();
+}
+
+/// Restarts a node whose start began during the faults, if it times out before the cluster can have recovered.
+async fn restart_if_start_times_out(machine: &Machine) {
+    let is_decided = || machine.serves() || !machine.is_running();
+    poll_until(START_GRACE, START_POLL_INTERVAL, is_decided).await;
+
+    if !machine.is_running() && machine.fatal_error().is_none() {
+        sleep(TEARDOWN_DELAY).await;
+        machine.start();
+    }
 }
 
 /// Polls `condition` until it holds or `limit` has passed.
