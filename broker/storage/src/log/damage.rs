@@ -42,6 +42,8 @@ pub(super) struct Damage {
     pub(super) undecided_from: Option<Offset>,
     /// The batch that was the last when the log was opened, if its leader epoch may be damaged.
     pub(super) unconfirmed_batch: Option<Box<Range<Offset>>>,
+    /// See [`Log::has_truncated_for_epoch`].
+    pub(super) has_truncated_for_epoch: bool,
     /// Allocated on first use, because few logs ever need it.
     transactions: Option<Box<AroundHoles>>,
 }
@@ -99,6 +101,13 @@ impl Log {
     #[must_use]
     pub fn is_end_unconfirmed(&self) -> bool {
         self.damage.is_end_unconfirmed
+    }
+
+    /// Whether recovery truncated the last batch because its leader epoch is impossible, or differs
+    /// from the one in `recent-epochs-*`.
+    #[must_use]
+    pub fn has_truncated_for_epoch(&self) -> bool {
+        self.damage.has_truncated_for_epoch
     }
 
     /// The start of the first hole that may be a torn write. The owner repairs or truncates each

@@ -87,6 +87,7 @@ impl Log {
         self.log_end_offset = end;
         self.recovery_point = self.recovery_point.min(end);
         self.epochs.truncate_from_end(end);
+        self.damage.has_truncated_for_epoch = true;
 
         // The checkpointed recovery point lags, so the batch may have been synced and acknowledged.
         self.set_synced_before_acks(false);

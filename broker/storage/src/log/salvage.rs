@@ -224,6 +224,7 @@ impl Log {
                             self.epochs.assign(epoch, header.base_offset);
                         } else if is_last_batch {
                             // Elections rank a log by this epoch, and nothing shows the true one.
+                            self.damage.has_truncated_for_epoch = true;
                             break Some(position);
                         } else {
                             self.damage.suspects.insert(base_offset, Some(position));

@@ -92,6 +92,20 @@ fn unsynced_last_batch_with_a_flipped_epoch_is_truncated() {
 }
 
 #[test]
+fn truncation_for_a_flipped_epoch_is_reported_by_that_recovery_only() {
+    // Only the file contradicts epoch 4. Epoch 1 is also below its predecessor.
+    for bit in [0, 2] {
+        let mut fixture = Fixture::new(&[4, 4, 5]);
+        fixture.flip_last_epoch(bit);
+        fixture.restart();
+        assert!(fixture.log.has_truncated_for_epoch(), "bit {bit}");
+
+        fixture.restart();
+        assert!(!fixture.log.has_truncated_for_epoch(), "bit {bit}");
+    }
+}
+
+#[test]
 fn log_without_its_synced_last_batch_does_not_claim_to_be_complete() {
     let mut fixture = Fixture::new(&[4]);
     fixture.log.set_synced_before_acks(true);

@@ -31,6 +31,9 @@ impl Partition {
             state.log.log_end_offset(),
         );
         let lost_tail = lost_tail.or_else(|| is_unconfirmed.then_some(end..end));
+        if state.log.has_truncated_for_epoch() {
+            warn!(%partition, log_end_offset = %end, "recovery truncated the last batch: its leader epoch is damaged, or a power loss has undone the record of that epoch");
+        }
         if let Some(from) = state.log.undecided_from() {
             warn!(%partition, %from, to = %end, "the log has intact batches after a torn write; asking the other replicas");
         }
