@@ -1,6 +1,9 @@
 //! Whether a node can be stopped now, without losing the quorum or taking a partition below its
 //! effective minimum ISR. The admin port and `ottla cluster can-stop` share this rule.
 //!
+//! The quorum and the partitions are judged as in a [rehearsal](crate::rehearsal) of the node's
+//! restart. This check needs no image, so it also works with Apache Kafka's APIs.
+//!
 //! The quorum and each partition need a number of members other than the node: a majority of the
 //! voters, or the minimum ISR. If they have too few members to ever do without the node, the stop
 //! is [`Verdict::NeverSafe`], but only once all the other members are available. Until then,
@@ -13,7 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{BrokerId, PartitionIndex, effective_min_insync_replicas};
 
-use crate::PartitionSummary;
+use crate::{
+    PartitionSummary,
+    rehearsal::{QuorumOutcome, Service, named},
+};
 pub use report::{BlockingPartition, Report, Verdict};
 pub use voter_watch::VoterWatch;
 
@@ -89,16 +95,18 @@ impl StopCheck {
         let is_available = |id: &BrokerId| {
             watch.is_confirmed(*id) && self.brokers.get(id).is_none_or(|is_live| *is_live)
         };
-        let (available, missing): (Vec<_>, Vec<_>) =
-            watch.voters().filter(|id| *id != self.node).partition(is_available);
-        let (left, voters) = (available.len(), watch.voters().count());
-        let majority = voters / 2 + 1;
-        let lost = format!("the quorum would have {left} of {voters} voters, and needs {majority}");
-        self.quorum = match verdict(left, majority, voters) {
+        let missing: Vec<_> =
+            watch.voters().filter(|id| *id != self.node && !is_available(id)).collect();
+        let available = watch.voters().map(|id| (id, is_available(&id)));
+        let QuorumOutcome { survives, voters, left, needed } =
+            QuorumOutcome::of(available, &[self.node]);
+
+        let lost = format!("the quorum would have {left} of {voters} voters, and needs {needed}");
+        self.quorum = match verdict(survives, left, voters) {
             Verdict::Safe => None,
             Verdict::NeverSafe => Some((Verdict::NeverSafe, lost)),
             Verdict::NotNow => {
-                let missing = named("voter", missing);
+                let missing = named("voter", &missing);
                 let reason = format!("{lost}: waiting for {missing} to be live and caught up");
                 Some((Verdict::NotNow, reason))
             }
@@ -122,7 +130,8 @@ impl StopCheck {
         let left = assigned.iter().filter(|id| remains(id)).count();
         let replication_factor = assigned.len().saturating_sub(adding_count);
         let min_isr = effective_min_insync_replicas(min_insync_replicas, replication_factor);
-        let verdict = verdict(left, min_isr, assigned.len());
+        let service = Service::of(left > 0, left, replication_factor, min_insync_replicas);
+        let verdict = verdict(service == Service::Works, left, assigned.len());
         match verdict {
             Verdict::Safe => return,
             Verdict::NeverSafe => {}
@@ -130,7 +139,7 @@ impl StopCheck {
                 self.awaited.extend(assigned.iter().filter(|id| **id != node && !remains(id)));
             }
         }
-        let summary = self.summaries.entry((verdict, left == 0)).or_default();
+        let summary = self.summaries.entry((verdict, service == Service::Offline)).or_default();
         summary.add(format_args!("{topic}-{}", index.0));
         // Partitions that waiting can unblock come first, and displace the others.
         let position = self.listed.partition_point(|listed| listed.verdict <= verdict);
@@ -167,7 +176,7 @@ impl StopCheck {
             reasons.push((*verdict, reason));
         }
         if !self.awaited.is_empty() {
-            let awaited = named("broker", self.awaited);
+            let awaited = named("broker", &Vec::from_iter(self.awaited));
             reasons
                 .push((Verdict::NotNow, format!("waiting for {awaited} to be live and in sync")));
         }
@@ -184,22 +193,15 @@ impl StopCheck {
     }
 }
 
-/// The verdict for a group of `members`, the node included, that needs `needed` and would have
-/// `left`.
-fn verdict(left: usize, needed: usize, members: usize) -> Verdict {
-    if left >= needed {
+/// The verdict for a group of `members`, the node included, that would have `left`.
+fn verdict(is_enough: bool, left: usize, members: usize) -> Verdict {
+    if is_enough {
         Verdict::Safe
     } else if left + 1 == members {
         Verdict::NeverSafe
     } else {
         Verdict::NotNow
     }
-}
-
-/// `broker 2`, or `brokers 2, 3`.
-fn named(noun: &str, ids: impl IntoIterator<Item = BrokerId>) -> String {
-    let ids: Vec<_> = ids.into_iter().map(|id| id.0.to_string()).collect();
-    format!("{noun}{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }
 
 #[cfg(test)]

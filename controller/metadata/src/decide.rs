@@ -47,6 +47,7 @@ mod unresponsive;
 #[cfg(test)]
 pub(crate) use acls::ACL_TEXT_BYTES_MAX;
 pub use acls::{ACLS_MAX, ACLS_PER_REQUEST_MAX};
+pub use alter_configs::ELECTION_KEYS;
 pub use damage::{DAMAGED_RANGES_MAX, DamagedLog};
 pub use delegation_tokens::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange, TokenLifetimes};
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;

@@ -12,13 +12,13 @@
 //! `metadata.version` 5 these cases apply only if there is a single candidate. Otherwise the
 //! partition stays without a leader until [`crate::log_comparison`] has the replicas' reports.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{BrokerId, DirectoryId, LeaderEpoch, PartitionIndex, TopicId, bug};
 
 use crate::{
-    Brokers, ClusterImage, MetadataRecord, MetadataVersion, Partition, Topic,
-    config::TopicConfig,
+    Brokers, ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, Partition, Topic,
+    config::{Overrides, TopicConfig},
     decide::Settings,
     reassignment::Reassignment,
     record::{LeaderRecoveryState, PartitionChangeRecord},
@@ -108,9 +108,10 @@ impl ClusterImage {
         trigger: &ElectionTrigger,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
+        let mut configs = TopicConfigs::new(self, settings);
         self.topics()
             .iter()
-            .flat_map(|topic| self.topic_changes(topic, trigger, settings))
+            .flat_map(|topic| self.topic_changes(topic, trigger, &mut configs))
             .collect()
     }
 
@@ -137,7 +138,7 @@ impl ClusterImage {
         &self,
         topic: &Topic,
         trigger: &ElectionTrigger,
-        settings: &Settings,
+        configs: &mut TopicConfigs<'_>,
     ) -> Vec<MetadataRecord> {
         // After a disaster recovery, only the brokers' log reports elect a partition's first
         // leader.
@@ -150,9 +151,9 @@ impl ClusterImage {
             return Vec::new();
         }
 
-        let config = self.topic_config(topic, settings);
+        let config = configs.of(topic);
         affected
-            .flat_map(|(index, before)| self.changes_of(topic.id, index, before, &config, trigger))
+            .flat_map(|(index, before)| self.changes_of(topic.id, index, before, config, trigger))
             .map(MetadataRecord::from)
             .collect()
     }
@@ -231,6 +232,27 @@ impl ClusterImage {
     pub(crate) fn topic_config(&self, topic: &Topic, settings: &Settings) -> TopicConfig {
         let layers = self.configs().layers(topic.name.as_str(), &settings.static_config);
         TopicConfig::resolve(&layers)
+    }
+}
+
+/// Resolves the configurations of many topics, once for each distinct set of overrides. Resolving
+/// takes longer than an election.
+pub(crate) struct TopicConfigs<'a> {
+    image: &'a ClusterImage,
+    settings: &'a Settings,
+    resolved: BTreeMap<&'a Overrides, TopicConfig>,
+}
+
+impl<'a> TopicConfigs<'a> {
+    pub(crate) fn new(image: &'a ClusterImage, settings: &'a Settings) -> Self {
+        Self { image, settings, resolved: BTreeMap::new() }
+    }
+
+    /// The result of [`ClusterImage::topic_config`].
+    pub(crate) fn of(&mut self, topic: &Topic) -> &TopicConfig {
+        let (image, settings) = (self.image, self.settings);
+        let overrides = image.configs().of(&ConfigResource::topic(topic.name.as_str()));
+        self.resolved.entry(overrides).or_insert_with(|| image.topic_config(topic, settings))
     }
 }
 

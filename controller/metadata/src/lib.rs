@@ -29,6 +29,7 @@ mod reassignment;
 mod reassignment_event;
 pub mod record;
 mod redaction;
+pub mod rehearsal;
 mod shared_map;
 mod summary;
 mod topic_name;
@@ -44,10 +45,10 @@ pub use cordon::{CORDONED_LOG_DIRS, Cordon};
 pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
-    DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
-    ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, MissedPartition, NewToken, Purge,
-    REGISTRY_FEATURE, Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange, TokenLifetimes,
-    UpgradeType, scram_credential_record,
+    DeriveScramKeys, ELECTION_KEYS, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX,
+    EarlyFencing, ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, MissedPartition,
+    NewToken, Purge, REGISTRY_FEATURE, Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange,
+    TokenLifetimes, UpgradeType, scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use disk_usage::DiskUsage;

@@ -69,6 +69,12 @@ impl VoterWatch {
         self.confirmed.contains_key(&id)
     }
 
+    /// Each voter, and whether it is confirmed.
+    #[must_use]
+    pub fn into_voters(self) -> BTreeMap<BrokerId, bool> {
+        self.confirmed
+    }
+
     pub(super) fn is_confirmed(&self, id: BrokerId) -> bool {
         self.confirmed.get(&id) == Some(&true)
     }

@@ -40,8 +40,9 @@ const UNKNOWN_KEY_BYTES_MAX: usize = 1024;
 /// The maximum number of unknown keys for one broker or for the cluster default.
 const UNKNOWN_KEYS_MAX: usize = 256;
 
-/// Keys whose change triggers an immediate re-evaluation of leaders and ELRs.
-const ELECTION_KEYS: [&str; 2] = [MIN_INSYNC_REPLICAS, "unclean.leader.election.enable"];
+/// The only topic keys that elections depend on. A change of one triggers an immediate re-evaluation
+/// of leaders and ELRs.
+pub const ELECTION_KEYS: [&str; 2] = [MIN_INSYNC_REPLICAS, "unclean.leader.election.enable"];
 
 impl ClusterImage {
     /// Decides an IncrementalAlterConfigs request. Each resource succeeds or fails on its own.

@@ -298,30 +298,37 @@ impl Partition {
     /// # Panics
     /// If an invariant is violated.
     pub(super) fn check(&self) {
+        if let Some(violation) = self.violation() {
+            panic!("{violation}: {self:?}");
+        }
+    }
+
+    /// The first invariant that the partition violates.
+    pub(crate) fn violation(&self) -> Option<&'static str> {
         let replicas: BTreeSet<_> = self.replicas.iter().collect();
-        assert!(!replicas.is_empty(), "partition has no replicas: {self:?}");
-        assert_eq!(replicas.len(), self.replicas.len(), "duplicate replica: {self:?}");
-        assert_eq!(
-            self.directories.len(),
-            self.replicas.len(),
-            "directory count differs from replica count: {self:?}"
-        );
         let isr: BTreeSet<_> = self.isr.iter().collect();
-        assert_eq!(isr.len(), self.isr.len(), "duplicate ISR member: {self:?}");
-        assert!(isr.is_subset(&replicas), "ISR member is not a replica: {self:?}");
         let elr: BTreeSet<_> = self.elr.iter().collect();
-        assert!(elr.is_subset(&replicas), "ELR member is not a replica: {self:?}");
-        assert!(elr.is_disjoint(&isr), "ELR and ISR overlap: {self:?}");
         let mut listed =
             self.adding_replicas.iter().chain(&self.removing_replicas).chain(&self.empty_replicas);
-        assert!(
-            listed.all(|id| replicas.contains(id)),
-            "adding, removing or empty replica is not a replica: {self:?}"
-        );
-        assert!(
-            self.leader.is_none_or(|leader| isr.contains(&leader)),
-            "leader is not in the ISR: {self:?}"
-        );
+
+        let invariants = [
+            (!replicas.is_empty(), "partition has no replicas"),
+            (replicas.len() == self.replicas.len(), "duplicate replica"),
+            (
+                self.directories.len() == self.replicas.len(),
+                "directory count differs from replica count",
+            ),
+            (isr.len() == self.isr.len(), "duplicate ISR member"),
+            (isr.is_subset(&replicas), "ISR member is not a replica"),
+            (elr.is_subset(&replicas), "ELR member is not a replica"),
+            (elr.is_disjoint(&isr), "ELR and ISR overlap"),
+            (
+                listed.all(|id| replicas.contains(id)),
+                "adding, removing or empty replica is not a replica",
+            ),
+            (self.leader.is_none_or(|leader| isr.contains(&leader)), "leader is not in the ISR"),
+        ];
+        invariants.into_iter().find(|(holds, _)| !holds).map(|(_, violation)| violation)
     }
 
     pub(crate) fn to_record(
