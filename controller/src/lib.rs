@@ -24,6 +24,7 @@ mod published;
 pub mod quorum_bootstrap;
 mod quorum_loop;
 mod raft;
+pub mod rehearsal;
 mod store_repair;
 mod token_expiry;
 mod trash_expiry;

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ::metadata::{MetadataRecord, RecordBatch};
+use ::metadata::{ClusterImage, MetadataRecord, RecordBatch};
 use base::{
     config::broker_key,
     runtime::YieldBudget,
@@ -11,7 +11,9 @@ use base::{
 };
 use protocol::{
     ErrorCode,
-    api::describe_metadata::{DescribeMetadataRequest, DescribeMetadataResponse},
+    api::describe_metadata::{
+        DescribeMetadataRequest, DescribeMetadataResponse, TOPICS_ALL_VISIBLE, TOPICS_SOME_HIDDEN,
+    },
 };
 
 use super::shared::config_access::may_describe;
@@ -51,6 +53,11 @@ pub(super) async fn handle(
         response.records = RecordBatch::pack(&records, level).records;
     }
 
+    // For given names or a cursor, the result would reveal the names of hidden topics.
+    if request.first_topic.is_none() && request.topics.is_none() {
+        response.topic_visibility = topic_visibility(&broker, &context, &image).await;
+    }
+
     let names = request.topics.map(BTreeSet::from_iter);
     let first = request.first_topic.unwrap_or_default();
     let (mut budget, mut bytes) = (YieldBudget::start(), 0);
@@ -77,6 +84,17 @@ pub(super) async fn handle(
         }
     }
     response
+}
+
+async fn topic_visibility(broker: &Broker, context: &RequestContext, image: &ClusterImage) -> i8 {
+    let mut budget = YieldBudget::start();
+    for topic in image.topics().iter() {
+        budget.maybe_yield().await;
+        if !context.may_see(broker, Operation::Describe, Resource::Topic(&topic.name)) {
+            return TOPICS_SOME_HIDDEN;
+        }
+    }
+    TOPICS_ALL_VISIBLE
 }
 
 /// Removes the values that DescribeConfigs would refuse.

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use ::metadata::ELECTION_KEYS;
 use base::{
     network::ListenerKind,
     security::{Operation, Resource},
@@ -10,7 +11,7 @@ use base::{
 use controller::Controller;
 use protocol::{
     ErrorCode,
-    api::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse},
+    api::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse, ElectionDefault},
 };
 
 use super::shared::active_controller::decide_or_forward;
@@ -25,7 +26,11 @@ pub(super) async fn handle(
         if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
-        controller.describe_quorum(&request, broker.env.clock.now())
+        let mut response = controller.describe_quorum(&request, broker.env.clock.now())?;
+        if context.may_see(&broker, Operation::DescribeConfigs, Resource::Cluster) {
+            response.election_defaults = Some(election_defaults(&broker));
+        }
+        Ok(response)
     };
     let described = decide_or_forward(&broker, &context, request, describe, |_, _| true).await;
     described.unwrap_or_else(|error_code| DescribeQuorumResponse {
@@ -36,4 +41,11 @@ pub(super) async fn handle(
         },
         ..DescribeQuorumResponse::default()
     })
+}
+
+/// The static values that this node's controller uses in elections.
+fn election_defaults(broker: &Broker) -> Vec<ElectionDefault> {
+    let overrides = broker.config.public_overrides().into_iter();
+    let used = overrides.filter(|(name, _)| ELECTION_KEYS.contains(&name.as_str()));
+    used.map(|(name, value)| ElectionDefault { name, value }).collect()
 }

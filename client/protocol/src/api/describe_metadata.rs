@@ -5,6 +5,12 @@ use bytes::Bytes;
 
 use crate::{ErrorCode, TopicName};
 
+/// The client may describe every topic.
+pub const TOPICS_ALL_VISIBLE: i8 = 1;
+
+/// The pages leave out topics that the client may not describe.
+pub const TOPICS_SOME_HIDDEN: i8 = 2;
+
 crate::api! {
     key DescribeMetadata, versions 0..=0, flexible 0..;
 
@@ -29,5 +35,8 @@ crate::api! {
         records: Vec<Bytes> { 0.. },
         /// The `first_topic` of the next request; null after the last page.
         next_topic: Option<TopicName> { 0.. },
+        /// On the first page of a request for all topics: [`TOPICS_ALL_VISIBLE`] or
+        /// [`TOPICS_SOME_HIDDEN`]. Otherwise 0, as from release 0.3.0.
+        topic_visibility: i8 { 0.., tag 0 },
     }
 }

@@ -36,6 +36,14 @@ crate::api! {
         error_message: Option<String> { 2.. },
         topics: Vec<DescribeQuorumTopicResult> { 0.. },
         nodes: Vec<DescribeQuorumNode> { 2.. },
+        /// Ottla's extension: the topic defaults in the leader's static configuration that elections
+        /// depend on. Null without DescribeConfigs on the cluster, and from release 0.3.0.
+        election_defaults: Option<Vec<ElectionDefault>> { 2.., tag 10960 },
+    }
+
+    struct ElectionDefault {
+        name: String { 2.. },
+        value: String { 2.. },
     }
 
     struct DescribeQuorumTopicResult {

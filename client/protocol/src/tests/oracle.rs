@@ -176,6 +176,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "refusal_reason",
     "catch_up",
     "is_stale",
+    "election_defaults",
     "produced_bytes",
     "tombstones_removed_before",
     "log_start_reason",
