@@ -164,8 +164,8 @@ impl Cli {
         Ok(self.dispatch(process).await??)
     }
 
-    /// Like [`Cli::run`], but returns the process's exit code. `verify` has its own codes for its
-    /// verdicts, which are results rather than errors.
+    /// Like [`Cli::run`], but returns the process's exit code. `verify` and `cluster rehearse` have
+    /// their own codes for their verdicts, which are results rather than errors.
     ///
     /// # Errors
     /// The reason why the command failed.
@@ -174,6 +174,7 @@ impl Cli {
             Ok(()) => Ok(Exit::Done.into()),
             Err(tools::Error::Invalid) => Ok(exit::INVALID.into()),
             Err(tools::Error::Inconclusive) => Ok(exit::INCONCLUSIVE.into()),
+            Err(tools::Error::AtRisk) => Ok(exit::AT_RISK.into()),
             Err(error) => Err(error.into()),
         }
     }

@@ -17,6 +17,7 @@ mod limits;
 mod listeners;
 mod lock;
 mod object_store;
+mod rehearsal;
 mod resolver;
 mod schema_registry;
 mod upgrade;
@@ -126,12 +127,13 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     let last_write = inspected.iter().filter_map(|dir| dir.last_write).max();
 
     let peers = Box::pin(PeerNets::for_command(config, &client::Env::system())).await;
-    let (syncs, listeners, (controllers, skews), store, registry) = tokio::join!(
+    let (syncs, listeners, (controllers, skews), store, registry, losses) = tokio::join!(
         join_all(inspected.iter().map(|dir| fsync::check(dir))),
         listeners::check(config, &node, peers.as_ref().ok()),
         controllers::check(config, &node, peers.as_ref()),
         Box::pin(object_store::check(config, &node)),
         Box::pin(schema_registry::check(config)),
+        Box::pin(rehearsal::check(config, &node, peers.as_ref().ok())),
     );
     let mut findings = check_configuration(loaded);
     if base::config::is_container(environment) {
@@ -147,6 +149,7 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     findings.extend(clock::check(last_write, environment, &skews));
     findings.extend(Box::pin(certificates::check(config)).await);
     findings.extend(listeners.into_iter().chain(controllers).chain(store).chain(registry));
+    findings.extend(losses);
     findings
 }
 

@@ -11,6 +11,7 @@ Exit codes:
   3    the named topic, group, broker or key does not exist
   4    verify: the history is invalid
   5    verify: the history is inconclusive
+  6    cluster rehearse: something would stop, or records would be lost
   130  interrupted by a signal
 
 Environment:
@@ -21,6 +22,9 @@ Environment:
 /// The verdicts of `verify`. They are no variants of [`Exit`], which users match exhaustively.
 pub(super) const INVALID: u8 = 4;
 pub(super) const INCONCLUSIVE: u8 = 5;
+
+/// The verdict of `cluster rehearse` if it has a finding.
+pub(super) const AT_RISK: u8 = 6;
 
 /// An exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +73,7 @@ mod tests {
             .skip(1)
             .map_while(|line| line.split_whitespace().next()?.parse().ok())
             .collect();
-        let mut codes = [&all.map(Exit::code)[..], &[INVALID, INCONCLUSIVE]].concat();
+        let mut codes = [&all.map(Exit::code)[..], &[INVALID, INCONCLUSIVE, AT_RISK]].concat();
         codes.sort_unstable();
         assert_eq!(documented, codes);
     }

@@ -99,7 +99,13 @@ fn user_with_few_rights_gets_a_partial_view_but_no_verdict() {
     // Hidden topics would make any stop look safe.
     secured.run("admin", "acl add --allow alice --operation describe --cluster", 0);
     assert!(secured.run("alice", "cluster can-stop 1", 1).1.contains("Describe on the topic *"));
-    // That permission lists every group, but not its offsets.
+    assert!(secured.run("alice", "cluster rehearse", 1).1.contains("may not read min.insync"));
+    secured.run("admin", "acl add --allow alice --operation describe-configs --cluster", 0);
+    secured.run("alice", "cluster rehearse", 6);
+    secured.run("admin", "topic create secret", 0);
+    let (stdout, stderr) = secured.run("alice", "cluster rehearse", 1);
+    assert!(stdout.is_empty() && stderr.contains("may not describe all topics"), "{stderr}");
+    // Describe on the cluster lists every group, but not its offsets.
     secured.run("admin", "group reset-offsets billing -t orders --to-latest --execute", 0);
     assert!(secured.run("alice", "group list -o json", 0).0.contains(r#""lag": null"#));
 }

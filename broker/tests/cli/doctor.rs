@@ -90,6 +90,7 @@ fn running_node_is_recognised_and_keeps_serving() {
         report.assert("advertised", "ok", &format!("{address}\" \"leads to this node"));
     }
     report.assert("quorum", "ok", "controller 1 is active");
+    report.assert("rehearsal", "warning", "losing 1\" \"findings: quorum");
 
     let report = Report::of(node.directory(), &[&listeners(controller, broker), "node.id=2"]);
     report.assert("format", "failure", "but node.id is 2");

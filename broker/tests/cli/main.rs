@@ -46,6 +46,7 @@ mod quotas;
 mod reassign;
 mod recover;
 mod registry;
+mod rehearse;
 mod released_data;
 mod restore;
 mod share_groups;

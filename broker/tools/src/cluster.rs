@@ -14,6 +14,7 @@ pub(crate) mod quorum;
 mod reassignments;
 mod rebalance;
 mod recovery;
+mod rehearse;
 mod scrub;
 mod source;
 mod status;
@@ -72,6 +73,8 @@ enum Action {
     Quorum(quorum::Quorum),
     /// Check that a node can stop without losing the quorum or going below a minimum ISR.
     CanStop(can_stop::CanStop),
+    /// Predict the effect of losing a node, a disk or a zone, and show how to survive it.
+    Rehearse(rehearse::Rehearse),
     /// Show the log directories with their sizes and free space, or move replicas between them.
     LogDirs(log_dirs::LogDirs),
     /// Browse the metadata as a tree, live or from the disk of a stopped controller.
@@ -134,6 +137,7 @@ impl Cluster {
                 status.connect.clone().within(status.run(context)).await
             }
             Some(Action::CanStop(can_stop)) => Box::pin(can_stop.run(context)).await,
+            Some(Action::Rehearse(rehearse)) => Box::pin(rehearse.run(context)).await,
             Some(Action::Reassignments(reassignments)) => {
                 Box::pin(reassignments.run(context)).await
             }

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use controller::rehearsal::GatherError;
+
 /// Why a command failed, in one line.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -33,6 +35,9 @@ pub enum Error {
     /// `verify` has found too little evidence, and has printed its verdict.
     #[error("the history is inconclusive")]
     Inconclusive,
+    /// `cluster rehearse` has a finding, and has printed its report.
+    #[error("the rehearsal has findings")]
+    AtRisk,
     /// An error with a suggested fix.
     #[error("{error}")]
     Advised {
@@ -48,6 +53,20 @@ impl From<client::Error> for Error {
         match error {
             client::Error::InvalidOption { .. } => Self::Usage(error.to_string()),
             _ => Self::Client(error),
+        }
+    }
+}
+
+impl From<GatherError> for Error {
+    fn from(error: GatherError) -> Self {
+        let tip = error.remedy();
+        let error = match error {
+            GatherError::Client(error) => Self::from(error),
+            other => Self::Cluster(other.to_string()),
+        };
+        match tip {
+            Some(tip) => error.with_tip(tip),
+            None => error,
         }
     }
 }

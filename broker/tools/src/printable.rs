@@ -1,5 +1,7 @@
 //! Text from a cluster or a disk, made safe to print to a terminal.
 
+use std::path::Path;
+
 /// Escapes control characters, and those that reorder the text around them.
 #[must_use]
 pub fn printable(text: &str) -> String {
@@ -19,6 +21,20 @@ pub(crate) fn shell_word(word: &str) -> String {
     match !word.is_empty() && word.chars().all(is_plain) {
         true => word.to_owned(),
         false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+/// A flag with its value, for a shell. A value that starts with a dash must be attached to its flag.
+pub(crate) fn flag(name: &str, value: &str) -> String {
+    format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, shell_word(value))
+}
+
+/// The flags with which a suggested command reaches the same cluster.
+pub(crate) fn connection_flags(bootstrap: &str, command_config: Option<&Path>) -> String {
+    let bootstrap = flag("--bootstrap", bootstrap);
+    match command_config {
+        Some(file) => format!("{bootstrap} {}", flag("--command-config", &file.to_string_lossy())),
+        None => bootstrap,
     }
 }
 

@@ -117,6 +117,13 @@ pub(super) fn chaos(context: &mut StepContext<'_>) -> Result<Outcome> {
     context.tests_within(&mut command, Limit::Idle)
 }
 
+pub(super) fn rehearsed_losses(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = cargo_test(context, BuildMode::Real)?;
+    command.args(["--test", "cli", "--", "--ignored", "five_rehearsed_losses_come_true"]);
+    // Each wait has its own time limit.
+    context.tests_within(&mut command, Limit::Idle)
+}
+
 pub(super) fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {
     let mut command = cargo_test(context, BuildMode::Simulation)?;
     command.args(["--test", "bounds", "--", "--ignored", "--nocapture", LARGE_MODEL_CHECK]);

@@ -113,6 +113,7 @@ pub(super) const STEPS: &[Step] = &[
     step("rolling upgrade from 0.2.0", FULL, upgrade::from_0_2_0),
     step("rolling upgrade from 0.3.0", FULL, upgrade::from_0_3_0),
     step("rolling restart with probes", FULL, crate::rolling_restart::check),
+    step("rehearsed losses", FULL, rust::rehearsed_losses),
     step("balancing runbooks", FULL, crate::balancing::runbooks),
     step("security: real clients", FULL, clients::security::real_clients),
     step("security: Kerberos", FULL, clients::kerberos),

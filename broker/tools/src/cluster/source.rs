@@ -6,11 +6,9 @@
 use std::time::Duration;
 
 use client::{Cluster, admin::Quorum};
+use controller::rehearsal::read_metadata;
 use metadata::{MetadataRecord, record::PartitionRecord};
-use protocol::{
-    TopicName,
-    api::{describe_cluster::DescribeClusterResponse, describe_metadata::DescribeMetadataRequest},
-};
+use protocol::{TopicName, api::describe_cluster::DescribeClusterResponse};
 
 use super::current::{Current, describe_cluster};
 use crate::{Error, connect::Connect};
@@ -78,25 +76,6 @@ pub(crate) async fn describe_metadata(
     topics: Option<Vec<TopicName>>,
 ) -> Result<DescribedMetadata, Error> {
     let connection = cluster.any().await?;
-    let mut request = DescribeMetadataRequest { topics, first_topic: None, include_life: true };
-    let (mut records, mut first_index) = (Vec::new(), None);
-    loop {
-        let response = connection.call(&request).await?;
-        if !response.error_code.is_none() {
-            let (subject, code) = ("DescribeMetadata".into(), response.error_code);
-            return Err(client::Error::Answer { subject, code, message: None }.into());
-        }
-        for bytes in response.records {
-            records.push(MetadataRecord::read(bytes).map_err(|error| {
-                Error::Cluster(format!("cannot decode a metadata record: {error}"))
-                    .with_tip("use the version of ottla that the cluster runs")
-            })?);
-        }
-        let indexes = (*first_index.get_or_insert(response.index), response.index);
-        // `None` sorts first, so this also ends the loop for a cursor that does not advance.
-        if response.next_topic <= request.first_topic {
-            return Ok(DescribedMetadata { records, indexes });
-        }
-        request.first_topic = response.next_topic;
-    }
+    let pages = read_metadata(&connection, topics).await?;
+    Ok(DescribedMetadata { records: pages.records, indexes: pages.indexes })
 }

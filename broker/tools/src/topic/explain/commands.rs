@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::{printable::shell_word, topic::partition_list::PartitionList};
+use crate::{
+    printable::{connection_flags, flag, shell_word},
+    topic::partition_list::PartitionList,
+};
 
 /// The arguments that every suggested command repeats.
 #[derive(Clone, Debug, Default)]
@@ -68,19 +71,8 @@ impl Commands {
     }
 
     fn connection_flags(&self) -> String {
-        let bootstrap = flag("--bootstrap", &self.bootstrap);
-        match &self.command_config {
-            Some(file) => {
-                format!("{bootstrap} {}", flag("--command-config", &file.to_string_lossy()))
-            }
-            None => bootstrap,
-        }
+        connection_flags(&self.bootstrap, self.command_config.as_deref())
     }
-}
-
-/// A value that starts with a dash must be attached to its flag.
-fn flag(name: &str, value: &str) -> String {
-    format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, shell_word(value))
 }
 
 #[cfg(test)]
