@@ -4,7 +4,7 @@
 //! change of the election rules. `controller::rehearsal::gather` reads the [`Inputs`] from a cluster.
 //!
 //! A copy shares all partitions that a loss leaves alone. Each loss costs one decision for each node
-//! or disk, in at most two orders, so the time grows with the number of replicas.
+//! or disk, in at most 24 orders, so the time grows with the number of replicas.
 
 mod decisions;
 mod findings;
@@ -132,20 +132,21 @@ impl<'a> Rehearsal<'a> {
         let quorum = QuorumOutcome::of(inputs.available_voters(), &loss.nodes);
         let touched = self.touched_by(loss);
 
-        // A controlled shutdown is decided before its node leaves the quorum.
-        let images = if quorum.survives || loss.is_restart {
-            decisions::images_after(inputs, loss, &touched)
-        } else {
-            Vec::new()
-        };
+        let mut predicted: Vec<(&Row<'_>, Prediction)> = touched
+            .iter()
+            .map(|&row| (row, prediction::without_quorum(inputs, loss, row)))
+            .collect();
 
-        let mut predicted: Vec<(&Row<'_>, Prediction)> = Vec::new();
-        for &row in &touched {
-            let prediction = prediction::predict(inputs, loss, row, &images);
-            if lists_all_changes || prediction.is_problem() {
-                predicted.push((row, prediction));
+        // A controlled shutdown is decided before its node leaves the quorum.
+        if quorum.survives || loss.is_restart {
+            for (number, order) in decisions::orders(loss, &touched).iter().enumerate() {
+                let image = decisions::image_after(inputs, order, &touched);
+                for (row, prediction) in &mut predicted {
+                    prediction::add_order(prediction, row, &image, number == 0);
+                }
             }
         }
+        predicted.retain(|(_, prediction)| lists_all_changes || prediction.is_problem());
 
         let space =
             (!loss.is_restart).then(|| space::check(inputs, loss, &touched, &self.incoming_bytes));

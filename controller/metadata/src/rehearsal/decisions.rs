@@ -14,24 +14,23 @@ use crate::{
     record::FenceReason,
 };
 
+/// Up to this many failures, every order is tried. The orders of ten would be millions.
+const EXHAUSTIVE_FAILURES_MAX: usize = 4;
+
+/// The rotations of a longer order that are tried, each also in reverse.
+const SAMPLED_ROTATIONS: usize = 4;
+
 /// An event that the controller learns of.
 #[derive(Clone, Copy)]
-enum Event {
+pub(super) enum Event {
     SessionExpired,
     DirectoryFailed(DirectoryId),
     ShutdownRequested,
 }
 
-/// The image after the loss, and for several failures also that after the reverse order.
-///
-/// The order decides which replicas leave an ISR last, and so stay eligible. The reverse swaps every
-/// pair of failures, so it shows each partition where that matters. All orders of a zone with ten
-/// brokers would be millions.
-pub(super) fn images_after(
-    inputs: &Inputs,
-    loss: &Loss,
-    touched: &[&Row<'_>],
-) -> Vec<ClusterImage> {
+/// The orders in which the controller may learn of a loss, starting with the given one. The order
+/// decides which replicas leave an ISR last, and so stay eligible.
+pub(super) fn orders(loss: &Loss, touched: &[&Row<'_>]) -> Vec<Vec<(BrokerId, Event)>> {
     let mut events: Vec<(BrokerId, Event)> = Vec::new();
     for &id in &loss.nodes {
         if loss.is_restart {
@@ -43,15 +42,41 @@ pub(super) fn images_after(
     }
     events.extend(loss.disks.iter().map(|&(id, dir)| (id, Event::DirectoryFailed(dir))));
 
-    let mut images = vec![image_after(inputs, &events, touched)];
-    if loss.nodes.len() + loss.disks.len() > 1 {
-        events.reverse();
-        images.push(image_after(inputs, &events, touched));
-    }
-    images
+    // Only the failures of its own replicas change a partition.
+    let loses_several = |row: &&Row<'_>| {
+        let replicas = row.partition.replicas.iter();
+        replicas.filter(|id| loss.takes(row.partition, **id)).count() > 1
+    };
+    if touched.iter().any(loses_several) { orders_of(&events) } else { vec![events] }
 }
 
-fn image_after(
+/// Every order of a few items, and a sample of those of more. The first is the given order.
+pub(super) fn orders_of<T: Copy>(items: &[T]) -> Vec<Vec<T>> {
+    let mut orders = Vec::new();
+
+    if items.len() > EXHAUSTIVE_FAILURES_MAX {
+        for rotation in 0..SAMPLED_ROTATIONS {
+            let mut order = items.to_vec();
+            order.rotate_left(rotation * items.len() / SAMPLED_ROTATIONS);
+            let reversed: Vec<T> = order.iter().rev().copied().collect();
+            orders.extend([order, reversed]);
+        }
+    } else if let Some((&first, rest)) = items.split_first() {
+        for order_of_rest in orders_of(rest) {
+            for position in 0..items.len() {
+                let mut order = order_of_rest.clone();
+                order.insert(position, first);
+                orders.push(order);
+            }
+        }
+    } else {
+        orders.push(Vec::new());
+    }
+    orders
+}
+
+/// The image after the controller has learned of the events in this order.
+pub(super) fn image_after(
     inputs: &Inputs,
     events: &[(BrokerId, Event)],
     touched: &[&Row<'_>],

@@ -6,41 +6,37 @@ use protocol::{BrokerId, Offset};
 use super::{Inputs, PartitionState, Prediction, RecordLoss, Row, Service, loss::Loss, numbers};
 use crate::{ClusterImage, Partition};
 
-/// `images` has one image for each order of fencing, and none if the quorum is lost.
-pub(super) fn predict(
-    inputs: &Inputs,
-    loss: &Loss,
-    row: &Row<'_>,
-    images: &[ClusterImage],
-) -> Prediction {
+/// The prediction if the controller decides nothing. [`add_order`] adds its decisions.
+pub(super) fn without_quorum(inputs: &Inputs, loss: &Loss, row: &Row<'_>) -> Prediction {
     let before = row.partition;
-    let states = || {
-        let topics = images.iter().filter_map(|image| image.topics().get(row.topic.name.as_str()));
-        topics.filter_map(|topic| topic.partition(row.index))
-    };
-
-    let worst = states().min_by_key(|state| row.service(state));
-    let after = match worst {
-        Some(worst) => state_of(worst, row.service(worst)),
-        None => state_of(before, service_without_quorum(loss, row)),
-    };
-    let depends_on_order = worst.is_some_and(|worst| {
-        states().any(|other| {
-            other.leader != worst.leader || other.isr != worst.isr || other.elr != worst.elr
-        })
-    });
-    let elects_incomplete =
-        |state: &Partition| state.leader.is_some_and(|id| !before.is_electable(id));
-
     Prediction {
         topic: row.topic.name.as_str().to_owned(),
         partition: row.index.0,
         replicas: numbers(&before.replicas),
         before: state_of(before, row.service(before)),
-        after,
-        depends_on_order,
-        is_unclean_election: states().any(elects_incomplete),
+        after: state_of(before, service_without_quorum(inputs, loss, row)),
+        depends_on_order: false,
+        is_unclean_election: false,
         records_lost: if loss.is_restart { None } else { record_loss(inputs, loss, row) },
+    }
+}
+
+/// Takes in the image after one order of fencing. The state of the first order stays, unless a later
+/// one serves less.
+pub(super) fn add_order(
+    prediction: &mut Prediction,
+    row: &Row<'_>,
+    image: &ClusterImage,
+    is_first: bool,
+) {
+    let Some(partition) = image.topics().partition(row.topic.id, row.index) else { return };
+    let state = state_of(partition, row.service(partition));
+
+    prediction.is_unclean_election |=
+        partition.leader.is_some_and(|id| !row.partition.is_electable(id));
+    prediction.depends_on_order |= !is_first && state != prediction.after;
+    if is_first || state.service < prediction.after.service {
+        prediction.after = state;
     }
 }
 
@@ -54,10 +50,16 @@ fn state_of(partition: &Partition, service: Service) -> PartitionState {
 }
 
 /// Without a quorum, no leader is elected and no ISR shrinks. The high watermark then waits for a
-/// lost ISR member.
-fn service_without_quorum(loss: &Loss, row: &Row<'_>) -> Service {
+/// lost ISR member. A leader that also hears from none of its electable followers must assume that
+/// one has succeeded it, and stops serving.
+fn service_without_quorum(inputs: &Inputs, loss: &Loss, row: &Row<'_>) -> Service {
     let partition = row.partition;
-    if partition.leader.is_none_or(|id| loss.takes(partition, id)) {
+    let electable = partition.isr.iter().chain(&partition.elr).copied();
+    let mut followers = electable.filter(|id| Some(*id) != partition.leader).peekable();
+    let is_cut_off = followers.peek().is_some()
+        && followers.all(|id| loss.takes(partition, id) || !inputs.image.brokers().is_active(id));
+
+    if is_cut_off || partition.leader.is_none_or(|id| loss.takes(partition, id)) {
         Service::Offline
     } else if partition.isr.iter().any(|id| loss.takes(partition, *id)) {
         Service::NoAcksAll

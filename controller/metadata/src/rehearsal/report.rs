@@ -105,7 +105,7 @@ impl QuorumOutcome {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Service {
-    /// None: the partition has no running leader.
+    /// None: the partition has no leader that serves.
     Offline,
     /// Committed records can be read, but no write with `acks=all` succeeds.
     NoAcksAll,
@@ -151,9 +151,9 @@ pub struct Prediction {
     /// The state now.
     pub before: PartitionState,
     /// The state once the controller has reacted, and before any replica has caught up. It is that
-    /// of fencing the nodes in the order of [`Outcome::nodes`], unless the reverse serves less.
+    /// of fencing the nodes in the order of [`Outcome::nodes`], unless another serves less.
     pub after: PartitionState,
-    /// Whether the reverse order of fencing gives another leader, ISR or ELR.
+    /// Whether another order of fencing gives another leader, ISR or ELR.
     pub depends_on_order: bool,
     /// Whether the new leader may lack committed records, which are then lost at once.
     pub is_unclean_election: bool,

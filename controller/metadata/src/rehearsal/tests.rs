@@ -154,9 +154,46 @@ fn order_of_fencing_decides_the_elr() {
 }
 
 #[test]
+fn four_failures_are_tried_in_every_order_and_more_in_a_sample() {
+    for (count, expected) in [(1, 1), (2, 2), (3, 6), (4, 24), (5, 8), (10, 8)] {
+        let given: Vec<i32> = (0..count).collect();
+        let mut orders = decisions::orders_of(&given);
+        assert_eq!(orders[0], given);
+
+        orders.sort();
+        orders.dedup();
+        assert_eq!(orders.len(), expected, "{count} failures");
+        for mut order in orders {
+            order.sort_unstable();
+            assert_eq!(order, given);
+        }
+    }
+}
+
+#[test]
+fn each_of_three_lost_replicas_is_the_eligible_one_in_some_order() {
+    let mut cluster = cluster_in("abcd");
+    cluster.create_with("t", &[&[1, 2, 3, 4]], MIN_2);
+    let inputs = inputs_of(&cluster);
+    let rehearsal = Rehearsal::new(&inputs);
+    let loss = plan("1,2,3").losses(&inputs).unwrap().remove(0);
+    let touched = rehearsal.touched_by(&loss);
+
+    let mut eligible = Vec::new();
+    for order in decisions::orders(&loss, &touched) {
+        let image = decisions::image_after(&inputs, &order, &touched);
+        let partition = image.topics().partition(touched[0].topic.id, touched[0].index).unwrap();
+        eligible.extend(numbers(&partition.elr));
+    }
+    eligible.sort_unstable();
+    assert_eq!(eligible, [1, 1, 2, 2, 3, 3]);
+}
+
+#[test]
 fn lost_quorum_changes_no_leader_and_no_isr() {
     let mut cluster = cluster_in("aabc");
     cluster.create_on("t", &[&[1, 3], &[3, 2], &[3, 4]]);
+    cluster.create_on("wide", &[&[3, 2, 4]]);
     let mut inputs = inputs_of(&cluster);
     inputs.set_quorum(voters(&[1, 2, 3]), brokers(&[4, 101]), Overrides::new());
 
@@ -164,7 +201,9 @@ fn lost_quorum_changes_no_leader_and_no_isr() {
     assert_eq!(kinds(&outcome), [Quorum, Offline, NoAcksAll]);
     let states: Vec<_> =
         outcome.partitions.iter().map(|it| (it.after.leader, it.after.isr.len())).collect();
-    assert_eq!(states, [(Some(1), 2), (Some(3), 2)]);
+    assert_eq!(states, [(Some(1), 2), (Some(3), 2), (Some(3), 3)]);
+    let services: Vec<_> = outcome.partitions.iter().map(|lost| lost.after.service).collect();
+    assert_eq!(services, [Service::Offline, Service::Offline, Service::NoAcksAll]);
     assert_eq!(commands(&outcome), ["ottla cluster quorum add 4", "ottla cluster quorum add 101"]);
     assert_eq!(outcome.fixes[0].findings, kinds(&outcome));
 
