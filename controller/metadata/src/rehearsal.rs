@@ -17,7 +17,7 @@ mod space;
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use protocol::{BrokerId, PartitionIndex};
+use protocol::{BrokerId, PartitionIndex, bug};
 
 use self::{fixes::Planner, loss::Loss};
 pub use self::{
@@ -72,7 +72,8 @@ impl Row<'_> {
     /// The requests that the partition serves in the given state.
     fn service(&self, state: &Partition) -> Service {
         let (has_leader, factor) = (state.leader.is_some(), state.replication_factor());
-        Service::of(has_leader, state.isr.len(), factor, self.min_insync_replicas)
+        let min_isr = if bug!(RehearsalIgnoresMinIsr) { 1 } else { self.min_insync_replicas };
+        Service::of(has_leader, state.isr.len(), factor, min_isr)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads one partition's state from the images after a loss, and counts the records that only the
 //! lost disks have.
 
-use protocol::{BrokerId, Offset};
+use protocol::{BrokerId, Offset, bug};
 
 use super::{Inputs, PartitionState, Prediction, RecordLoss, Row, Service, loss::Loss, numbers};
 use crate::{ClusterImage, Partition};
@@ -30,7 +30,8 @@ pub(super) fn add_order(
     is_first: bool,
 ) {
     let Some(partition) = image.topics().partition(row.topic.id, row.index) else { return };
-    let state = state_of(partition, row.service(partition));
+    let service_max = if bug!(RehearsalOnlyWarns) { Service::NoAcksAll } else { Service::Works };
+    let state = state_of(partition, row.service(partition).min(service_max));
 
     prediction.is_unclean_election |=
         partition.leader.is_some_and(|id| !row.partition.is_electable(id));

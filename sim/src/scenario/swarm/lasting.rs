@@ -1,11 +1,13 @@
 //! `progress-under-fault`: a tolerable fault may last for ever. The healed cluster gets one such fault, which never
 //! ends, and an operator keeps changing the cluster. After each change, every partition that could work must work.
 //!
-//! This is the last stage of the swarm's own cluster, so no other check has to allow for the fault.
+//! This is the last stage of the swarm's own cluster, so no other check has to allow for the fault. With the feature
+//! `Rehearsal`, the fault is a loss whose effects were predicted: see [`rehearsal`].
 
 mod faults;
 mod operator;
 mod progress;
+mod rehearsal;
 mod small_disks;
 
 use std::time::Duration;
@@ -18,7 +20,7 @@ use self::{
     operator::{Operation, Operator},
     progress::Progress,
 };
-use super::Site;
+use super::{Site, plan::Feature};
 use crate::{
     convergence,
     entity::{Rng, task_rng},
@@ -41,6 +43,9 @@ const PAUSE_MS_MAX: u64 = 2_000;
 
 pub(super) async fn run(site: &Site) -> Result<()> {
     let world = &site.world;
+    if site.plan.has(Feature::Rehearsal) {
+        return Box::pin(rehearsal::run(world, site.faults.flush)).await;
+    }
     let Some(fault) = LastingFault::draw(world) else { return Ok(()) };
 
     let mut operator = Operator::new(world, site.faults.flush).await?;

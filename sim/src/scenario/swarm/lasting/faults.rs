@@ -165,7 +165,7 @@ impl LastingFault {
 }
 
 /// The nodes without each of which the quorum works. A controller that has lost its store may not vote.
-fn dispensable_nodes(world: &World) -> Vec<&Machine> {
+pub(super) fn dispensable_nodes(world: &World) -> Vec<&Machine> {
     let voters: Vec<_> = world.voters().collect();
     let is_dispensable = |node: &&Machine| {
         let others = voters.iter().filter(|it| it.id() != node.id() && !it.has_lost_store());
@@ -208,12 +208,17 @@ fn lose_node(world: &World) -> Result<Outage> {
     let nodes = dispensable_nodes(world);
     let node = *nodes.choose(&mut task_rng()).context("the quorum needs every node")?;
 
+    take_down(node);
+    Ok(Outage::impairing(node))
+}
+
+/// Kills or freezes a node, or cuts its power.
+pub(super) fn take_down(node: &Machine) {
     match task_rng().gen_range(0..3) {
         0 => node.kill(),
         1 => node.lose_power(),
         _ => node.pause(),
     }
-    Ok(Outage::impairing(node))
 }
 
 async fn lose_quorum(world: &World) -> Result<Outage> {

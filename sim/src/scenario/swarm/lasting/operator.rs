@@ -30,6 +30,7 @@ use crate::{
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 const REPLICATION_FACTOR: usize = 3;
+const MIN_ISR: usize = 2;
 const NEW_PARTITIONS: usize = 2;
 
 /// Every third write rolls a segment.
@@ -88,6 +89,19 @@ impl<'a> Operator<'a> {
     pub(super) async fn create_old_topic(&self) -> Result<()> {
         let topic = self.topic(OLD_TOPIC, &self.brokers, self.brokers.len());
         create(&self.cluster, topic).await.map(drop)
+    }
+
+    /// Creates two topics with few replicas, so that the loss of any broker stops some partitions.
+    pub(super) async fn create_fragile_topics(&self) -> Result<()> {
+        let brokers = &self.brokers;
+        let sparse_factor: usize = task_rng().gen_range(1..=2);
+
+        for (suffix, factor, min_isr) in [("strict", 2, 2), ("sparse", sparse_factor, 1)] {
+            let name = format!("{TOPIC_PREFIX}{suffix}");
+            let topic = self.topic_with(&name, brokers, brokers.len(), factor, min_isr);
+            create(&self.cluster, topic).await?;
+        }
+        Ok(())
     }
 
     /// Connects to a healthy broker, if a node is impaired. Otherwise the client keeps its broker, which has a
@@ -190,7 +204,18 @@ impl<'a> Operator<'a> {
 
     /// A topic whose partitions the brokers lead in turn. No write succeeds without a follower, if it has one.
     fn topic(&self, name: &str, brokers: &[BrokerId], partitions: usize) -> NewTopic {
-        let count = brokers.len().min(REPLICATION_FACTOR);
+        self.topic_with(name, brokers, partitions, REPLICATION_FACTOR, MIN_ISR)
+    }
+
+    fn topic_with(
+        &self,
+        name: &str,
+        brokers: &[BrokerId],
+        partitions: usize,
+        factor: usize,
+        min_isr: usize,
+    ) -> NewTopic {
+        let count = brokers.len().min(factor);
         let replicas = |index: usize| -> Vec<BrokerId> {
             brokers.iter().copied().cycle().skip(index).take(count).collect()
         };
@@ -199,7 +224,7 @@ impl<'a> Operator<'a> {
             .partitions(None)
             .assignments((0..partitions).map(replicas))
             .config("internal.segment.bytes", SEGMENT_BYTES)
-            .config("min.insync.replicas", count.min(2).to_string());
+            .config("min.insync.replicas", count.min(min_isr).to_string());
         tiered_if_possible(self.world, topic)
     }
 

@@ -52,6 +52,16 @@ pub(super) fn time_max(world: &World) -> Duration {
 pub(super) async fn expect_success(
     world: &World,
     what: &str,
+    attempt: impl AsyncFnMut() -> Result<()>,
+) -> Result<()> {
+    expect_in_time(PROGRESS_UNDER_FAULT, world, what, attempt).await
+}
+
+/// Like [`expect_success`], for any property.
+pub(super) async fn expect_in_time(
+    property: &'static str,
+    world: &World,
+    what: &str,
     mut attempt: impl AsyncFnMut() -> Result<()>,
 ) -> Result<()> {
     let time_max = time_max(world);
@@ -60,7 +70,7 @@ pub(super) async fn expect_success(
         let result = result.context("no response").and_then(|result| result);
         result.with_context(|| format!("{what} has failed for {time_max:?}"))
     };
-    eventually(PROGRESS_UNDER_FAULT, time_max, timed_attempt).await
+    eventually(property, time_max, timed_attempt).await
 }
 
 /// Whether a partition must acknowledge writes without the impaired node. One that has a single other replica need not:
@@ -124,26 +134,47 @@ impl<'a> Progress<'a> {
         // A late request may have deleted or moved it.
         let Some(state) = self.state_if_able(at, outage) else { return Ok(()) };
 
-        let record = ProducerRecord::new(at.topic.clone(), vec![b'.'; RECORD_BYTES]);
-        let delivery = self.producer.send(record.with_partition(at.partition)).await;
-        let delivery = delivery.with_context(|| format!("writing to {state:?}"))?;
-        let offset = delivery.offset.context("the record has no offset")?;
+        let offset = self.write(at).await.with_context(|| format!("writing to {state:?}"))?;
+        self.read(at, offset, outage).await?;
 
-        let current_state = || outage.state_of(self.world, at).context("it is deleted");
-        let leader = current_state()?.leader.context("it has no leader")?;
-        let response = fetch(&self.pool, leader, at, offset, FETCH_BYTES_MAX).await;
-        let response = response.with_context(|| format!("node {leader} answers no fetch"))?;
-        let error_code = response.error_code;
-        let has_records = response.records.is_some_and(|records| !records.is_empty());
-        ensure!(has_records, "node {leader} does not serve offset {offset}: {error_code:?}");
-
-        let isr = current_state()?.isr;
+        let isr = outage.state_of(self.world, at).context("it is deleted")?.isr;
         let lagging = state.original_replicas().find(|id| outage.spares(*id) && !isr.contains(id));
         ensure!(lagging.is_none(), "the healthy replica {lagging:?} is not in the ISR {isr:?}");
         Ok(())
     }
 
-    async fn try_commit(&self, outage: &Outage) -> Result<()> {
+    /// Writes one record with `acks=all`, and returns its offset.
+    pub(super) async fn write(&self, at: &TopicPartition) -> Result<Offset> {
+        let record = ProducerRecord::new(at.topic.clone(), vec![b'.'; RECORD_BYTES]);
+        let delivery = self.producer.send(record.with_partition(at.partition)).await?;
+        delivery.offset.context("the record has no offset")
+    }
+
+    /// Requires the current leader to serve a record at this offset.
+    pub(super) async fn read(
+        &self,
+        at: &TopicPartition,
+        offset: Offset,
+        outage: &Outage,
+    ) -> Result<()> {
+        let state = outage.state_of(self.world, at).context("it is deleted")?;
+        let leader = state.leader.context("it has no leader")?;
+
+        let response = fetch(&self.pool, leader, at, offset, FETCH_BYTES_MAX).await;
+        let response = response.with_context(|| format!("node {leader} answers no fetch"))?;
+        let error_code = response.error_code;
+        let has_records = response.records.is_some_and(|records| !records.is_empty());
+        ensure!(has_records, "node {leader} does not serve offset {offset}: {error_code:?}");
+        Ok(())
+    }
+
+    /// Only a controller that has a quorum responds.
+    pub(super) async fn try_describe_quorum(&self) -> Result<()> {
+        self.admin.describe_quorum().await?;
+        Ok(())
+    }
+
+    pub(super) async fn try_commit(&self, outage: &Outage) -> Result<()> {
         let mut partitions = self.world.cast.partitions();
         partitions.retain(|(at, _)| at.topic.as_str() == OFFSETS.name);
         let is_able = partitions.iter().all(|(at, _)| self.state_if_able(at, outage).is_some());
