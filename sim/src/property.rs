@@ -232,6 +232,8 @@ properties! {
     NO_FALSE_HEALTH: "no-false-health" = "no-false-health",
     /// While a tolerable fault lasts, every partition that could work acknowledges and serves records.
     PROGRESS_UNDER_FAULT: "progress-under-fault" = "progress-under-fault",
+    /// After a rehearsed loss, everything works that was predicted to. With one node or disk lost, the prediction is exact.
+    REHEARSAL_HOLDS: "rehearsal-holds" = "rehearsal-holds",
     /// In a quiet cluster every node is ready, and the descriptions of its replicas and transactions are true.
     REPORTS_MATCH: "reports-match" = "reports-match",
     /// An id names one schema for ever, every broker has each acknowledged version, and neighbouring versions are compatible.

@@ -386,6 +386,10 @@ bugs! {
     BudgetIgnoresSizeClasses,
     /// Recovery ignores the leader epochs that a log has recorded, so it accepts a damaged last one.
     RecoveryTrustsLastBatchEpoch,
+    /// A rehearsal predicts that a partition below `min.insync.replicas` takes writes.
+    RehearsalIgnoresMinIsr,
+    /// A rehearsal predicts that every partition that loses a replica refuses `acks=all`.
+    RehearsalOnlyWarns,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

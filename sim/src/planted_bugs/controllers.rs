@@ -7,8 +7,8 @@ use crate::property::{
     ACKED_CHANGE_DURABLE, ACKED_DURABLE, ACKED_RECORDS_PRESENT, ACLS_ENFORCED, BALANCER_RESTRAINT,
     CONTROLLER_ELECTED, CREDENTIALS_REVOKED, ELECTION_SAFETY, EPOCHS_INCREASE, LAST_COPY_KEPT,
     LEADER_COMPLETENESS, METADATA_LINEARIZABLE, METADATA_LOG_DURABLE, NO_FALSE_FAILOVER,
-    ONE_LEADER_PER_EPOCH, ONE_SESSION_PER_PRODUCER_ID, PUBLISHED_PREFIX, REPLICAS_CONVERGE,
-    REPLICATION_QUORUM_SUPERSET, SESSIONS_EXPIRE, STATE_MACHINE_SAFETY,
+    ONE_LEADER_PER_EPOCH, ONE_SESSION_PER_PRODUCER_ID, PUBLISHED_PREFIX, REHEARSAL_HOLDS,
+    REPLICAS_CONVERGE, REPLICATION_QUORUM_SUPERSET, SESSIONS_EXPIRE, STATE_MACHINE_SAFETY,
 };
 
 pub(super) const BUGS: &[Definition] = &[
@@ -289,5 +289,21 @@ pub(super) const BUGS: &[Definition] = &[
         tier: Tier::A,
         scenario: "nodes_recover_from_swapped_addresses",
         properties: &[CONTROLLER_ELECTED],
+    },
+    // The operator is told that the cluster survives a loss, after which producers fail.
+    Definition {
+        bug: Bug::RehearsalIgnoresMinIsr,
+        title: "A rehearsal ignores the minimum ISR",
+        tier: Tier::A,
+        scenario: "rehearsal_swarm",
+        properties: &[REHEARSAL_HOLDS],
+    },
+    // No promise of such a rehearsal is ever broken, so only the exact comparison finds it.
+    Definition {
+        bug: Bug::RehearsalOnlyWarns,
+        title: "A rehearsal warns of every partition that loses a replica",
+        tier: Tier::A,
+        scenario: "rehearsal_swarm",
+        properties: &[REHEARSAL_HOLDS],
     },
 ];

@@ -98,6 +98,8 @@ features! {
     Recovery = 8,
     /// A tolerable fault never ends, and operations go on.
     LastingFault = 35,
+    /// The lasting fault is a loss whose effects were predicted.
+    Rehearsal = 8,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
     /// Single messages, tasks, disk calls and uploads are held.
@@ -121,6 +123,7 @@ const IMPLIED: &[(&str, &str)] = &[
     ("ClassicGroup ConsumerGroup FollowerReads", "Records"),
     ("ExpiringIds", "Pipeline"),
     ("Restore", "Tiering"),
+    ("Rehearsal", "LastingFault"),
     ("MoveLogDir", "SeveralDisks"),
     ("SecondQuorum", "Misdirect"),
     ("UnregisterMovingBroker RemoveLostReplica", "NoBudget"),
@@ -137,7 +140,7 @@ const CONFLICTS: &[(&str, &str)] = &[
     // These need peers.
     ("SingleNode", "FollowerReads Balancer UncleanTopic Divergence Recovery Election Elect"),
     ("SingleNode", "Reassign Decommission ChangeVoters Misdirect QuorumLoss DoubleFailover"),
-    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss Holds Dense"),
+    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss Holds Dense Rehearsal"),
     // These destroy the only copy.
     ("SingleNode", "Wipe BitRot FileDamage IoError UnregisterLiveBroker"),
     ("SingleNode", "FileSlip DecayEverywhere ForgottenDisk"),

@@ -81,6 +81,7 @@ presets! {
         slip_swarm: [30] [CLUSTER, "Journal? Retention? Transactions?", SLIPS] }
     ADDRESS_SWARMS { address_swarm: [30] [CLUSTER, "Misdirect SecondQuorum?", FAULTS] }
     LASTING_FAULT_SWARMS { lasting_fault_swarm: [0] ["LastingFault HostNames? Tiering? Offsets?"] }
+    REHEARSAL_SWARMS { rehearsal_swarm: [0] ["Rehearsal SeveralDisks? Tiering? Offsets?"] }
     RECOVERY_SWARMS { recovery_swarm: [12] ["Records Recovery Journal?", FAULTS] }
     LAST_COPY_SWARMS {
         last_copy_swarm: [30] ["NoBudget Reassign? Tiering? Retention? SeveralDisks?", RECKLESS, FAULTS]
