@@ -386,6 +386,10 @@ bugs! {
     BudgetIgnoresSizeClasses,
     /// Recovery ignores the leader epochs that a log has recorded, so it accepts a damaged last one.
     RecoveryTrustsLastBatchEpoch,
+    /// A rehearsal predicts that a partition below `min.insync.replicas` takes writes.
+    RehearsalIgnoresMinIsr,
+    /// A rehearsal predicts that every partition that loses a replica refuses `acks=all`.
+    RehearsalOnlyWarns,
     /// A backup reads offsets and ends while commits go on, and calls itself consistent.
     BackupSkipsCut,
     /// A backup accepts a tail from which the cleaner or a purge has removed records.
