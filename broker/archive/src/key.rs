@@ -24,7 +24,9 @@ impl BackupId {
     /// Parses the output of `Display`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        todo!("package store: {text}")
+        let (number, run) = text.split_once('-')?;
+        let id = Self { number: parse_number(number)?, run: parse_run(run)? };
+        (id.to_string() == text).then_some(id)
     }
 }
 
@@ -55,13 +57,22 @@ impl Root {
     /// The object's key.
     #[must_use]
     pub fn key(self) -> String {
-        todo!("package store")
+        match self {
+            Self::Checkpoint(id, sequence) => format!("{CHECKPOINTS}{id}-{sequence:010}"),
+            Self::Backup(id) => format!("{BACKUPS}{id}"),
+        }
     }
 
     /// `None` unless [`Self::key`] gives exactly this key.
     #[must_use]
     pub fn parse(key: &str) -> Option<Self> {
-        todo!("package store: {key}")
+        if let Some(id) = key.strip_prefix(BACKUPS) {
+            return BackupId::parse(id).map(Self::Backup);
+        }
+
+        let (id, sequence) = key.strip_prefix(CHECKPOINTS)?.rsplit_once('-')?;
+        let root = Self::Checkpoint(BackupId::parse(id)?, parse_number(sequence)?);
+        (root.key() == key).then_some(root)
     }
 }
 
@@ -78,12 +89,62 @@ impl PackId {
     /// The object's key.
     #[must_use]
     pub fn key(self) -> String {
-        todo!("package store")
+        format!("{PACKS}{:032x}/{:010}", u128::from_be_bytes(self.run.0), self.sequence)
     }
 
     /// `None` unless [`Self::key`] gives exactly this key.
     #[must_use]
     pub fn parse(key: &str) -> Option<Self> {
-        todo!("package store: {key}")
+        let (run, sequence) = key.strip_prefix(PACKS)?.split_once('/')?;
+        let pack = Self { run: parse_run(run)?, sequence: parse_number(sequence)? };
+        (pack.key() == key).then_some(pack)
+    }
+}
+
+fn parse_number(text: &str) -> Option<i64> {
+    text.parse::<i64>().ok().filter(|number| *number >= 0)
+}
+
+fn parse_run(text: &str) -> Option<Uuid> {
+    u128::from_str_radix(text, 16).ok().map(|bits| Uuid(bits.to_be_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RUN: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a";
+
+    #[test]
+    fn keys_are_fixed_and_parse_back() {
+        let id = BackupId { number: 7, run: Uuid([10; 16]) };
+        for (root, key) in [
+            (Root::Backup(id), format!("backups/0000000007-{RUN}")),
+            (Root::Checkpoint(id, 3), format!("checkpoints/0000000007-{RUN}-0000000003")),
+        ] {
+            assert_eq!(root.key(), key);
+            assert_eq!(Root::parse(&key), Some(root));
+        }
+
+        let (pack, key) = (PackId { run: id.run, sequence: 12 }, format!("packs/{RUN}/0000000012"));
+        assert_eq!(pack.key(), key);
+        assert_eq!(PackId::parse(&key), Some(pack));
+    }
+
+    #[test]
+    fn other_spellings_are_unknown_keys() {
+        for key in [
+            format!("backups/7-{RUN}"),
+            format!("backups/+000000007-{RUN}"),
+            format!("backups/0000000007-{}", RUN.to_uppercase()),
+            format!("backups/0000000007-{RUN}.old"),
+            format!("checkpoints/0000000007-{RUN}"),
+            format!("checkpoints/0000000007-{RUN}-3"),
+            format!("packs/{RUN}/-000000001"),
+            format!("packs/{RUN}/12"),
+            "packs/".to_owned(),
+        ] {
+            assert_eq!((Root::parse(&key), PackId::parse(&key)), (None, None), "{key}");
+        }
     }
 }
