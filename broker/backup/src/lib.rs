@@ -10,7 +10,10 @@ mod prune;
 mod repository;
 mod restore;
 mod schemas;
+#[cfg(test)]
+mod tests;
 mod verify;
+mod walk;
 
 pub use archive;
 pub use create::{CreateOptions, create};

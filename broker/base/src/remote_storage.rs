@@ -24,7 +24,7 @@ use protocol::{limit, sync::Mutex, variation::Limit};
 pub use reader::RemoteLogReader;
 #[cfg(feature = "cli")]
 pub use stores::failure;
-pub use stores::open;
+pub use stores::{open, open_url};
 pub use takeover::FormerLives;
 use tiering::{ObjectStore, Page, SegmentIndex};
 use tokio::time::sleep;

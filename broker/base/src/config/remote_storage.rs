@@ -15,7 +15,7 @@ pub const URL_KEY: &str = "ottla.remote.storage.url";
 /// The prefix of the keys that are passed to the store's client.
 pub const OPTION_PREFIX: &str = "ottla.remote.storage.option.";
 
-const URL_FORMS: &str =
+pub(crate) const URL_FORMS: &str =
     "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIRECTORY";
 
 /// The settings of a broker that has tiered storage.
@@ -85,7 +85,7 @@ impl StoreUrl {
     }
 
     /// The error never quotes the text, which may hold a password.
-    fn parse(text: &str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let kinds = [StoreKind::S3, StoreKind::Gcs, StoreKind::Azure, StoreKind::Directory];
         let (kind, rest) = kinds
             .into_iter()
