@@ -3,6 +3,7 @@
 mod acks;
 mod alter_partition;
 mod append;
+pub mod copied_batches;
 mod damage;
 mod leader;
 mod log_view;

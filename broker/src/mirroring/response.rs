@@ -11,25 +11,16 @@ use protocol::{
     LeaderEpoch, Offset,
     api::fetch::{EpochEndOffset, PartitionData},
     bug,
-    records::{BatchError, BatchHeader, Batches, set_partition_leader_epoch},
+    records::BatchHeader,
     sometimes,
+};
+use replica::copied_batches::{
+    self, GAP_OFFSETS_MAX, LEADING_GAP_OFFSETS_MAX, OFFSET_MAX, Unusable, fill_in_epochs,
+    has_compacted_offsets, is_same_batch,
 };
 use replica_manager::partition::MirrorLog;
 
 use super::{Problem, problem};
-
-/// The most offsets that a mirror skips at once. They take one segment for every 2^31.
-const GAP_OFFSETS_MAX: i64 = 1 << 42;
-
-/// An empty log skips a longer gap of compaction too. Its first segment would otherwise start above the log start
-/// offset, as if earlier ones were lost.
-const LEADING_GAP_OFFSETS_MAX: i64 = 1 << 30;
-
-/// The highest offset, which leaves local producers room after a promotion.
-const OFFSET_MAX: Offset = Offset(1 << 62);
-
-/// The position of the magic byte, in every message format.
-const MAGIC_POSITION: usize = 16;
 
 pub(super) const COPY_AGAIN: &str = "delete the topic in this cluster, and the mirror copies it again, without offsets that were committed only here; or keep \
     this copy with `ottla mirror failover NAME --topics TOPIC`";
@@ -168,20 +159,15 @@ fn diverged(detail: String) -> Problem {
 
 /// The headers of the complete batches. Those before one in an old format are returned first.
 fn parse(batches: &[u8], offset: Offset) -> Result<Vec<BatchHeader>, Problem> {
-    let headers = Batches::new(batches).map_while(Result::ok).map(|(header, _)| header);
-    let headers: Vec<_> = headers.collect();
-    if headers.iter().any(|header| header.next_offset() > OFFSET_MAX) {
-        return Err(invalid(format!("an offset exceeds {OFFSET_MAX}")));
-    }
-    match (batches.get(MAGIC_POSITION), Batches::new(batches).next()) {
-        (Some(magic @ (0 | 1)), _) => Err(problem(
+    copied_batches::parse(batches).map_err(|unusable| match unusable {
+        Unusable::OffsetTooHigh => invalid(format!("an offset exceeds {OFFSET_MAX}")),
+        Unusable::OldFormat(magic) => problem(
             format!("the source has records in message format v{magic} at offset {offset}"),
             "Ottla stores only format v2: delete those records in the source with DeleteRecords, or copy the \
              topic with MirrorMaker 2",
-        )),
-        (_, Some(Err::<_, BatchError>(error))) => Err(invalid(format!("offset {offset}: {error}"))),
-        _ => Ok(headers),
-    }
+        ),
+        Unusable::Malformed(error) => invalid(format!("offset {offset}: {error}")),
+    })
 }
 
 pub(super) fn invalid(detail: String) -> Problem {
@@ -193,14 +179,7 @@ pub(super) fn invalid(detail: String) -> Problem {
 
 /// Checks that two batches are the same, except for the records that compaction has removed from either.
 fn compare(own: &BatchHeader, theirs: &BatchHeader) -> Result<(), Problem> {
-    let identity = |it: &BatchHeader| (it.base_offset, it.last_offset_delta, it.producer_id);
-    let is_whole =
-        |it: &BatchHeader| it.record_count > it.last_offset_delta && it.delete_horizon().is_none();
-    let epoch = theirs.partition_leader_epoch;
-    let is_same = identity(own) == identity(theirs)
-        && (epoch < LeaderEpoch(0) || epoch == own.partition_leader_epoch)
-        && (own.crc == theirs.crc || !is_whole(own) || !is_whole(theirs));
-    match is_same {
+    match is_same_batch(own, theirs) {
         true => Ok(()),
         false => Err(diverged(format!("it has another batch at offset {}", own.last_offset()))),
     }
@@ -233,27 +212,16 @@ fn gap_end(
     Ok(gap_end.max(end))
 }
 
-/// Whether compaction has removed any record from `start` to the end of these batches.
-fn has_compacted_offsets(start: Offset, headers: &[BatchHeader]) -> bool {
-    let records: i64 = headers.iter().map(|header| i64::from(header.record_count)).sum();
-    headers.last().is_some_and(|last| records < last.next_offset().0 - start.0)
-}
-
-/// Checks that the leader epochs rise and stay below the local ones. A batch without an epoch gets the previous one,
-/// because the replicas of this cluster need it. The CRC does not cover it.
+/// Checks that the leader epochs rise and stay below the local ones, and fills in the missing ones.
 fn with_valid_epochs(
     log: &MirrorLog,
     batches: Bytes,
     headers: &mut [BatchHeader],
 ) -> Result<Bytes, Problem> {
-    let (mut previous, mut position, mut patched) = (log.last_epoch, 0, None);
-    for header in headers {
+    let mut previous = log.last_epoch;
+    for header in headers.iter().filter(|header| header.partition_leader_epoch >= LeaderEpoch(0)) {
         let (epoch, offset) = (header.partition_leader_epoch, header.base_offset);
-        if epoch < LeaderEpoch(0) {
-            let bytes: &mut Vec<u8> = patched.get_or_insert_with(|| batches.to_vec());
-            set_partition_leader_epoch(&mut bytes[position..], previous);
-            header.partition_leader_epoch = previous;
-        } else if epoch < previous {
+        if epoch < previous {
             let detail =
                 format!("its leader epoch falls from {previous} to {epoch} at offset {offset}");
             return Err(diverged(detail));
@@ -264,10 +232,12 @@ fn with_valid_epochs(
                 "wait: the mirror raises them at its next refresh of the source's metadata",
             ));
         }
-        previous = header.partition_leader_epoch;
-        position += header.size_in_bytes();
+        previous = epoch;
     }
-    Ok(patched.map_or(batches, Bytes::from).slice(..position))
+
+    let size: usize = headers.iter().map(BatchHeader::size_in_bytes).sum();
+    let patched = fill_in_epochs(&batches, headers, log.last_epoch);
+    Ok(patched.map_or(batches, Bytes::from).slice(..size))
 }
 
 #[cfg(test)]

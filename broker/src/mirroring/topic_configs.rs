@@ -4,8 +4,8 @@ use base::config::topic_config::with_layers;
 use metadata::{
     ClusterImage, ConfigResource,
     config::{
-        ConfigEntry, Layers, MirrorConfig, Overrides, REMOTE_STORAGE_ENABLE, SourceValue,
-        TopicConfig, describe_topic, topic_key, translate_configs,
+        ConfigEntry, INHERITED_KEYS, Layers, MirrorConfig, Overrides, REMOTE_STORAGE_ENABLE,
+        SourceValue, TopicConfig, describe_topic, topic_key, translate_configs,
     },
 };
 use protocol::{
@@ -31,22 +31,6 @@ const LIMIT_KEYS: [[&str; 3]; 2] = [
 const UNLIMITED: i64 = -1;
 const FOLLOWS_RETENTION: &str = "-2";
 const FOLLOWS_LOCAL_RETENTION: &str = "-1";
-
-/// The keys that decide which records a topic accepts and keeps. A value that the source's topic inherits from its
-/// brokers becomes an override, if this cluster would supply another.
-const INHERITED_KEYS: [&str; 11] = [
-    "cleanup.policy",
-    "compression.type",
-    "delete.retention.ms",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.type",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-];
 
 /// The changes that give a topic its source's configs.
 #[derive(Default)]

@@ -37,7 +37,9 @@ pub use def::{BrokerSynonym, ConfigDef, ConfigType, Effect, Importance, Unit, Up
 pub use foreign::{SourceConfigs, SourceValue, translate_configs};
 pub use group::{GROUP_KEYS, GroupOverrides, describe_group, validate_group};
 pub use layers::{ConfigEntry, ConfigSource, Layers, Overrides, SynonymEntry};
-pub use mirror::{MIRROR_KEYS, MirrorConfig, TOPICS_EXCLUDE, is_mirror_connection_key, names_file};
+pub use mirror::{
+    INHERITED_KEYS, MIRROR_KEYS, MirrorConfig, TOPICS_EXCLUDE, is_mirror_connection_key, names_file,
+};
 pub(crate) use mirror::{check_mirror_entries, is_public_mirror_key};
 pub use name_pattern::NamePattern;
 pub use remote::{REMOTE_STORAGE_ENABLE, RemoteConfig};

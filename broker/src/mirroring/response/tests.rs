@@ -2,6 +2,7 @@ use protocol::{
     Timestamp,
     records::{BatchBuilder, BatchOptions},
 };
+use replica::copied_batches::MAGIC_POSITION;
 
 use super::*;
 

@@ -61,6 +61,22 @@ const UNCOPIED_TOPIC_KEYS: [&str; 8] = [
     "internal.",
 ];
 
+/// The keys that decide which records a topic accepts and keeps. A value that the source's topic inherits from its
+/// brokers becomes an override, if the cluster of its mirror or restore would supply another.
+pub const INHERITED_KEYS: [&str; 11] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
 /// Whether a key says where the source is, or how to log in there.
 #[must_use]
 pub fn is_mirror_connection_key(key: &str) -> bool {
