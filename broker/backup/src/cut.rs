@@ -1,12 +1,45 @@
 //! The cut: the offsets of all groups and the ends of all partitions, read while no transaction can commit.
+//!
+//! 1. A survey reads the leaders, the log start offsets and the share groups. It waits for unavailable
+//!    partitions and groups, so that commits do not have to.
+//! 2. Every transaction coordinator refuses new commits, and completes the markers of the earlier ones.
+//! 3. The committed offsets are read, and then the high watermarks.
+//! 4. The coordinators are released. Each must have been the leader throughout, and the current
+//!    metadata must still be the survey's, so that no deposed leader has given a stale response.
+//!
+//! In step 3 the set of committed transactions is fixed, and each of their markers is below a high
+//! watermark. So the cut has exactly their records and offsets as committed, and a restore aborts every
+//! other transaction in all its partitions. A plain offset was committed after its input and its
+//! acks=all outputs were below the high watermarks, which are read later.
+
+mod coverage;
+mod hold;
+mod layout;
+mod offsets;
+mod source;
+mod survey;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use archive::{Group, Note};
+use archive::{Group, Note, NoteKind};
 use client::Cluster;
-use protocol::{LeaderEpoch, Offset, Timestamp, TopicId, TopicName};
+use futures_util::future::join_all;
+use protocol::{
+    LeaderEpoch, Offset, Timestamp, TopicId, TopicName,
+    api::manage_cut::{ManageCutRequest, REPORT},
+    bug,
+};
 
 use crate::Error;
+use hold::NoHold;
+pub(crate) use source::{Source, check, omitted};
+use survey::{Scope, Survey};
+
+/// How often a cut without a hold lists the groups, while their coordinators keep moving.
+const LISTINGS_MAX: u32 = 3;
+
+/// How long a report waits for a broker.
+const REPORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The topics to back up, by name: all but the coordinators' internal ones.
 pub(crate) type Bounds = BTreeMap<TopicName, TopicBounds>;
@@ -55,12 +88,30 @@ pub(crate) enum Attempt {
 
 /// Reads the current bounds, without a hold. It retries a partition for at most `timeout`.
 pub(crate) async fn read_bounds(cluster: &Cluster, timeout: Duration) -> Result<Bounds, Error> {
-    todo!("package cut")
+    let source = Source::new(cluster, timeout);
+    Ok(Survey::take(&source, Scope::Logs).await?.bounds())
 }
 
 /// Makes one attempt. If the cluster has no such API, or refuses the right, it returns [`take_without_hold`].
+/// So it does if a transaction coordinator stays offline.
 pub(crate) async fn attempt(cluster: &Cluster, timeout: Duration) -> Result<Attempt, Error> {
-    todo!("package cut")
+    let source = Source::new(cluster, timeout);
+    let survey = Survey::take(&source, Scope::LogsAndGroups).await?;
+
+    if bug!(BackupSkipsCut) {
+        let cut = finish_without_hold(&source, survey).await?;
+        return Ok(Attempt::Taken(Cut { hold: Some(Duration::ZERO), ..cut }));
+    }
+
+    match Box::pin(hold::read(&source, &survey)).await {
+        Ok(reading) => Ok(Attempt::Taken(survey.into_held_cut(reading))),
+        Err(NoHold::Retry { after, reason }) => Ok(Attempt::Retry { after, reason }),
+        Err(NoHold::Impossible(reason)) => {
+            let mut cut = finish_without_hold(&source, survey).await?;
+            cut.notes.push(no_cut(&reason));
+            Ok(Attempt::Taken(cut))
+        }
+    }
 }
 
 /// Reads the same things in the same order while commits go on. `reason` goes into the note.
@@ -69,10 +120,49 @@ pub(crate) async fn take_without_hold(
     timeout: Duration,
     reason: &str,
 ) -> Result<Cut, Error> {
-    todo!("package cut")
+    let source = Source::new(cluster, timeout);
+    let survey = Survey::take(&source, Scope::LogsAndGroups).await?;
+
+    let mut cut = finish_without_hold(&source, survey).await?;
+    cut.notes.push(no_cut(reason));
+    Ok(cut)
+}
+
+/// Reads the ends after the survey's groups. A group whose coordinator has moved meanwhile may have
+/// been in no broker's listing, so the survey is then repeated.
+async fn finish_without_hold(source: &Source, mut survey: Survey) -> Result<Cut, Error> {
+    let mut listings = 1;
+    loop {
+        let later = Survey::take(source, Scope::Logs).await?;
+        if listings == LISTINGS_MAX || survey.layout.has_group_coordinators_of(&later.layout) {
+            return Ok(survey.into_unheld_cut(&later));
+        }
+
+        survey = Survey::take(source, Scope::LogsAndGroups).await?;
+        listings += 1;
+    }
+}
+
+fn no_cut(reason: &str) -> Note {
+    let detail = format!(
+        "commits were not held ({reason}), so a transaction may return in part, and a group may \
+         disagree with its transactional outputs"
+    );
+    Note::new(NoteKind::NoCut, "", detail)
 }
 
 /// Reports a complete and consistent backup to every broker that responds soon.
 pub(crate) async fn report(cluster: &Cluster, taken_at: Timestamp) {
-    todo!("package cut")
+    let source = Source::with_request_timeout(cluster, REPORT_WAIT_MAX);
+    let age_ms = source.now().0.saturating_sub(taken_at.0).max(0);
+    let request = ManageCutRequest { action: REPORT, age_ms, ..ManageCutRequest::default() };
+
+    let brokers = source.known_brokers();
+    let results = source.call_all(&brokers, &request).await;
+    for (broker, result) in results {
+        let result = result.and_then(|response| check(response.error_code, "ManageCut", None));
+        if let Err(error) = result {
+            tracing::warn!(%broker, %error, "cannot report the backup for its metric");
+        }
+    }
 }
