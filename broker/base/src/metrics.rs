@@ -61,6 +61,8 @@ pub struct Metrics {
     pub evicted_last_copies: Counter,
     /// The result of the last complete check for hanging transactions.
     pub hanging_transactions: AtomicU64,
+    /// The time of the newest backup that was reported to this broker, in milliseconds; 0 = none.
+    pub last_backup_ms: AtomicU64,
     /// Logs whose compaction has failed. They grow until the next restart.
     pub uncleanable: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
 }

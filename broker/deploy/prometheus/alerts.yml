@@ -361,6 +361,23 @@ groups:
             partitions. Raise the source's retention.
           runbook: docs/operate/troubleshoot.md#skipped-offsets
 
+  - name: ottla-backups
+    rules:
+      # The threshold suits a daily backup. The range outlasts restarts, after which a broker has no such series.
+      - alert: OttlaBackupTooOld
+        expr: >-
+          time() - max by (cluster) (max_over_time(ottla_backup_last_success_timestamp_seconds{job="ottla"}[14d]))
+          > 26 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old"
+          description: >-
+            `ottla backup create` has not run, has failed, or has taken only partial or inconsistent backups.
+            Read its output, and `ottla backup list`.
+          runbook: docs/operate/backup.md#monitoring
+
   - name: ottla-requests
     rules:
       - alert: OttlaSlowProduce

@@ -365,6 +365,26 @@ tests:
         expr: count by (alertname, mirror) (ALERTS{alertstate="firing", cluster="c"})
         exp_samples: []
 
+  - name: a backup is too old after 26 hours, also if the brokers have restarted since
+    interval: 1m
+    input_series:
+      # The tests start at the Unix epoch. These are 27 hours and 25 hours before it.
+      - series: 'ottla_backup_last_success_timestamp_seconds{job="ottla", cluster="old", instance="n1"}'
+        values: -97200x20
+      - series: 'ottla_backup_last_success_timestamp_seconds{job="ottla", cluster="restarted", instance="n1"}'
+        values: -97200x2 stale
+      # One broker has missed the last report.
+      - series: 'ottla_backup_last_success_timestamp_seconds{job="ottla", cluster="recent", instance="n1"}'
+        values: -97200x20
+      - series: 'ottla_backup_last_success_timestamp_seconds{job="ottla", cluster="recent", instance="n2"}'
+        values: -90000x20
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (cluster) (ALERTS{alertstate="firing", alertname="OttlaBackupTooOld"})
+        exp_samples:
+          - { labels: '{cluster="old"}', value: 1 }
+          - { labels: '{cluster="restarted"}', value: 1 }
+
   - name: a certificate warns at 14 days and is critical at 2, and a refused renewal warns
     interval: 15s
     input_series:

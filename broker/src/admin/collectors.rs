@@ -2,6 +2,7 @@
 //!
 //! Gauges such as leadership and lag are computed on demand. The metrics are declared in `catalog`.
 
+mod backups;
 mod balancer;
 mod certificates;
 mod controllers;
@@ -89,6 +90,7 @@ pub(super) async fn scrape(
         groups.write(&mut page);
         shares.write(broker, &mut page);
         transactions::write(broker, &transaction_stats, &mut page);
+        backups::write(&broker.metrics, &mut page);
         telemetry::write(&broker.metrics.telemetry, &mut page);
     }
 
