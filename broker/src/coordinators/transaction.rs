@@ -3,6 +3,7 @@
 //!
 //! All errors are those of each API's newest version.
 
+mod hold;
 mod list;
 mod marker_task;
 mod shard;
@@ -35,6 +36,8 @@ use super::{
     runtime::{CoordinatorRuntime, Shard, ShardContext, Work},
 };
 pub(crate) use coordinator::transaction::ConnectionId;
+pub(crate) use hold::Held;
+use hold::Holds;
 use shard::{OutcomeCounts, TransactionShard, TransactionShardConfig};
 
 /// How long a request waits for its record to be committed, before the client is told to retry.
@@ -74,6 +77,7 @@ pub(crate) struct TransactionCoordinator {
     outcomes: Arc<OutcomeCounts>,
     /// A permit for each ListTransactions request that may read the idle ids.
     full_scans: Semaphore,
+    holds: Holds,
 }
 
 impl TransactionCoordinator {
@@ -105,6 +109,7 @@ impl TransactionCoordinator {
             clock: Arc::clone(&env.clock),
             outcomes,
             full_scans: Semaphore::new(list::FULL_SCANS_MAX),
+            holds: Holds::new(config.transactions.hold_length_max),
         }
     }
 

@@ -96,27 +96,18 @@ async fn wait_for_next_pass(broker: &Broker) {
 
 async fn find(broker: &Broker) -> BTreeMap<TransactionKey, Found> {
     let image = broker.cluster.metadata.owned_image();
-    let restored: Vec<_> = image.restorations().iter().map(|topic| topic.topic_id).collect();
 
     let mut found = BTreeMap::new();
     let mut budget = YieldBudget::start();
-    for topic_id in restored {
+    for partition in OpenTransaction::candidates(&image, &broker.replicas.partitions, broker.id()) {
         budget.maybe_yield().await;
-        let Some(topic) = image.topics().by_id(topic_id) else { continue };
-
-        for (index, _) in topic.partitions().filter(|(_, state)| state.leader == Some(broker.id()))
-        {
-            let Ok(partition) = broker.replicas.partitions.by_id(&image, topic_id, index) else {
-                continue;
+        for open in OpenTransaction::all(&image, &partition) {
+            let key = TransactionKey {
+                partition: partition.key(),
+                producer_id: open.producer.producer_id,
+                first_offset: open.producer.transaction_first_offset,
             };
-            for open in OpenTransaction::all(&image, &partition) {
-                let key = TransactionKey {
-                    partition: (topic_id, index),
-                    producer_id: open.producer.producer_id,
-                    first_offset: open.producer.transaction_first_offset,
-                };
-                found.insert(key, Found { partition: Arc::clone(&partition), open });
-            }
+            found.insert(key, Found { partition: Arc::clone(&partition), open });
         }
     }
     found

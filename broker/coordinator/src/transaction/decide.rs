@@ -14,11 +14,14 @@ mod add_partitions;
 mod end_txn;
 mod init_producer_id;
 
+use std::time::Duration;
+
 use protocol::{ErrorCode, Timestamp, TransactionProtocol, TransactionalId};
 
 use super::{
     ConnectionId, ProducerIdAndEpoch, Request, Response, TransactionConfig, TransactionMetadata,
 };
+use crate::Now;
 
 /// The settings that a decision depends on.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +31,14 @@ pub(super) struct Settings {
     pub(super) protocol: TransactionProtocol,
     /// The size limit of one write.
     pub(super) batch_bytes_max: usize,
+    /// The end of a backup's hold, on the monotonic clock.
+    pub(super) held_until: Duration,
+}
+
+impl Settings {
+    pub(super) fn is_held(&self, now: Now) -> bool {
+        now.elapsed < self.held_until
+    }
 }
 
 /// The inputs of a decision, besides the id's state and the request.
@@ -37,6 +48,8 @@ pub(super) struct Context<'a> {
     pub(super) id: &'a TransactionalId,
     /// The newest connection on which the producer added partitions to its latest transaction.
     pub(super) connection: Option<ConnectionId>,
+    /// Whether a backup has new commits refused.
+    pub(super) is_held: bool,
     pub(super) now: Timestamp,
 }
 

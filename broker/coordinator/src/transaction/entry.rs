@@ -28,6 +28,8 @@ pub(super) struct Entry {
     committed: Option<TransactionMetadata>,
     /// Whether the log has a record of the id that may yet be committed.
     is_writing: bool,
+    /// Whether that record commits a transaction.
+    is_writing_commit: bool,
     /// In order of arrival, and so of their deadlines.
     waiting: Vec<Waiting>,
     markers: MarkerProgress,
@@ -98,6 +100,12 @@ impl Entry {
 
     fn is_prepared(&self) -> bool {
         self.state().is_some_and(TransactionState::is_prepared)
+    }
+
+    /// Whether a commit is decided, or may yet be, and some partition may lack its marker.
+    pub(super) fn has_commit_in_flight(&self) -> bool {
+        let is_prepared = self.state() == Some(TransactionState::PrepareCommit);
+        self.is_writing_commit || (is_prepared && self.markers != MarkerProgress::Written)
     }
 
     /// Whether the stored record says all there is to know about the id.
@@ -195,7 +203,13 @@ impl Entry {
             let current = [&draft.changed, &draft.completed, &self.committed];
             let current = current.into_iter().find_map(Option::as_ref);
             let was_open = current.is_some_and(|current| current.state.is_open());
-            let context = Context { settings, id, connection: self.connection, now: now.timestamp };
+            let context = Context {
+                settings,
+                id,
+                connection: self.connection,
+                is_held: settings.is_held(now),
+                now: now.timestamp,
+            };
             let response = match decide::decide(current, &waiting.request, context) {
                 Decision::Retry(response) => {
                     immediate.push((waiting.request_id, response));
@@ -249,6 +263,9 @@ impl Entry {
             }
             _ => {}
         }
+        self.is_writing_commit =
+            changed.as_ref().is_some_and(|next| next.state == TransactionState::PrepareCommit);
+
         let record = |metadata| TransactionRecord { id: id.clone(), metadata };
         let records: Vec<_> = completed.into_iter().chain(changed).map(Some).map(record).collect();
         if !records.is_empty() {
@@ -271,6 +288,7 @@ impl Entry {
         let was_ongoing = self.state() == Some(TransactionState::Ongoing);
         self.committed = metadata;
         self.is_writing = false;
+        self.is_writing_commit = false;
         self.retry_at = Duration::ZERO;
         if !self.is_prepared() {
             self.markers = MarkerProgress::NotSent;
@@ -290,6 +308,7 @@ impl Entry {
     /// better.
     pub(super) fn write_refused(&mut self, now: Now) -> Vec<RequestId> {
         self.is_writing = false;
+        self.is_writing_commit = false;
         self.retry_at = now.elapsed + RETRY_BACKOFF;
         self.take_waiting()
     }

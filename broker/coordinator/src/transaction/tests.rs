@@ -6,6 +6,7 @@ mod ending;
 mod expiring;
 mod failing;
 mod fixture;
+mod holding;
 mod initializing;
 mod overflowing;
 mod random_requests;

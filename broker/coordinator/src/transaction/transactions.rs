@@ -58,7 +58,12 @@ impl<S: StoredTransactions> Transactions<S> {
         let protocol = TransactionProtocol::V1;
         let mut loaded = Self {
             stored,
-            settings: Settings { config, protocol, batch_bytes_max: BATCH_BYTES_MAX },
+            settings: Settings {
+                config,
+                protocol,
+                batch_bytes_max: BATCH_BYTES_MAX,
+                held_until: Duration::ZERO,
+            },
             entries: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             expiration: Expiration::new(&config, now),
@@ -86,6 +91,18 @@ impl<S: StoredTransactions> Transactions<S> {
     pub fn configure(&mut self, protocol: TransactionProtocol, batch_bytes_max: usize) {
         self.settings.protocol = protocol;
         self.settings.batch_bytes_max = batch_bytes_max.min(BATCH_BYTES_MAX);
+    }
+
+    /// Refuses new commits for `length`, in place of any earlier hold. Zero ends a hold.
+    pub fn hold_commits(&mut self, length: Duration, now: Now) {
+        self.settings.held_until = now.elapsed + length;
+    }
+
+    /// During a hold, the number of earlier commits that are still being written, or whose markers
+    /// are not all acknowledged. It can only fall. `None` without a hold.
+    pub fn commits_in_flight(&self, now: Now) -> Option<usize> {
+        let in_flight = self.entries.values().filter(|entry| entry.has_commit_in_flight());
+        self.settings.is_held(now).then(|| in_flight.count())
     }
 
     /// The stored records.

@@ -7,8 +7,13 @@ use std::sync::Arc;
 
 use coordinator::transaction::Ending;
 use metadata::ClusterImage;
-use protocol::{ErrorCode, ProducerId, Timestamp, TransactionProtocol, Uuid, bug, sometimes};
-use replica_manager::partition::{ActiveProducer, Partition, TransactionMarker};
+use protocol::{
+    BrokerId, ErrorCode, ProducerId, Timestamp, TransactionProtocol, Uuid, bug, sometimes,
+};
+use replica_manager::{
+    Partitions,
+    partition::{ActiveProducer, Partition, TransactionMarker},
+};
 use tracing::{info, warn};
 
 /// A transaction that was open when its log went to the trash.
@@ -20,6 +25,22 @@ pub(crate) struct OpenTransaction {
 }
 
 impl OpenTransaction {
+    /// The partitions that may have one: those that have come back from the trash, and that `leader` leads.
+    pub(crate) fn candidates(
+        image: &ClusterImage,
+        hosted: &Partitions,
+        leader: BrokerId,
+    ) -> Vec<Arc<Partition>> {
+        let mut candidates = Vec::new();
+        for restored in image.restorations().iter() {
+            let Some(topic) = image.topics().by_id(restored.topic_id) else { continue };
+            for (index, _) in topic.partitions().filter(|(_, state)| state.leader == Some(leader)) {
+                candidates.extend(hosted.by_id(image, topic.id, index).ok());
+            }
+        }
+        candidates
+    }
+
     /// Those of a partition that this broker leads.
     pub(crate) fn all(image: &ClusterImage, partition: &Partition) -> Vec<Self> {
         let key @ (topic_id, index) = partition.key();

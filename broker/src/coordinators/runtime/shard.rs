@@ -192,6 +192,12 @@ impl<M: StateMachine> Shard<M> {
         &self.partition
     }
 
+    /// Whether this broker leads the partition, and has no reason to doubt it. No other broker then
+    /// has the coordinator, even while this one is not active.
+    pub(crate) fn leads(&self) -> bool {
+        self.partition.is_leader() && self.lease.is_confirmed_within_session()
+    }
+
     /// Syncs this replica's log, before another log comes to depend on its records.
     pub(in crate::coordinators) async fn sync(&self) -> Result<(), ErrorCode> {
         // A sync must not be cancelled, so it runs on its own task, which outlives the timeout.

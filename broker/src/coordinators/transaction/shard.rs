@@ -17,7 +17,10 @@ use coordinator::{
         TransactionRecord, Transactions, Write,
     },
 };
-use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, TransactionalId};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, TransactionalId,
+    api::manage_cut::HeldCoordinator,
+};
 use replica_manager::partition::Partition;
 use tracing::info;
 
@@ -91,6 +94,21 @@ impl TransactionShard {
 
     pub(super) fn oldest_open(&self) -> Option<Timestamp> {
         self.transactions.oldest_open()
+    }
+
+    /// See [`Transactions::hold_commits`].
+    pub(super) fn hold_commits(&mut self, length: Duration, now: Now) {
+        self.transactions.hold_commits(length, now);
+    }
+
+    /// `None` unless this coordinator holds commits.
+    pub(super) fn held(&self, now: Now) -> Option<HeldCoordinator> {
+        let in_flight = self.transactions.commits_in_flight(now)?;
+        Some(HeldCoordinator {
+            partition: self.partition.name().partition,
+            leader_epoch: self.leader_epoch,
+            commits_in_flight: i32::try_from(in_flight).unwrap_or(i32::MAX),
+        })
     }
 
     fn markers_written(&mut self, id: &TransactionalId, now: Now) -> Effects<Self> {

@@ -147,10 +147,12 @@ async fn concurrent_transactions_and_coordinator_moves_are_retried() {
     broker.fail_transaction_requests([
         (AddPartitionsToTxn, ConcurrentTransactions),
         (EndTxn, NotCoordinator),
+        (EndTxn, ConcurrentTransactions),
     ]);
     broker.fail_produce([Fault::Reject(ConcurrentTransactions)]);
     commit_one(&mut producer).await;
-    let expected = [AddPartitionsToTxn, AddPartitionsToTxn, Produce, Produce, EndTxn, EndTxn];
+    let expected =
+        [AddPartitionsToTxn, AddPartitionsToTxn, Produce, Produce, EndTxn, EndTxn, EndTxn];
     assert_eq!(apis(&broker), expected);
 }
 

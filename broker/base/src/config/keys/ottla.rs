@@ -175,4 +175,8 @@ metadata::config_keys! {
     /// The highest epoch of a transactional producer, after which it gets a new producer id. A
     /// lower value lets a test reach that overflow.
     "ottla.transaction.producer.epoch.max": Short = "32766", between(1, 32_766), low;
+    /// The longest time for which `ottla backup create` may have this broker refuse the commits of
+    /// transactions, in milliseconds. Producers retry them. The pause before the next such hold is
+    /// four times the length of the last one. With 0, backups are not consistent.
+    "ottla.backup.hold.max.ms": Int = "2000", between(0, 60_000);
 }

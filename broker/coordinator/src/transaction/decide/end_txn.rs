@@ -7,7 +7,8 @@
 //! | Complete | the same outcome succeeds | an abort bumps the epoch | the same outcome succeeds |
 //! | Empty | invalid | an abort bumps the epoch | fenced |
 //!
-//! The other outcome gets INVALID_TXN_STATE.
+//! The other outcome gets INVALID_TXN_STATE. During a backup's hold, the commit of an ongoing
+//! transaction gets CONCURRENT_TRANSACTIONS.
 
 use protocol::{ErrorCode, ProducerId, TransactionProtocol, bug};
 
@@ -44,6 +45,9 @@ pub(super) fn decide(
         // request, which may be meant for its previous transaction (KAFKA-17754).
         (true, false) if Some(request.connection) < context.connection => {
             Ok(Decision::Retry(Response::Error(ErrorCode::NetworkException)))
+        }
+        (true, _) if request.committed && context.is_held => {
+            Ok(Decision::Retry(Response::Error(ErrorCode::ConcurrentTransactions)))
         }
         (true, _) => Ok(prepare(current, request, context)),
         (false, false) => repeat(current, request, context),
