@@ -15,6 +15,7 @@ mod mirrors;
 mod operations;
 mod reassignments;
 mod remote_logs;
+mod restores;
 mod startup;
 mod trash;
 mod voters;

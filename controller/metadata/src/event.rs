@@ -43,7 +43,7 @@ pub enum Event {
     Damage(crate::DamageEvent),
     /// A mirror was created, changed, stopped or deleted.
     Mirror(crate::MirrorEvent),
-    /// A topic was deleted, came back from the trash, or was purged.
+    /// A topic was deleted, came back from the trash or from a backup, or was purged.
     Trash(crate::TrashEvent),
 }
 

@@ -1,4 +1,4 @@
-//! A topic's way into and out of the trash, as events for operators.
+//! A topic's way into and out of the trash, and its restore from a backup, as events for operators.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use protocol::{TopicId, TopicName, Uuid};
 
 use crate::{ClusterImage, MetadataRecord, record::PurgeReason};
 
-/// The deletion, the return or the purge of a topic. It names no other topic and no former name,
+/// The deletion, the return, the purge or the restore of a topic. It names no other topic and no former name,
 /// which a viewer may not be allowed to see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -46,6 +46,14 @@ impl ClusterImage {
                     PurgeReason::OverLimit => "topic-purged-early",
                 };
                 (kind, &purged.name, purged.topic_id)
+            }
+            MetadataRecord::MirrorTopic(state) if state.is_restore() => {
+                let kind = match (self.mirrors().is_restoring(state.topic_id), state.is_stopped) {
+                    (false, false) => "topic-restore-started",
+                    (true, true) => "topic-restore-finished",
+                    _ => return None,
+                };
+                (kind, name_of(state.topic_id)?, state.topic_id)
             }
             _ => return None,
         };

@@ -6,7 +6,7 @@ use super::ClusterEvent;
 
 /// Each kind that is no leader change, with its line and its headline. `{}` is the broker, the mirror or the topic.
 #[rustfmt::skip]
-const SENTENCES: [(&str, &str, &str); 31] = [
+const SENTENCES: [(&str, &str, &str); 33] = [
     ("broker-registered", "broker {} registered and is catching up", "Broker {} registered"),
     ("broker-unfenced", "broker {} is unfenced", "Broker {} was unfenced"),
     ("broker-fenced", "broker {} is fenced", "Broker {} was fenced"),
@@ -35,6 +35,8 @@ const SENTENCES: [(&str, &str, &str); 31] = [
     ("topic-erased", "topic {} is deleted, and skips the trash", "Topic {} was deleted without the trash"),
     ("topic-undeleted", "topic {} is undeleted", "Topic {} was undeleted"),
     ("topic-restored", "topic {} is restored from trash entries", "Topic {} was restored from trash entries"),
+    ("topic-restore-started", "topic {} is being restored from a backup", "Topic {} began a restore from a backup"),
+    ("topic-restore-finished", "topic {} is restored from a backup", "Topic {} was restored from a backup"),
     ("topic-purged", "deleted topic {} is purged", "Deleted topic {} was purged"),
     ("topic-expired", "deleted topic {} has expired", "Deleted topic {} expired"),
     ("topic-purged-early", "deleted topic {} is purged, because the trash has too many topics", "Deleted topic {} was purged before its expiry"),

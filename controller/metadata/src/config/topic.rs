@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use protocol::Timestamp;
+
 use super::{
     ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, SCHEMA_KEYS,
     SubjectStrategy, TOPIC_KEYS, remote, schemas, topic_key,
@@ -124,6 +126,13 @@ pub fn validate_topic(layers: &Layers<'_>) -> Result<(), InvalidConfig> {
 }
 
 impl TopicConfig {
+    /// The end of the restore that has created the topic. Retention counts its older records from that time, so
+    /// that they do not expire on arrival.
+    #[must_use]
+    pub fn restored_at(&self) -> Option<Timestamp> {
+        self.mirror.as_ref().filter(|state| state.is_restore()).map(|state| state.created_at)
+    }
+
     /// Resolves the effective values from all configuration sources.
     #[must_use]
     pub fn resolve(layers: &Layers<'_>) -> Self {

@@ -83,6 +83,13 @@ impl ClusterImage {
             ));
         };
         self.check_unused_by_registry(topic)?;
+        if self.mirrors().is_restoring(topic.id) {
+            let message = format!(
+                "Topic '{}' is being restored from a backup. Add the partitions afterwards.",
+                topic.name
+            );
+            return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
+        }
         let mirrored = self.mirrors().topic(topic.id);
         if let Some(state) = mirrored.filter(|state| !state.is_stopped && !is_by_mirror) {
             let message = format!(

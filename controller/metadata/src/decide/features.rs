@@ -158,6 +158,11 @@ impl ClusterImage {
         {
             return invalid(&reason);
         }
+        if *name == MetadataVersion::FEATURE
+            && let Some(reason) = self.backup_downgrade_blocker(*level)
+        {
+            return invalid(&reason);
+        }
         if name == MetadataVersion::FEATURE
             && *level < MetadataVersion::QUORUM_GENERATION.level()
             && self.generation().is_recovered()

@@ -1,22 +1,27 @@
 //! The life of a mirror. `manage` has an administrator's actions, `update` the changes that its
 //! coordinator finds in the source, and `acls` the ACLs among them. This file has the stop, which
-//! both a failover and a promotion end in.
+//! both a failover and a promotion end in. `restore` has the topics of a backup's restore, which are
+//! mirror topics without a mirror.
 
 mod acl_plan;
 mod acls;
 mod findings;
 mod manage;
+mod restore;
 #[cfg(test)]
 mod tests;
 mod update;
 
+use std::collections::BTreeMap;
+
 pub use acl_plan::MirrorAclPlan;
-use protocol::{ErrorCode, Uuid};
+use protocol::{ErrorCode, LeaderEpoch, TopicId, Uuid};
 
 use super::Refusal;
 use crate::{
     ClusterImage, MetadataRecord, MetadataVersion, Topic,
     config::{NamePattern, Overrides},
+    generation::advance::advanced_epoch,
     record::{MirrorRecord, MirrorTopicRecord},
 };
 
@@ -85,10 +90,33 @@ impl ClusterImage {
         let topic = self.mirrors().topics().find_map(|it| self.topics().by_id(it.topic_id))?;
         Some(format!(
             "A lower level cannot tell the mirrored records of topic '{}' from local ones, and \
-             would confuse their producers. Delete the topics that a mirror has created first.",
+             would confuse their producers. Delete the topics that a mirror or a restore has created first.",
             topic.name
         ))
     }
+}
+
+/// Completes the records of CreateTopics, so that they create mirror topics. `states` has each of the topics.
+fn as_mirror_topics(
+    mut records: Vec<MetadataRecord>,
+    states: BTreeMap<TopicId, MirrorTopicRecord>,
+) -> Vec<MetadataRecord> {
+    for record in &mut records {
+        if let MetadataRecord::Partition(partition) = record {
+            partition.leader_epoch = states[&partition.topic_id].first_local_epoch;
+        }
+    }
+
+    records.extend(states.into_values().map(MetadataRecord::from));
+    records
+}
+
+fn first_local_epoch(source_epoch: LeaderEpoch) -> Result<LeaderEpoch, Refusal> {
+    advanced_epoch(source_epoch.0.max(0), 1).map(LeaderEpoch).ok_or_else(|| {
+        invalid(format!(
+            "The source's leader epoch {source_epoch} leaves no room for local epochs."
+        ))
+    })
 }
 
 fn next_epoch(mirror: MirrorRecord) -> MirrorRecord {

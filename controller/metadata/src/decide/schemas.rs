@@ -38,7 +38,11 @@ impl ClusterImage {
     #[must_use]
     pub fn schemas_topic_defect(&self) -> Option<String> {
         let topic = self.topics().get(SCHEMAS_TOPIC)?;
-        if self.mirrors().is_read_only(topic.id) {
+        if self.mirrors().is_restoring(topic.id) {
+            Some(format!(
+                "{SCHEMAS_TOPIC} is being restored from a backup; wait for the end of the restore"
+            ))
+        } else if self.mirrors().is_read_only(topic.id) {
             Some(format!(
                 "{SCHEMAS_TOPIC} is a read-only mirror topic; use the source's registry until the whole mirror is promoted"
             ))
@@ -57,7 +61,7 @@ impl ClusterImage {
     }
 
     /// An id for each event that has given this cluster records whose schemas its registry may lack: the promotion or
-    /// failover of a mirror, the restore of a cluster, and the last disaster recovery.
+    /// failover of a mirror, the restore of a backup or a cluster, and the last disaster recovery.
     #[must_use]
     pub fn takeovers(&self) -> BTreeSet<Uuid> {
         let stopped = self.mirrors().topics().filter(|topic| topic.is_stopped);

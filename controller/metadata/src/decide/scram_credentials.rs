@@ -1,5 +1,7 @@
 //! AlterUserScramCredentials and DescribeUserScramCredentials (KIP-554).
 
+mod restore;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -68,14 +70,7 @@ impl ClusterImage {
                     ErrorCode::PolicyViolation,
                     format!("A request may alter at most {CHANGES_PER_REQUEST_MAX} users"),
                 )),
-                _ if self.metadata_version() < MetadataVersion::SECURITY => Err(Refusal::new(
-                    ErrorCode::UnsupportedVersion,
-                    format!(
-                        "The current metadata.version does not support SCRAM. It needs level {}: \
-                         run `ottla cluster upgrade`.",
-                        MetadataVersion::SECURITY
-                    ),
-                )),
+                _ if self.metadata_version() < MetadataVersion::SECURITY => Err(level_too_low()),
                 Change::Duplicate => Err(Refusal::new(
                     ErrorCode::DuplicateResource,
                     "A user credential cannot be altered twice in the same request",
@@ -180,15 +175,7 @@ pub fn scram_credential_record(
 ) -> Result<ScramCredentialRecord, Refusal> {
     let ScramCredentialUpsertion { name, mechanism, iterations, salt, salted_password } = upsertion;
     let known = check_name_and_mechanism(name, *mechanism)?;
-    let unacceptable =
-        |message: String| Err(Refusal::new(ErrorCode::UnacceptableCredential, message));
-    let (min, max) = ScramMechanism::ITERATIONS.into_inner();
-    if *iterations < min {
-        return unacceptable(format!("Too few iterations: the minimum is {min}"));
-    }
-    if *iterations > max {
-        return unacceptable(format!("Too many iterations: the maximum is {max}"));
-    }
+    check_iterations(*iterations)?;
     // Anyone could log in with it.
     if salted_password.expose().is_empty() {
         return unacceptable("The salted password must not be empty".to_owned());
@@ -207,6 +194,30 @@ pub fn scram_credential_record(
         server_key,
         iterations: *iterations,
     })
+}
+
+fn check_iterations(iterations: i32) -> Result<(), Refusal> {
+    let (min, max) = ScramMechanism::ITERATIONS.into_inner();
+    if iterations < min {
+        return unacceptable(format!("Too few iterations: the minimum is {min}"));
+    }
+    if iterations > max {
+        return unacceptable(format!("Too many iterations: the maximum is {max}"));
+    }
+    Ok(())
+}
+
+fn unacceptable<T>(message: String) -> Result<T, Refusal> {
+    Err(Refusal::new(ErrorCode::UnacceptableCredential, message))
+}
+
+fn level_too_low() -> Refusal {
+    let message = format!(
+        "The current metadata.version does not support SCRAM. It needs level {}: \
+         run `ottla cluster upgrade`.",
+        MetadataVersion::SECURITY
+    );
+    Refusal::new(ErrorCode::UnsupportedVersion, message)
 }
 
 fn check_name_and_mechanism(name: &str, mechanism: i8) -> Result<ScramMechanism, Refusal> {

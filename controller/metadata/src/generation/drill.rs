@@ -24,7 +24,7 @@ impl ClusterImage {
                 MetadataRecord::Config(config) if config.name == REMOTE_STORAGE_ENABLE => continue,
                 MetadataRecord::RegisterBroker(broker) => broker.endpoints.clear(),
                 MetadataRecord::Partition(partition) => partition.manifest = None,
-                MetadataRecord::MirrorTopic(topic) => topic.is_stopped = true,
+                MetadataRecord::MirrorTopic(topic) => topic.is_stopped = !topic.is_restoring(),
                 _ => {}
             }
             image.replay(&record);

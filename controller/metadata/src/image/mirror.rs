@@ -55,7 +55,7 @@ impl Mirrors {
         self.topics.get(&topic_id)
     }
 
-    /// The topics of all mirrors, including deleted mirrors, sorted by id.
+    /// The topics of all mirrors and restores, including deleted mirrors, sorted by id.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<MirrorTopicRecord>> {
         self.topics.values()
     }
@@ -65,13 +65,19 @@ impl Mirrors {
         self.topics().filter(move |topic| topic.mirror_id == mirror_id)
     }
 
-    /// Whether only a mirror writes to the topic.
+    /// Whether only a mirror or a restore writes to the topic.
     #[must_use]
     pub fn is_read_only(&self, topic_id: TopicId) -> bool {
         self.topic(topic_id).is_some_and(|topic| !topic.is_stopped)
     }
 
-    /// The mirror that copies a read-only topic.
+    /// Whether a backup is being restored into the topic.
+    #[must_use]
+    pub fn is_restoring(&self, topic_id: TopicId) -> bool {
+        self.topic(topic_id).is_some_and(|topic| topic.is_restoring())
+    }
+
+    /// The mirror that copies a read-only topic. A topic that is being restored has none.
     #[must_use]
     pub fn copier_of(&self, topic_id: TopicId) -> Option<&Arc<MirrorRecord>> {
         self.get(&self.topic(topic_id).filter(|topic| !topic.is_stopped)?.mirror)

@@ -41,21 +41,22 @@ protocol::stored! {
         name: String { 0.. },
     }
 
-    /// The state of a topic that a mirror has created. It lasts as long as the topic, because it
+    /// The state of a topic that a mirror or the restore of a backup has created. It lasts as long as the topic, because it
     /// tells the mirrored batches from the local ones.
     #[derive(Eq)]
     type 92, versions 0..=0;
     MirrorTopicRecord {
         topic_id: TopicId { 0.. },
-        /// The mirror's name.
+        /// The mirror's name. See [`MirrorTopicRecord::is_restore`] for a restore.
         mirror: String { 0.. },
         mirror_id: Uuid { 0.. },
         /// Zero if unknown.
         source_topic_id: TopicId { 0.. },
         /// It is above every leader epoch of the source, and no local leader epoch is below it.
         first_local_epoch: LeaderEpoch { 0.. },
+        /// For a finished restore, the time of its end.
         created_at: Timestamp { 0.. },
-        /// Whether a promotion or a failover has made the topic writable.
+        /// Whether a promotion, a failover or the end of the restore has made the topic writable.
         is_stopped: bool { 0.. },
     }
 
@@ -80,6 +81,24 @@ protocol::stored! {
 impl Eq for MirrorRecord {}
 impl Eq for MirrorPartitionRecord {}
 impl Eq for MirrorDifferencesRecord {}
+
+impl MirrorTopicRecord {
+    /// Precedes the source topic's name in `mirror`. No mirror's name has a colon.
+    pub const RESTORE_PREFIX: &'static str = "backup:";
+
+    /// Whether the restore of a backup has created the topic. It has no [`MirrorRecord`], and `mirror_id` is
+    /// the restore's id.
+    #[must_use]
+    pub fn is_restore(&self) -> bool {
+        self.mirror.starts_with(Self::RESTORE_PREFIX)
+    }
+
+    /// Whether that restore is unfinished, so that the topic is closed to producers and consumers.
+    #[must_use]
+    pub fn is_restoring(&self) -> bool {
+        !self.is_stopped && self.is_restore()
+    }
+}
 
 impl MirrorDifferencesRecord {
     /// The most differences of a comparison.

@@ -20,11 +20,10 @@ use protocol::{
     },
 };
 
-use super::{invalid, matching};
+use super::{as_mirror_topics, first_local_epoch, invalid, matching};
 use crate::{
     ClusterImage, DecideContext, Decision, MetadataRecord, Refusal, ResourceType, Settings, Topic,
     decide::new_partitions::PARTITIONS_PER_REQUEST_MAX,
-    generation::advance::advanced_epoch,
     record::{MirrorRecord, MirrorTopicRecord, PartitionChangeRecord},
 };
 
@@ -133,7 +132,8 @@ impl Update {
             let followed = match self.image.topics().get(source.name.as_str()) {
                 _ if !names.insert(&source.name) => Err(invalid("Duplicate topic name.")),
                 _ if source.partition_count < 1 => Err(invalid("The topic has no partitions.")),
-                None => first_local_epoch(source).map(|epoch| new.push((source, epoch))),
+                None => first_local_epoch(source.source_leader_epoch)
+                    .map(|epoch| new.push((source, epoch))),
                 Some(topic) => self.follow(mirror, topic, source).map(|records| {
                     self.add(records);
                     known.push(source);
@@ -180,7 +180,7 @@ impl Update {
                 let message = "Too many leader epochs change at once. A later update raises these.";
                 return Err(Refusal::new(ErrorCode::PolicyViolation, message));
             }
-            changed.first_local_epoch = first_local_epoch(source)?;
+            changed.first_local_epoch = first_local_epoch(source.source_leader_epoch)?;
             records.extend(topic.partitions().map(|(partition, state)| {
                 MetadataRecord::from(PartitionChangeRecord {
                     topic_id: topic.id,
@@ -260,7 +260,7 @@ impl Update {
             };
             self.report(name, refusal.error, Some(refusal.message));
         }
-        let Decision { mut records, response } = self.image.create_topics(&request, context);
+        let Decision { records, response } = self.image.create_topics(&request, context);
         let mut states = BTreeMap::new();
         for result in response.topics {
             if result.error_code.is_none() {
@@ -278,13 +278,7 @@ impl Update {
             }
             self.report(&result.name, result.error_code, result.error_message);
         }
-        for record in &mut records {
-            if let MetadataRecord::Partition(partition) = record {
-                partition.leader_epoch = states[&partition.topic_id].first_local_epoch;
-            }
-        }
-        records.extend(states.into_values().map(MetadataRecord::from));
-        self.add(records);
+        self.add(as_mirror_topics(records, states));
     }
 
     fn add(&mut self, records: Vec<MetadataRecord>) {
@@ -322,13 +316,6 @@ fn next_count(current: i32, source: &SourceTopic) -> i32 {
 
 fn partition_count(topic: &Topic) -> i32 {
     i32::try_from(topic.partition_count()).expect("the partition count fits in an i32")
-}
-
-fn first_local_epoch(source: &SourceTopic) -> Result<LeaderEpoch, Refusal> {
-    let epoch = source.source_leader_epoch;
-    advanced_epoch(epoch.0.max(0), 1).map(LeaderEpoch).ok_or_else(|| {
-        invalid(format!("The source's leader epoch {epoch} leaves no room for local epochs."))
-    })
 }
 
 fn stopped(name: &TopicName) -> Refusal {

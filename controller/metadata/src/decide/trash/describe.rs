@@ -34,7 +34,8 @@ impl ClusterImage {
         settings: &Settings,
     ) -> DeletedTopicDescription {
         let state = deleted.state().expect("only restorable topics are described");
-        let copying_mirror = state.mirror.as_ref().filter(|mirror| !mirror.is_stopped);
+        let copying_mirror =
+            state.mirror.as_ref().filter(|mirror| !mirror.is_stopped && !mirror.is_restore());
         let current = self.topics().get(deleted.name.as_str());
 
         let mut description = DeletedTopicDescription {

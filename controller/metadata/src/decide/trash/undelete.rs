@@ -185,9 +185,10 @@ impl ClusterImage {
         }));
 
         // The mirror may have ended, or created the topic again. The record still tells the mirrored
-        // batches from the local ones.
+        // batches from the local ones. An unfinished restore stays so, because its records are incomplete.
         if let Some(mirror) = state.mirror.as_deref() {
-            records.push(MirrorTopicRecord { is_stopped: true, ..mirror.clone() }.into());
+            let is_stopped = !mirror.is_restoring();
+            records.push(MirrorTopicRecord { is_stopped, ..mirror.clone() }.into());
         }
         records
     }
