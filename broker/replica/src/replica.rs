@@ -29,6 +29,7 @@ mod isr;
 mod lifecycle;
 mod list_offsets;
 mod mirroring;
+mod restoring;
 #[cfg(test)]
 mod tests;
 mod truncation;

@@ -15,6 +15,7 @@ mod maintenance;
 mod mirror;
 mod observer;
 mod produce;
+mod restore;
 mod role;
 mod state;
 mod status;
@@ -54,6 +55,7 @@ pub use replica::{
     TimestampAndOffset, TransactionMarker, VerificationGuard,
 };
 use replica::{Phase, Refusal};
+pub use restore::RestoredAppend;
 pub use role::Leadership;
 pub use state::log_config;
 pub(crate) use state::{PartitionState, index_entry};

@@ -7,6 +7,7 @@
 
 pub(crate) mod fetched;
 mod record_rules;
+mod restored;
 mod schema_ids;
 mod validator;
 

@@ -1,6 +1,6 @@
 //! The topic configs that apply to a log. The `metadata` crate defines and validates them.
 
-use protocol::LeaderEpoch;
+use protocol::{LeaderEpoch, Timestamp};
 
 /// The configs of one log, named as in Kafka with `_` for `.`.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,6 +18,8 @@ pub struct LogConfig {
     pub index_interval_bytes: u32,
     /// `retention.ms`: how long records are kept. `None` is unlimited.
     pub retention_ms: Option<i64>,
+    /// If the topic was restored from a backup: the time from which `retention_ms` counts for older records.
+    pub restored_at: Option<Timestamp>,
     /// `retention.bytes`: the log size to retain. `None` is unlimited.
     pub retention_bytes: Option<u64>,
     /// Whether `cleanup.policy` includes `compact`. A compacted log may have offset gaps.
@@ -76,6 +78,7 @@ impl Default for LogConfig {
             segment_index_bytes: 10 << 20,
             index_interval_bytes: 4096,
             retention_ms: Some(WEEK_MS),
+            restored_at: None,
             retention_bytes: None,
             compact: false,
             delete: true,

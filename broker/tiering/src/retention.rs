@@ -35,6 +35,15 @@ struct Span {
 }
 
 impl Retention {
+    /// The limits that apply at `now`. In a topic that was restored from a backup, no record is older than the restore.
+    #[must_use]
+    pub fn after_restore(self, restored_at: Option<Timestamp>, now: Timestamp) -> Self {
+        match restored_at {
+            Some(restored_at) if !self.is_expired(restored_at, now) => Self { ms: None, ..self },
+            _ => self,
+        }
+    }
+
     /// The log start offset that these limits call for, over both tiers.
     ///
     /// Without `first_page`, or if a later page is partly due, the result may be too low. The caller loads the
@@ -204,6 +213,15 @@ mod tests {
         local[1].offsets.start = Offset(45);
         let start = by_size(600).log_start(&manifest(4), None, &local, ALL_STABLE, Timestamp(0));
         assert_eq!(start, Offset(0));
+    }
+
+    #[test]
+    fn age_retention_waits_for_its_own_length_after_a_restore() {
+        let limits = Retention { ms: Some(100), bytes: Some(7) };
+        let at = |now| limits.after_restore(Some(Timestamp(1000)), Timestamp(now));
+
+        assert_eq!([at(1100), at(1101)], [by_size(7), limits]);
+        assert_eq!(limits.after_restore(None, Timestamp(0)), limits);
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     {
         resolved.flush_messages = Some(1);
     }
-    // A mirror deletes records when its source does.
+    // A mirror deletes records when its source does, and an unfinished restore deletes none.
     if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);
     }

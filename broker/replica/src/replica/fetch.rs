@@ -67,6 +67,7 @@ impl Replica {
     ) -> Result<Served, ErrorCode> {
         self.check_leader_epoch(fetch.current_leader_epoch)?;
         self.admit(Operation::Read(fetch.served_by))?;
+        self.check_open_to_consumers()?;
         if self.is_cut_off() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }

@@ -32,6 +32,12 @@ pub enum MirrorAppendError {
 impl RefusedBatch {
     /// Kafka's clients know no error for a read-only topic. They report this one with its message, and do not retry.
     pub fn read_only(record: &MirrorTopicRecord) -> Self {
+        if record.is_restore() {
+            let message = "The topic is read-only until its restore from a backup is complete. If the restore was \
+                 interrupted, run `ottla backup restore` again, or delete the topic.";
+            return Self::new(ErrorCode::InvalidTopicException, message);
+        }
+
         let mirror = &record.mirror;
         let message = format!(
             "The topic is read-only: the mirror {mirror} copies it from another cluster. Produce to that \

@@ -330,6 +330,7 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         segment_index_bytes: config.segment_index_bytes,
         index_interval_bytes: config.index_interval_bytes,
         retention_ms: config.retention_ms,
+        restored_at: config.restored_at(),
         retention_bytes: config.retention_bytes,
         compact: config.cleanup_policy.compact,
         delete: config.cleanup_policy.delete && !is_tiered,

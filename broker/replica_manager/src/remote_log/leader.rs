@@ -354,7 +354,7 @@ impl Leader {
             partition.local_state(term).await?;
 
         let retention = match self.expiry_at <= Instant::now() {
-            true => retention(&config),
+            true => retention(&config).after_restore(config.restored_at(), expiry_time),
             false => Retention::default(),
         };
         let first_page = self.first_page.as_deref();

@@ -6,12 +6,16 @@
 use std::sync::Arc;
 
 use base::runtime::blocking;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use metadata::config::TopicConfig;
-use protocol::{ErrorCode, Timestamp, limit, records::Compression, variation::Limit};
+use protocol::{
+    ErrorCode, Timestamp, limit,
+    records::{BatchHeader, Compression},
+    variation::Limit,
+};
 use tokio::sync::Semaphore;
 
-use super::{ProducedBatch, ReceivedBatch, RefusedBatch};
+use super::{ProducedBatch, ReceivedBatch, RefusedBatch, restored};
 
 /// The largest compressed batch that is tried on an async worker.
 const INLINE_COMPRESSED_BYTES_MAX: Limit = limit!(64 << 10, 64..=512);
@@ -66,15 +70,36 @@ impl BatchValidator {
                 checked => return batch.finish(checked?, &config, now),
             }
         }
-        let mib = u32::try_from(batch.memory_bytes_max(&config).div_ceil(1 << 20));
-        let mib = mib.unwrap_or(u32::MAX);
+        let memory_bytes = batch.memory_bytes_max(&config);
+        self.on_blocking_pool(memory_bytes, move || batch.check(&config, now)).await
+    }
+
+    /// Validates a backup's batches, and returns their headers.
+    pub(crate) async fn check_restored(
+        &self,
+        batches: Bytes,
+    ) -> Result<Vec<BatchHeader>, RefusedBatch> {
+        if batches.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let memory_bytes = restored::memory_bytes_max(&batches);
+        self.on_blocking_pool(memory_bytes, move || restored::check(&batches)).await
+    }
+
+    async fn on_blocking_pool<T: Send + 'static>(
+        &self,
+        memory_bytes: usize,
+        check: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let mib = u32::try_from(memory_bytes.div_ceil(1 << 20)).unwrap_or(u32::MAX);
         let mib = mib.clamp(self.total_mib.div_ceil(VALIDATIONS_MAX), self.total_mib);
         let permit = Arc::clone(&self.memory_mib).acquire_many_owned(mib).await;
         let permit = permit.expect("the semaphore is never closed");
         let checking = blocking::spawn(move || {
             // The work outlives a connection that closes, and so must its permit.
             let _permit = permit;
-            batch.check(&config, now)
+            check()
         });
         checking.await.expect("validation does not panic")
     }

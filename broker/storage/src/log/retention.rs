@@ -336,6 +336,7 @@ impl Log {
         } else {
             segment.retention_timestamp(&self.dir)?
         };
+        let latest = self.config.restored_at.map_or(latest, |restored_at| restored_at.max(latest));
         Ok(now.0.saturating_sub(latest.0) > retention_ms)
     }
 

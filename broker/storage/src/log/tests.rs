@@ -171,6 +171,20 @@ fn rolls_when_the_index_is_full() {
 }
 
 #[test]
+fn retention_of_restored_records_counts_from_the_restore() {
+    let restored_at = Some(Timestamp(1000));
+    let mut fixture =
+        Fixture::new(LogConfig { retention_ms: Some(100), restored_at, ..small(300) });
+    for at in [0, 50, 1200] {
+        fixture.append(at, 100).unwrap();
+    }
+
+    let mut delete =
+        |now| fixture.log.delete_old_segments(Timestamp(now), Offset(6), Vec::new).unwrap();
+    assert_eq!((delete(1100), delete(1101)), (0, 2));
+}
+
+#[test]
 fn retention_deletes_old_segments_below_the_high_watermark() {
     let config = LogConfig { retention_ms: Some(100), ..small(300) };
     let mut fixture = Fixture::new(config);

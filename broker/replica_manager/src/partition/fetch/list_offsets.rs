@@ -85,6 +85,10 @@ impl Partition {
                 let (replica, log) = (&state.replica, &state.log);
                 replica.check_leader_epoch(current_leader_epoch)?;
                 replica.admit(Operation::Read(served_by))?;
+                if isolation != FetchIsolation::LogEnd {
+                    replica.check_open_to_consumers()?;
+                }
+
                 let search = match spec {
                     OffsetSpec::MaxTimestamp => log.find_max_timestamp(),
                     OffsetSpec::Time(timestamp) => log.find_timestamp(timestamp),

@@ -18,10 +18,10 @@ pub struct RestoredTransaction {
 
 impl Partition {
     /// The open transactions that began before `first_epoch`, the first one after the restoration.
-    /// Empty unless this broker is the leader.
+    /// Empty unless this broker is the leader, and for an unfinished restore of a backup, which has the markers.
     pub fn restored_transactions(&self, first_epoch: LeaderEpoch) -> Vec<RestoredTransaction> {
         let state = self.state();
-        if state.replica.leader().is_err() {
+        if state.replica.leader().is_err() || state.replica.is_read_only() {
             return Vec::new();
         }
 
