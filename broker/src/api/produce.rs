@@ -63,8 +63,11 @@ pub(super) async fn handle(
     let request_bytes = frame.len();
     let batches = reclaim(frame, &mut request);
 
-    if !broker.image().mirrors().is_empty() {
-        Box::pin(confirm_read_only(&broker, &context, &request)).await;
+    // Clients do not retry the refusal of a read-only topic, and may have learned of its promotion, or of the
+    // end of its restore, before this broker.
+    if has_read_only_topic(&broker, &context, &request) {
+        let barrier = broker.read_barrier.wait_unless_quorum_is_down(Instant::now());
+        let _unconfirmed = Box::pin(barrier).await;
     }
 
     // A transactional batch needs its coordinator's confirmation that the partition is part of the
@@ -337,7 +340,7 @@ fn writable_partition(
         }
     }
 
-    // A mirror topic is read-only until its mirroring is stopped.
+    // A mirror topic is read-only until its mirroring is stopped, or its restore is finished.
     let (topic_id, _) = partition.key();
     match image.mirrors().topic(topic_id).filter(|mirror| !mirror.is_stopped) {
         Some(mirror) => Err(RefusedBatch::read_only(mirror)),
@@ -345,10 +348,17 @@ fn writable_partition(
     }
 }
 
-/// Catches up with the controller if the request is for a read-only mirror topic. Clients do not
-/// retry that refusal, and may have learned of the topic's promotion before this broker.
-async fn confirm_read_only(broker: &Broker, context: &RequestContext, request: &ProduceRequest) {
-    let image = broker.cluster.metadata.owned_image();
+/// Whether the request is for a topic that only a mirror or a restore writes to.
+fn has_read_only_topic(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &ProduceRequest,
+) -> bool {
+    let image = broker.image();
+    if image.mirrors().topics().next().is_none() {
+        return false;
+    }
+
     let mut topic_ids = request.topic_data.iter().filter_map(|topic| {
         if context.api_version >= TOPIC_ID_FROM {
             Some(topic.topic_id)
@@ -357,9 +367,7 @@ async fn confirm_read_only(broker: &Broker, context: &RequestContext, request: &
         }
     });
 
-    if topic_ids.any(|id| image.mirrors().is_read_only(id)) {
-        let _unconfirmed = broker.read_barrier.wait_unless_quorum_is_down(Instant::now()).await;
-    }
+    topic_ids.any(|id| image.mirrors().is_read_only(id))
 }
 
 /// Receives the final error code of an append whose acknowledgement is pending.

@@ -202,6 +202,10 @@ static APIS: &[Api] = &[
     api!(manage_trash::record_txn_outcomes, Controllers),
     api!(trash_entries::describe, Brokers).listing(),
     api!(trash_entries::purge, Brokers).waiting_locally(),
+    api!(manage_cut::handle, Brokers),
+    api!(manage_restore::handle, Both).forwardable(),
+    api!(append_restored::handle, Brokers).on_worker(),
+    api!(restore_users::handle, Both).forwardable(),
 ];
 
 impl Api {

@@ -87,6 +87,7 @@ impl SharePartitionHandle {
         group_id: GroupId,
         partition: Arc<Partition>,
     ) -> Result<Self, ErrorCode> {
+        partition.check_open_to_consumers()?;
         let Leadership { first_epoch, epoch: leader_epoch, started_at } = partition.leadership()?;
         let readable = partition.readable_offsets(leader_epoch, FetchIsolation::ReadUncommitted)?;
         let (topic_id, index) = partition.key();

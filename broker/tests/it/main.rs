@@ -22,6 +22,7 @@ mod acls;
 mod admin_port;
 mod api_versions;
 mod automatic_format;
+mod backup_restore;
 mod bad_batches;
 mod bad_frames;
 mod bad_requests;

@@ -13,6 +13,7 @@ use protocol::{
         alter_share_group_offsets::AlterShareGroupOffsetsRequest,
         alter_user_scram_credentials::AlterUserScramCredentialsRequest,
         api_versions::ApiVersionsRequest,
+        append_restored::AppendRestoredRequest,
         call_registry::CallRegistryRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
@@ -59,8 +60,10 @@ use protocol::{
         list_groups::ListGroupsRequest,
         list_offsets::ListOffsetsRequest,
         list_partition_reassignments::ListPartitionReassignmentsRequest,
+        manage_cut::ManageCutRequest,
         manage_mirror::ManageMirrorRequest,
         manage_remote_logs::ManageRemoteLogsRequest,
+        manage_restore::ManageRestoreRequest,
         manage_trash::ManageTrashRequest,
         metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest,
@@ -75,6 +78,7 @@ use protocol::{
         read_share_group_state_summary::ReadShareGroupStateSummaryRequest,
         remove_raft_voter::RemoveRaftVoterRequest,
         renew_delegation_token::RenewDelegationTokenRequest,
+        restore_users::RestoreUsersRequest,
         resume_dead_letters::ResumeDeadLettersRequest,
         scrub_replica::ScrubReplicaRequest,
         share_acknowledge::ShareAcknowledgeRequest,
@@ -355,6 +359,10 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, CallRegistryRequest::default()).await;
     call_at_every_version(&mut c, ReadSchemasRequest::default()).await;
     call_at_every_version(&mut c, DescribeHistoryRequest::default()).await;
+    call_at_every_version(&mut c, ManageCutRequest::default()).await;
+    call_at_every_version(&mut c, ManageRestoreRequest::default()).await;
+    call_at_every_version(&mut c, AppendRestoredRequest::default()).await;
+    call_at_every_version(&mut c, RestoreUsersRequest::default()).await;
 }
 
 #[tokio::test]

@@ -33,7 +33,7 @@ struct TopicRow<'a> {
     topic: &'a Topic,
     name: &'a str,
     is_internal: bool,
-    /// Whether a mirror still copies it.
+    /// Whether a mirror still copies it, or its restore is unfinished.
     is_read_only: bool,
     partitions: PartitionCounts,
     replication_factor: usize,
@@ -278,8 +278,8 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let mut body = json!(listing.page(rows, |a, b| a.compare(b, listing.sort)));
     body["topic"] = json!(summary);
     body["topic_id"] = json!(topic.id.to_string());
-    let copy = source.image.mirrors().topic(topic.id).filter(|it| !it.is_stopped);
-    body["mirror"] = json!(copy.filter(|_| source.viewer.sees_cluster()).map(|it| &it.mirror));
+    let copy = source.image.mirrors().copier_of(topic.id);
+    body["mirror"] = json!(copy.filter(|_| source.viewer.sees_cluster()).map(|it| &it.name));
     Ok(body)
 }
 

@@ -1,5 +1,6 @@
 //! The permission table. The match is exhaustive, so a new API does not compile without a row.
 
+mod backup;
 mod cluster;
 mod groups;
 mod share_and_streams;
@@ -174,6 +175,10 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ManageTrash => cluster::manage_trash(),
         ApiKey::DescribeTrash => cluster::describe_trash(),
         ApiKey::PurgeTrash => cluster::purge_trash(),
+        ApiKey::ManageCut => backup::manage_cut(),
+        ApiKey::ManageRestore => backup::manage_restore(world),
+        ApiKey::AppendRestored => backup::append_restored(world),
+        ApiKey::RestoreUsers => backup::restore_users(),
         ApiKey::RecordTxnOutcomes => between_nodes::<RecordTxnOutcomesRequest>(),
         ApiKey::CallRegistry => {
             let request =

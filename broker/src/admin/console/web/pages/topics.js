@@ -40,7 +40,7 @@ const TOPICS = {
       label: 'Topic',
       sort: 'name',
       kind: 'wide',
-      cell: (it) => [topicLink(it.name), it.is_internal && muted(' internal'), it.is_read_only && muted(' mirror')],
+      cell: (it) => [topicLink(it.name), it.is_internal && muted(' internal'), it.is_read_only && muted(' read-only')],
     },
     { label: 'State', sort: 'state', cell: (topic) => topicState(topic.partitions) },
     { label: 'Partitions', sort: 'partitions', kind: 'number', cell: (it) => integer(it.partitions.total) },
@@ -164,7 +164,7 @@ function partitionList(name) {
     buttons: () => detail.data && topicButtons(detail.data),
     view: () => loaded(detail, (data) => [
       data.topic.is_read_only && notice('info', [
-        'This topic is a read-only mirror. It accepts producers after a promotion or a failover. ',
+        'This topic is a read-only mirror, or is being restored from a backup. It accepts producers after a promotion, a failover or the end of the restore. ',
         data.mirror !== null && h('a', { href: href('mirrors', { name }) }, `Progress of mirror ${data.mirror}`),
       ]),
       figures([
