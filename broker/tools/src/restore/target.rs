@@ -49,7 +49,7 @@ pub struct RestoreTarget {
     pub(super) needs_upgrade: bool,
     /// Whether every broker ends a restored partition at the recorded offset.
     can_truncate: bool,
-    pub(super) admin: Admin,
+    admin: Admin,
     cluster_id: String,
     broker_count: usize,
     /// The topics that existed when the command started.
@@ -269,7 +269,7 @@ impl RestoreTarget {
     }
 
     /// Waits until each partition has a leader that has loaded its manifest. The caller limits the time.
-    pub(super) async fn offsets_once_led(
+    async fn offsets_once_led(
         &self,
         partitions: &[TopicPartition],
         spec: OffsetSpec,
