@@ -1,12 +1,31 @@
 //! Restores a backup into a running cluster. All progress is in that cluster, so a second run continues the first.
 
+mod acls;
+mod batches;
+mod copy;
+mod plan;
+mod positions;
+mod settings;
+mod stored_schemas;
+mod target;
+mod topic_configs;
+mod topics;
+
 use std::time::Duration;
 
-use archive::Note;
+use archive::{Manifest, Note, NoteKind};
 use client::Cluster;
 use protocol::{GroupId, TopicName, acl::Acl};
 
-use crate::{Backup, Error, Meter, Repository};
+use self::{
+    copy::Copier,
+    plan::{Selection, TopicPlan},
+    positions::GroupPlan,
+    settings::ClusterSettings,
+    stored_schemas::Schemas,
+    target::Target,
+};
+use crate::{Backup, Error, Meter, Repository, Stage};
 
 /// One topic to restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,5 +125,145 @@ pub async fn restore(
     options: &RestoreOptions,
     meter: &Meter,
 ) -> Result<RestoreReport, Error> {
-    todo!("package restore")
+    meter.set_stage(Stage::Planning);
+    let manifest = &backup.manifest;
+    plan::check_consistency(manifest, options.accepts_inconsistent)?;
+    let Selection { topics: chosen, schemas } =
+        plan::select(repository.topics(manifest).await?, options)?;
+
+    let target = Box::pin(Target::connect(cluster, manifest.run, options.timeout)).await?;
+    let defaults = Box::pin(topic_configs::cluster_defaults(&target)).await?;
+    let mut plans = Vec::new();
+    for (name, source) in chosen {
+        let factor = options.replication_factor;
+        plans.push(TopicPlan::new(name, source, factor, target.broker_count, &defaults)?);
+    }
+    Box::pin(topics::begin(&target, &mut plans, true)).await?;
+
+    let mut report = RestoreReport::default();
+    for plan in plans.iter().filter(|plan| !plan.was_finished) {
+        report.notes.extend_from_slice(&plan.notes);
+    }
+
+    let restore = Restore { target: &target, repository, manifest, options, meter };
+    if !plans.is_empty() && plans.iter().all(|plan| plan.was_finished) {
+        // The operator may have removed an ACL, a user or a schema since then.
+        let detail = "an earlier run has finished every topic, so nothing else is restored";
+        report.notes.push(Note::new(NoteKind::LeftOut, "", detail));
+    } else {
+        let contents = Box::pin(restore.read_contents(&plans, schemas.as_ref())).await?;
+        let mut planned = report.clone();
+        Box::pin(restore.check(&contents, &mut planned)).await?;
+        if options.is_dry_run {
+            report = planned;
+        } else {
+            report.acls = planned.acls;
+            Box::pin(restore.apply(&mut plans, &contents, &mut report)).await?;
+        }
+    }
+
+    if !options.is_dry_run {
+        meter.set_stage(Stage::Finishing);
+        Box::pin(topics::finish(&target, &plans)).await?;
+        Box::pin(restore.copier().wait_until_open(&plans)).await?;
+    }
+    report.topics = plans.iter().map(TopicPlan::restored).collect();
+    Ok(report)
+}
+
+/// One run.
+struct Restore<'a> {
+    target: &'a Target,
+    repository: &'a Repository,
+    manifest: &'a Manifest,
+    options: &'a RestoreOptions,
+    meter: &'a Meter,
+}
+
+/// The things that return beside the topics.
+#[derive(Default)]
+struct Contents {
+    /// Only those that the cluster lacks.
+    acls: Vec<Acl>,
+    schemas: Option<Schemas>,
+    groups: Vec<GroupPlan>,
+    /// Only in a whole restore.
+    settings: Option<ClusterSettings>,
+}
+
+impl Restore<'_> {
+    async fn read_contents(
+        &self,
+        plans: &[TopicPlan],
+        schemas: Option<&archive::Topic>,
+    ) -> Result<Contents, Error> {
+        let Self { target, repository, manifest, options, .. } = *self;
+        let stored = repository.settings(manifest).await?;
+        let is_whole = options.topics.is_empty();
+        let mut contents = Contents::default();
+
+        if options.restores_acls {
+            let chosen = (!is_whole).then(|| plan::unfinished_choices(plans));
+            contents.acls = acls::missing(target, &stored.acls, chosen.as_deref()).await?;
+        }
+        if let Some(topic) = schemas {
+            let factor = options.replication_factor;
+            contents.schemas = Schemas::read(repository, topic, factor, target).await?;
+        }
+        if options.restores_groups {
+            contents.groups = positions::plan(repository.groups(manifest).await?, plans);
+        }
+        if is_whole {
+            let users = repository.users(manifest).await?;
+            contents.settings = Some(ClusterSettings {
+                configs: stored.configs,
+                quotas: stored.quotas,
+                lacks_key: users.is_none() && !manifest.users.is_none(),
+                credentials: users.unwrap_or_default().credentials,
+                has_other_topics: topics::has_others(target, plans).await?,
+            });
+        }
+        Ok(contents)
+    }
+
+    /// Makes the checks that precede any change, and reports the things that would return.
+    async fn check(&self, contents: &Contents, report: &mut RestoreReport) -> Result<(), Error> {
+        report.acls.clone_from(&contents.acls);
+        if let Some(schemas) = &contents.schemas {
+            report.has_new_schemas = schemas.restore(self.target, true).await?;
+        }
+        Box::pin(positions::check(self.target, &contents.groups, report)).await?;
+        if let Some(settings) = &contents.settings {
+            Box::pin(settings.restore(self.target, true, report)).await?;
+        }
+        Ok(())
+    }
+
+    /// Restores everything, and leaves the topics closed.
+    async fn apply(
+        &self,
+        plans: &mut [TopicPlan],
+        contents: &Contents,
+        report: &mut RestoreReport,
+    ) -> Result<(), Error> {
+        acls::create(self.target, &contents.acls).await?;
+        Box::pin(topics::begin(self.target, plans, false)).await?;
+        if let Some(schemas) = &contents.schemas {
+            report.has_new_schemas = schemas.restore(self.target, false).await?;
+        }
+
+        self.meter.set_stage(Stage::Copying);
+        Box::pin(self.copier().copy(plans)).await?;
+
+        self.meter.set_stage(Stage::Finishing);
+        Box::pin(positions::commit(self.target, &contents.groups, report)).await?;
+        if let Some(settings) = &contents.settings {
+            Box::pin(settings.restore(self.target, false, report)).await?;
+        }
+        Ok(())
+    }
+
+    fn copier(&self) -> Copier<'_> {
+        Copier { target: self.target, repository: self.repository, meter: self.meter }
+    }
 }

@@ -1,0 +1,290 @@
+//! Decides whether a backup may be restored, and which of its topics return under which names. No I/O.
+
+use std::collections::BTreeMap;
+
+use archive::{Manifest, Note, NoteKind, Partition, Topic};
+use metadata::{SCHEMAS_TOPIC, config::Overrides};
+use protocol::{LeaderEpoch, Offset, TopicId, TopicName, api::manage_restore::RestorableTopic};
+
+use super::{RestoreOptions, RestoredTopic, TopicChoice, target::listed, topic_configs};
+use crate::Error;
+
+/// The topics that the options choose.
+#[derive(Debug)]
+pub(super) struct Selection {
+    /// By their names in the cluster.
+    pub(super) topics: BTreeMap<TopicName, Topic>,
+    /// The backup's `_schemas`, if it is merged into the cluster's.
+    pub(super) schemas: Option<Topic>,
+}
+
+/// One topic, and the progress of its restore.
+#[derive(Debug)]
+pub(super) struct TopicPlan {
+    /// Its `topic_id` is zero until the topic exists.
+    pub(super) topic: RestorableTopic,
+    pub(super) partitions: Vec<Partition>,
+    /// The differences from the backup's topic.
+    pub(super) notes: Vec<Note>,
+    pub(super) was_finished: bool,
+    /// By partition. They are known once the batches are copied.
+    pub(super) open_transactions: Vec<u32>,
+}
+
+/// A backup that was taken without a cut, or has mirror topics, passes: no other backup of its cluster is better.
+pub(super) fn check_consistency(
+    manifest: &Manifest,
+    accepts_inconsistent: bool,
+) -> Result<(), Error> {
+    let is_fault = |note: &Note| {
+        matches!(note.kind(), None | Some(NoteKind::Unavailable | NoteKind::Overtaken))
+    };
+
+    let faults = manifest.notes.iter().filter(|note| is_fault(note));
+    let mut faults: Vec<_> = faults.map(|note| format!("{} {}", note.name, note.subject)).collect();
+    let took_no_cut = manifest.notes.iter().any(|note| note.kind() == Some(NoteKind::NoCut));
+    if faults.is_empty() && !manifest.has_cut && !took_no_cut {
+        faults.push("its cut has failed".to_owned());
+    }
+    if !faults.is_empty() && !accepts_inconsistent {
+        return Err(Error::refused(
+            format!("backup {} is not consistent: {}", manifest.id(), listed(&faults)),
+            "choose another with --id or --at, or restore it as it is with --accept-inconsistent",
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Selection, Error> {
+    let mut stored: BTreeMap<TopicName, Topic> =
+        stored.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+    if options.topics.is_empty() {
+        let schemas = stored.remove(SCHEMAS_TOPIC).filter(|_| options.restores_schemas);
+        return Ok(Selection { topics: stored, schemas });
+    }
+
+    let (mut topics, mut merges_schemas) = (BTreeMap::new(), options.restores_schemas);
+    let mut names_schemas = false;
+    for TopicChoice { source, target } in &options.topics {
+        let Some(topic) = stored.get(source) else {
+            return Err(Error::refused(
+                format!("the backup has no topic {source}"),
+                "--dry-run without --topic lists its topics",
+            ));
+        };
+
+        if target.as_str() == SCHEMAS_TOPIC {
+            if source != target || !options.restores_schemas {
+                return Err(Error::refused(
+                    format!("only the backup's schemas can be added to {SCHEMAS_TOPIC}"),
+                    format!(
+                        "use --topic {SCHEMAS_TOPIC} without --no-schemas, or choose another name"
+                    ),
+                ));
+            }
+            names_schemas = true;
+            continue;
+        }
+
+        merges_schemas &= source.as_str() != SCHEMAS_TOPIC;
+        if topics.insert(target.clone(), topic.clone()).is_some_and(|other| other.name != *source) {
+            return Err(Error::refused(
+                format!("two topics would be restored as {target}"),
+                "give each its own name with --topic SOURCE=TARGET",
+            ));
+        }
+    }
+
+    let schemas = stored.remove(SCHEMAS_TOPIC).filter(|_| merges_schemas || names_schemas);
+    Ok(Selection { topics, schemas })
+}
+
+/// The names of the topics that no earlier run has finished.
+pub(super) fn unfinished_choices(plans: &[TopicPlan]) -> Vec<TopicChoice> {
+    plans.iter().filter(|plan| !plan.was_finished).map(TopicPlan::choice).collect()
+}
+
+impl TopicPlan {
+    /// `defaults` has the values that a topic inherits in this cluster.
+    pub(super) fn new(
+        name: TopicName,
+        source: Topic,
+        replication_factor: Option<i16>,
+        broker_count: i16,
+        defaults: &Overrides,
+    ) -> Result<Self, Error> {
+        let has_range = |partition: &Partition| {
+            (Offset(0)..=partition.end_offset).contains(&partition.start_offset)
+        };
+        let partition_count = i32::try_from(source.partitions.len()).unwrap_or(0);
+        if partition_count == 0 || !source.partitions.iter().all(has_range) {
+            return Err(Error::refused(
+                format!("the backup has no valid partitions of topic {}", source.name),
+                "choose another backup, or the other topics with --topic",
+            ));
+        }
+
+        // The backup knows no factor of a topic that was unavailable.
+        let own = Some(source.replication_factor).filter(|factor| *factor > 0);
+        let factor = replication_factor.or_else(|| own.map(|own| own.min(broker_count)));
+        let replicas_max = factor.unwrap_or(broker_count);
+        let (configs, mut notes) =
+            topic_configs::translate(&name, &source.configs, replicas_max, defaults);
+        if let Some(own) = own.filter(|own| replication_factor.is_none() && *own > broker_count) {
+            let detail = format!(
+                "its replication factor falls from {own} to {broker_count}, the number of live brokers"
+            );
+            notes.push(Note::new(NoteKind::LeftOut, name.as_str(), detail));
+        }
+
+        let epochs = source.partitions.iter().map(|partition| partition.leader_epoch);
+        let topic = RestorableTopic {
+            name,
+            topic_id: TopicId::ZERO,
+            source_name: source.name,
+            source_topic_id: source.topic_id,
+            source_leader_epoch: epochs.fold(LeaderEpoch(0), Ord::max),
+            partition_count,
+            replication_factor: factor.unwrap_or(-1),
+            configs,
+        };
+        Ok(Self {
+            topic,
+            open_transactions: vec![0; source.partitions.len()],
+            partitions: source.partitions,
+            notes,
+            was_finished: false,
+        })
+    }
+
+    /// The size of its batches.
+    pub(super) fn bytes(&self) -> u64 {
+        let sizes = self.partitions.iter().map(|partition| partition.batch_bytes);
+        sizes.map(|bytes| u64::try_from(bytes).unwrap_or(0)).fold(0, u64::saturating_add)
+    }
+
+    pub(super) fn restored(&self) -> RestoredTopic {
+        RestoredTopic {
+            choice: self.choice(),
+            partition_count: self.partitions.len(),
+            bytes: self.bytes(),
+            aborted_transactions: self.open_transactions.iter().copied().map(u64::from).sum(),
+            was_finished: self.was_finished,
+        }
+    }
+
+    fn choice(&self) -> TopicChoice {
+        TopicChoice { source: self.topic.source_name.clone(), target: self.topic.name.clone() }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// A topic with three replicas, and one partition with the offsets 10 to 20.
+    fn topic(name: &str) -> Topic {
+        let partition =
+            Partition { start_offset: Offset(10), end_offset: Offset(20), ..Default::default() };
+        Topic {
+            name: name.into(),
+            replication_factor: 3,
+            partitions: vec![partition],
+            ..Default::default()
+        }
+    }
+
+    pub(in crate::restore) fn planned(source: &str, target: &str) -> TopicPlan {
+        TopicPlan::new(target.into(), topic(source), None, 3, &Overrides::new()).unwrap()
+    }
+
+    /// The topics as `SOURCE=TARGET`, and whether the schemas are merged.
+    fn selected(choices: &[(&str, &str)], restores_schemas: bool) -> Result<(String, bool), Error> {
+        let choice = |(source, target): &(&str, &str)| TopicChoice {
+            source: (*source).into(),
+            target: (*target).into(),
+        };
+        let topics = choices.iter().map(choice).collect();
+        let options = RestoreOptions { topics, restores_schemas, ..Default::default() };
+
+        let selection = select([SCHEMAS_TOPIC, "a", "b"].map(topic).into(), &options)?;
+        let names = selection.topics.iter().map(|(name, source)| format!("{}={name}", source.name));
+        Ok((names.collect::<Vec<_>>().join(" "), selection.schemas.is_some()))
+    }
+
+    #[test]
+    fn schemas_are_merged_unless_their_topic_is_renamed() {
+        assert_eq!(selected(&[], true).unwrap(), ("a=a b=b".to_owned(), true));
+        assert_eq!(selected(&[], false).unwrap(), ("a=a b=b".to_owned(), false));
+        assert_eq!(
+            selected(&[("a", "z"), ("b", "a")], true).unwrap(),
+            ("b=a a=z".to_owned(), true)
+        );
+        assert_eq!(selected(&[("_schemas", "_schemas")], true).unwrap(), (String::new(), true));
+        assert_eq!(selected(&[("_schemas", "s")], true).unwrap(), ("_schemas=s".to_owned(), false));
+    }
+
+    #[test]
+    fn unknown_and_clashing_names_are_refused() {
+        let cause = |choices: &[(&str, &str)], restores_schemas| {
+            selected(choices, restores_schemas).unwrap_err().to_string()
+        };
+        assert!(cause(&[("c", "c")], true).contains("no topic c"));
+        assert!(cause(&[("a", "x"), ("b", "x")], true).contains("restored as x"));
+        assert!(cause(&[("a", "_schemas")], true).contains("only the backup's schemas"));
+        assert!(cause(&[("_schemas", "_schemas")], false).contains("only the backup's schemas"));
+    }
+
+    #[test]
+    fn only_a_failed_or_partial_backup_needs_acceptance() {
+        use NoteKind::{Expired, MirrorTopic, NoCut, Overtaken, Unavailable};
+        let passes = |has_cut, kinds: &[NoteKind], accepts| {
+            let notes = kinds.iter().map(|kind| Note::new(*kind, "t-0", "")).collect();
+            let manifest = Manifest { has_cut, notes, ..Default::default() };
+            check_consistency(&manifest, accepts).is_ok()
+        };
+
+        assert!(passes(true, &[Expired], false));
+        assert!(passes(false, &[NoCut, MirrorTopic], false));
+        assert!(!passes(false, &[], false));
+        assert!(!passes(false, &[NoCut, Overtaken], false));
+        assert!(!passes(true, &[Unavailable], false));
+        assert!(passes(true, &[Unavailable], true));
+
+        let notes = vec![Note { name: "of-a-later-release".to_owned(), ..Default::default() }];
+        let manifest = Manifest { has_cut: true, notes, ..Default::default() };
+        assert!(check_consistency(&manifest, false).is_err());
+    }
+
+    #[test]
+    fn replication_factor_fits_the_cluster_unless_it_is_given() {
+        let factor = |given, broker_count| {
+            let plan =
+                TopicPlan::new("a".into(), topic("a"), given, broker_count, &Overrides::new());
+            plan.map(|plan| (plan.topic.replication_factor, plan.notes.len())).unwrap()
+        };
+        assert_eq!(
+            [factor(None, 5), factor(None, 2), factor(Some(4), 2)],
+            [(3, 0), (2, 1), (4, 0)]
+        );
+    }
+
+    #[test]
+    fn source_epoch_is_the_highest_and_at_least_zero() {
+        assert_eq!(planned("a", "a").topic.source_leader_epoch, LeaderEpoch(0));
+
+        let mut source = topic("a");
+        source
+            .partitions
+            .insert(0, Partition { leader_epoch: LeaderEpoch(7), ..Default::default() });
+        let plan = TopicPlan::new("a".into(), source, None, 3, &Overrides::new()).unwrap();
+        assert_eq!(plan.topic.source_leader_epoch, LeaderEpoch(7));
+    }
+
+    #[test]
+    fn partition_that_starts_after_its_end_is_refused() {
+        let mut source = topic("a");
+        source.partitions[0].start_offset = Offset(21);
+        assert!(TopicPlan::new("a".into(), source, None, 3, &Overrides::new()).is_err());
+    }
+}
