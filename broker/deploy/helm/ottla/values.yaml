@@ -144,6 +144,35 @@ podMonitor:
   loginSecret: ""
   labels: {}
 
+# A CronJob that runs `ottla backup create`, and after each success `ottla backup prune`.
+backup:
+  enabled: false
+  schedule: "0 * * * *"
+  # The bucket and prefix, such as s3://my-bucket/prod. Each cluster needs its own prefix.
+  url: ""
+  # The age at which a backup is pruned. An empty value keeps all.
+  keep: 30d
+  # The store's options that are no secrets, such as `region`, for both commands.
+  storeOptions: {}
+  # Further flags of `create`, such as --throttle.
+  extraArgs: []
+  # The store's credentials, in the forms of a container's `env` and `envFrom`. The nodes' `env` does
+  # not apply.
+  env: []
+  envFrom: []
+  # An existing ServiceAccount, for the workload identity with which the job reaches the store.
+  serviceAccountName: ""
+  # An existing Secret whose entry `key` signs the manifests and encrypts the users. Without one, the
+  # users are left out.
+  keySecret: ""
+  # An existing Secret whose entry `client.properties` has the job's login. `security.enabled` needs
+  # it, and mounts the trusted authorities at /etc/ottla-tls/ca.crt.
+  clientConfigSecret: ""
+  resources:
+    requests:
+      cpu: 250m
+      memory: 256Mi
+
 clusterDomain: cluster.local
 
 # Replaces the name of the StatefulSet, with which the names of all other objects start.
