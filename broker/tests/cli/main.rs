@@ -14,6 +14,7 @@ mod session;
 
 mod acls;
 mod advertised;
+mod backup;
 mod cluster;
 mod command_config;
 mod completions;

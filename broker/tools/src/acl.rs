@@ -59,7 +59,7 @@ impl Acl {
 
 /// An ACL in a command's output.
 #[derive(Debug, Serialize)]
-struct Row {
+pub(crate) struct Row {
     permission: &'static str,
     principal: String,
     host: String,
@@ -89,32 +89,26 @@ fn print<'a>(
     acls: impl IntoIterator<Item = &'a acl::Acl>,
 ) -> Result<(), Error> {
     let rows: Vec<Row> = acls.into_iter().map(Row::from).collect();
-    let printed = output.print(&mut *context.output, &rows, |rows| {
-        let mut table = Table::new([
-            "RESOURCE",
-            "PATTERN",
-            "NAME",
-            "PRINCIPAL",
-            "HOST",
-            "OPERATION",
-            "PERMISSION",
-        ]);
-        for row in rows {
-            let Row { resource_name, principal, host, .. } = row;
-            let cells: [&str; 7] = [
-                row.resource_type,
-                row.pattern_type,
-                resource_name,
-                principal,
-                host,
-                row.operation,
-                row.permission,
-            ];
-            table.row(cells.map(printable));
-        }
-        table
-    });
-    ignore_broken_pipe(printed)
+    ignore_broken_pipe(output.print(&mut *context.output, &rows, |rows| table(rows)))
+}
+
+pub(crate) fn table(rows: &[Row]) -> Table {
+    let mut table =
+        Table::new(["RESOURCE", "PATTERN", "NAME", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"]);
+    for row in rows {
+        let Row { resource_name, principal, host, .. } = row;
+        let cells: [&str; 7] = [
+            row.resource_type,
+            row.pattern_type,
+            resource_name,
+            principal,
+            host,
+            row.operation,
+            row.permission,
+        ];
+        table.row(cells.map(printable));
+    }
+    table
 }
 
 /// Adds a tip to an error of the ACL APIs. `right` is the operation on the cluster that they need.

@@ -6,8 +6,8 @@ use clap::Subcommand;
 use futures_util::future::LocalBoxFuture;
 
 use crate::{
-    Context, Error, acl, cluster, config, consume, group, mirror, perf, probe, produce, profile,
-    quota, schema, token, topic, trash, txn, user, verify,
+    Context, Error, acl, backup, cluster, config, consume, group, mirror, perf, probe, produce,
+    profile, quota, schema, token, topic, trash, txn, user, verify,
 };
 
 /// A parsed client command.
@@ -44,6 +44,8 @@ pub enum Command {
     Cluster(cluster::Cluster),
     /// Copy topics from another cluster with identical offsets, and switch over to them.
     Mirror(Box<mirror::Mirror>),
+    /// Back up a cluster to an object store from one consistent moment, and restore it.
+    Backup(Box<backup::Backup>),
     /// Save the addresses and credentials of clusters under names, and choose the current one.
     Profile(profile::Profile),
     /// Check on its admin port that a node is alive, is ready, or can be stopped.
@@ -75,10 +77,13 @@ impl Command {
             Self::Token(token) => cancel_on_stop(context, |context| token.run(context)).await,
             Self::Cluster(cluster) => {
                 let is_endless = cluster.is_endless();
-                match cancel_on_stop(context, |context| cluster.run(context)).await {
-                    Err(Error::Interrupted) if is_endless => Ok(()),
-                    result => result,
-                }
+                let result = cancel_on_stop(context, |context| cluster.run(context)).await;
+                accept_stop(result, is_endless)
+            }
+            Self::Backup(backup) => {
+                let is_endless = backup.is_endless();
+                let result = cancel_on_stop(context, |context| backup.run(context)).await;
+                accept_stop(result, is_endless)
             }
             Self::Mirror(mirror) => cancel_on_stop(context, |context| mirror.run(context)).await,
             Self::Profile(profile) => cancel_on_stop(context, |context| profile.run(context)).await,
@@ -88,6 +93,14 @@ impl Command {
             Self::Perf(perf) => Box::pin(perf.run(context)).await,
             Self::Verify(verify) => Box::pin(verify.run(context)).await,
         }
+    }
+}
+
+/// A signal is the normal end of an endless command.
+fn accept_stop(result: Result<(), Error>, is_endless: bool) -> Result<(), Error> {
+    match result {
+        Err(Error::Interrupted) if is_endless => Ok(()),
+        result => result,
     }
 }
 

@@ -3,6 +3,7 @@
 mod access;
 mod acl;
 mod advice;
+mod backup;
 mod best_effort;
 mod cluster;
 mod command;

@@ -39,6 +39,11 @@ impl Progress {
         Self { bar }
     }
 
+    /// Replaces the total of a bar.
+    pub(crate) fn set_total(&self, total: u64) {
+        self.bar.set_length(total);
+    }
+
     /// Adds completed bytes.
     pub(crate) fn advance(&self, by: u64) {
         self.bar.inc(by);

@@ -88,14 +88,21 @@ fn number_and_unit(text: &str) -> Option<Duration> {
 /// Parses an RFC 3339 date into milliseconds since 1970. Omitted time fields are zero, and the
 /// default zone is UTC.
 fn date_and_time(text: &str) -> Option<i64> {
-    let (date, time) = match text.find(['T', 't', ' ']) {
-        Some(at) => (&text[..at], &text[at + 1..]),
-        None => (text, "00:00"),
-    };
+    let (date, time) = split_date(text);
     let (time, offset_minutes) = split_utc_offset(time)?;
     let local = parse_date(date)?.to_datetime(parse_time(time)?);
     let millis = i64::try_from(local.duration_since(EPOCH).as_millis()).ok()?;
     Some(millis - offset_minutes * 60 * 1000)
+}
+
+/// Parses a date with an optional time. `None` if it has a zone.
+pub(crate) fn date_without_zone(text: &str) -> Option<DateTime> {
+    let (date, time) = split_date(text);
+    Some(parse_date(date)?.to_datetime(parse_time(time)?))
+}
+
+fn split_date(text: &str) -> (&str, &str) {
+    text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"))
 }
 
 /// Parses a date such as 2026-01-31.

@@ -33,7 +33,8 @@ pub(crate) struct Timeout {
     /// Give up after this many seconds; 0 = no retries [default: 10, or 60 while the cluster is up].
     ///
     /// It limits the whole command. For produce, consume, perf and events --follow it limits the start. If given, it
-    /// then limits the wait for each acknowledgement, and how long a consumer goes on while no broker responds.
+    /// then limits the wait for each acknowledgement, and how long a consumer goes on while no broker responds. For
+    /// backup create and restore it limits the start, and each wait without progress.
     #[arg(long = "timeout", value_name = "SECONDS")]
     seconds: Option<u32>,
 }
