@@ -21,26 +21,41 @@ const CLOCK_LAG: Duration = Duration::from_secs(3600);
 
 const VALUE: [u8; 100] = [b'x'; 100];
 const INIT_PRODUCER_ID_VERSION: i16 = 1;
+const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
+
+/// The last Produce version whose producer adds the partitions to its transaction itself.
+const TRANSACTIONAL_VERSION: i16 = 11;
 
 /// The limit for a new node or topic to accept a request.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct Appender {
-    connection: Connection,
-    topic: TopicName,
+    pub(crate) connection: Connection,
+    pub(crate) topic: TopicName,
+    transactional_id: Option<&'static str>,
     /// The producer's id and epoch, and its next sequence.
-    producer: BatchOptions,
+    pub(crate) producer: BatchOptions,
     /// The timestamp of the next record.
     pub(crate) clock: Timestamp,
 }
 
 impl Appender {
     pub(crate) fn open(leader: SocketAddr, topic: TopicName) -> Result<Self> {
+        Self::open_as(leader, topic, None)
+    }
+
+    /// With a transactional id, `leader` must be its coordinator too.
+    pub(crate) fn open_as(
+        leader: SocketAddr,
+        topic: TopicName,
+        transactional_id: Option<&'static str>,
+    ) -> Result<Self> {
         let since_epoch = (SystemTime::now() - CLOCK_LAG).duration_since(UNIX_EPOCH)?;
         let mut appender = Self {
             connection: Connection::open(leader)?,
             topic,
+            transactional_id,
             producer: BatchOptions::default(),
             clock: Timestamp(i64::try_from(since_epoch.as_millis())?),
         };
@@ -50,7 +65,11 @@ impl Appender {
 
     /// Continues as a new producer.
     pub(crate) fn init_producer_id(&mut self) -> Result<()> {
-        let request = InitProducerIdRequest::default();
+        let request = InitProducerIdRequest {
+            transactional_id: self.transactional_id.map(str::to_owned),
+            transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
+            ..InitProducerIdRequest::default()
+        };
         let granted = wait::poll(TIMEOUT, || {
             let response = self.connection.call(&request, INIT_PRODUCER_ID_VERSION)?;
             let code = response.error_code;
@@ -63,6 +82,7 @@ impl Appender {
             producer_id: granted.producer_id,
             producer_epoch: granted.producer_epoch,
             base_sequence: Sequence(0),
+            transactional: self.transactional_id.is_some(),
             ..BatchOptions::default()
         };
         Ok(())
@@ -75,8 +95,10 @@ impl Appender {
     /// Produces one record, and returns its offset.
     pub(crate) fn append(&mut self) -> Result<i64> {
         let request = self.request();
+        let is_transactional = self.transactional_id.is_some();
+        let version = if is_transactional { TRANSACTIONAL_VERSION } else { PRODUCE_VERSION };
         let offset = wait::poll(TIMEOUT, || {
-            let response = self.connection.call(&request, PRODUCE_VERSION)?;
+            let response = self.connection.call(&request, version)?;
             let mut results =
                 response.responses.iter().flat_map(|topic| &topic.partition_responses);
             let result = results.next().context("the Produce response has no partition")?;
@@ -100,6 +122,7 @@ impl Appender {
             ..TopicProduceData::default()
         };
         ProduceRequest {
+            transactional_id: self.transactional_id.map(Into::into),
             acks: -1,
             timeout_ms: 30_000,
             topic_data: vec![topic],

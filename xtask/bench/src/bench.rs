@@ -41,7 +41,7 @@ const LOG_LINES: usize = 10;
 /// The programs, directory and options that all cells share.
 #[derive(Debug)]
 pub(crate) struct Bench {
-    ottla: PathBuf,
+    pub(crate) ottla: PathBuf,
     baselines: Vec<PathBuf>,
     pub(crate) kafka: Option<Kafka>,
     /// The class path of MirrorMaker 2.

@@ -1,5 +1,6 @@
 //! The list of cells. Each submodule has the workloads of one subject.
 
+mod backup;
 mod cold;
 mod consume;
 mod durable;
@@ -62,6 +63,7 @@ pub(crate) fn all() -> Vec<Cell> {
         cell("failover", "`kill -9` of a leader", Alone(failover::run)),
         cell("footprint", "an empty node", Alone(footprint::run)),
         cell("footprint", "50,000 idle partitions", Alone(scale::run)),
+        cell("backup", "backup and restore of 2 GB", Alone(backup::run)),
         cell("tenfold", "1,000 to 10,000 segments", Tenfold(&dimensions::SEGMENTS)),
         cell("tenfold", "100 to 1,000 members", Tenfold(&dimensions::MEMBERS)),
         cell("tenfold", "1,000 to 10,000 topics", Tenfold(&dimensions::TOPICS)),

@@ -91,6 +91,12 @@ pub(crate) fn memory(pid: u32) -> Result<Memory> {
     memory_in(&text).context("parsing /proc/PID/status")
 }
 
+/// The largest resident set size so far, in bytes. `None` once the process has exited.
+pub(crate) fn peak_memory(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    Some(kilobytes_in(&status, "VmHWM")? * 1024)
+}
+
 fn memory_in(status: &str) -> Option<Memory> {
     Some(Memory {
         resident: kilobytes_in(status, "VmRSS")? * 1024,
@@ -141,6 +147,7 @@ mod tests {
     fn own_process_usage_is_readable() {
         let own = std::process::id();
         assert!(super::memory(own).unwrap().resident > 0);
+        assert!(super::peak_memory(own).unwrap() > 0);
         super::cpu(own).unwrap();
     }
 }
