@@ -1,7 +1,8 @@
 //! The simulated object store: one bucket that all nodes share, with latency and faults.
 //!
 //! A write or a deletion lands from a task of the store's own, so it takes effect even if its sender has
-//! given up or died. The observer checks the bucket after each one.
+//! given up or died. The observer checks the bucket after each one. A bucket of backups has no observer, and only
+//! checks that no object is overwritten.
 
 use std::{
     collections::BTreeMap,
@@ -154,7 +155,7 @@ impl Drop for InjectedFault {
 #[derive(Clone)]
 pub(crate) struct SimBucket {
     node: NodeHandle,
-    observer: Observer,
+    observer: Option<Observer>,
     state: Arc<Mutex<State>>,
 }
 
@@ -195,11 +196,19 @@ impl SimBucket {
         let objects = NEIGHBOURS
             .map(|key| (key.replace("CLUSTER", observer.cluster_id()), Bytes::from("foreign")))
             .into();
-        Self {
-            node: Handle::current().create_node().name("object store").build(),
-            observer: observer.clone(),
-            state: Arc::new(Mutex::new(State { objects, stream, latency, ..State::default() })),
-        }
+        Self::with(Some(observer.clone()), State { objects, stream, latency, ..State::default() })
+    }
+
+    /// An empty bucket that no broker uses.
+    pub(crate) fn for_backups() -> Self {
+        let mut stream = Stream::named("bucket of backups");
+        let latency = Duration::from_micros(stream.gen_range(500..8_000));
+        Self::with(None, State { stream, latency, ..State::default() })
+    }
+
+    fn with(observer: Option<Observer>, state: State) -> Self {
+        let node = Handle::current().create_node().name("object store").build();
+        Self { node, observer, state: Arc::new(Mutex::new(state)) }
     }
 
     /// The handle for one node.
@@ -226,13 +235,13 @@ impl SimBucket {
 
     /// Adds the objects that another cluster has left.
     pub(crate) fn preload(&self, objects: &Objects) {
-        self.observer.objects_found(objects);
+        self.observer.iter().for_each(|observer| observer.objects_found(objects));
         self.state.lock().objects.extend(objects.clone());
     }
 
     /// Replaces the bucket with an empty one at the same URL.
     pub(crate) fn lose_objects(&self) {
-        self.observer.bucket_lost();
+        self.observer.iter().for_each(Observer::bucket_lost);
         self.state.lock().objects.clear();
     }
 
@@ -261,7 +270,9 @@ impl SimBucket {
 
     /// The prefix of the cluster's objects.
     fn root(&self) -> String {
-        format!("{}/", self.observer.cluster_id())
+        self.observer
+            .as_ref()
+            .map_or_else(String::new, |observer| format!("{}/", observer.cluster_id()))
     }
 
     pub(crate) fn requests(&self) -> u64 {
@@ -299,12 +310,18 @@ impl SimBucket {
         match change {
             Change::Put(key, bytes) => {
                 tracing::debug!(target: "sim::bucket", "{:.6} put {key}", now().as_secs_f64());
-                self.observer.object_written(&key, &bytes);
+                match &self.observer {
+                    Some(observer) => observer.object_written(&key, &bytes),
+                    None => assert!(
+                        self.state.lock().objects.get(&key).is_none_or(|stored| *stored == bytes),
+                        "a backup overwrites {key}"
+                    ),
+                }
                 self.state.lock().objects.insert(key, bytes);
             }
             Change::Delete(keys) => keys.iter().for_each(|key| {
                 tracing::debug!(target: "sim::bucket", "{:.6} delete {key}", now().as_secs_f64());
-                self.observer.object_deleted(key);
+                self.observer.iter().for_each(|observer| observer.object_deleted(key));
                 self.state.lock().objects.remove(key);
             }),
         }
@@ -365,9 +382,11 @@ impl Client {
     /// Applies the faults that are the same for all requests, and returns any other that hits this one.
     async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
         let Self { bucket, broker, .. } = self;
-        let own = key.strip_prefix(bucket.observer.cluster_id());
+        let own =
+            bucket.observer.as_ref().and_then(|observer| key.strip_prefix(observer.cluster_id()));
         assert!(
-            own.is_some_and(|rest| rest.starts_with('/') || rest.starts_with(DIVERGED)),
+            bucket.observer.is_none()
+                || own.is_some_and(|rest| rest.starts_with('/') || rest.starts_with(DIVERGED)),
             "{verb:?} of a neighbour's {key}"
         );
 
@@ -466,7 +485,7 @@ impl ObjectStore for Client {
             }
             self.transfer(effect, pieces.iter().map(Bytes::len).sum()).await;
             self.bucket.state.lock().traffic.entry(key.to_owned()).or_default().0 += 1;
-            self.bucket.observer.object_sent(key);
+            self.bucket.observer.iter().for_each(|observer| observer.object_sent(key));
             self.change(effect, Change::Put(key.to_owned(), pieces.concat().into())).await
         })
     }

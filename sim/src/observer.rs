@@ -16,6 +16,7 @@
 //! | `bucket`, `answers` | the objects of tiered storage; the checks of a tiered partition's answers |
 //! | `lives` | the objects of other lives, and the uploads that must stay |
 //! | `mirrors` | mirror topics, and the link to the model of their source |
+//! | `backups` | the offsets that a backup must have |
 //! | `trash` | the entries of the trash, and deleted topics that may come back |
 //! | `compaction` | the records that a compacted log must keep |
 //! | `shadow` | the recovery of forked disks |
@@ -25,6 +26,7 @@
 //! | `coverage` | counters of rare situations that a run has reached |
 
 pub(crate) mod answers;
+pub(crate) mod backups;
 mod bucket;
 mod compaction;
 pub mod coverage;

@@ -1,7 +1,10 @@
 //! The history of transactions: Jepsen's events, and the times and producer ids that the simulator's
 //! own checks need.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use client::ConsumerRecord;
@@ -9,12 +12,15 @@ use jepsen::{
     Key, Process, Record, Value,
     transactions::{Event, History, Outcome, Protocol, TransactionNumber},
 };
-use protocol::{ProducerEpoch, ProducerId, TopicPartition, TransactionProtocol};
+use protocol::{Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionProtocol};
 
 use crate::{
     journal::{self, Completion},
     trace::now,
 };
+
+/// The records that a `read_committed` consumer gets from each partition.
+pub(crate) type Reads = BTreeMap<TopicPartition, Vec<Record>>;
 
 /// Everything that transactional clients have recorded.
 #[derive(Clone, Debug, Default)]
@@ -102,6 +108,56 @@ impl TransactionLog {
             self.attempts.values().rev().filter(|it| it.outcome == Some(Outcome::Committed));
         committed.map(|attempt| (attempt, &self.sessions[attempt.session]))
     }
+
+    pub(crate) fn final_reads(&self) -> Reads {
+        let reads = self.events.events().iter().filter_map(|event| match event {
+            Event::FinalRead { key, records } => {
+                Some((self.partition_of(*key)?.clone(), records.clone()))
+            }
+            _ => None,
+        });
+        reads.collect()
+    }
+
+    /// The history of a cluster that is restored from a backup, and then has these records and these committed offsets.
+    /// The backup began after `earlier_events` events, so only those promise anything.
+    pub(crate) fn restored(
+        &self,
+        earlier_events: usize,
+        reads: &Reads,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+    ) -> Self {
+        let present: BTreeSet<Value> =
+            reads.values().flatten().map(|record| record.value).collect();
+
+        let restored = |(index, event): (usize, &Event)| match *event {
+            Event::Poll { .. } | Event::FetchOffset { .. } => None,
+            Event::Acknowledge { .. } if index >= earlier_events => None,
+            Event::End { transaction, outcome: Outcome::Committed } if index >= earlier_events => {
+                Some(Event::End { transaction, outcome: Outcome::Unknown })
+            }
+            // A source counts as a read, but only a restored output needs its input.
+            Event::Send { transaction, key, value, .. } if !present.contains(&value) => {
+                Some(Event::Send { transaction, key, value, source: None })
+            }
+            Event::FinalRead { key, .. } => {
+                Some(Event::FinalRead { key, records: reads.get(self.partition_of(key)?)?.clone() })
+            }
+            Event::FinalOffset { group, key, .. } => {
+                let offset = offsets.get(self.partition_of(key)?);
+                let offset = offset.map(|offset| jepsen::Offset(offset.0));
+                Some(Event::FinalOffset { group, key, offset })
+            }
+            _ => Some(event.clone()),
+        };
+
+        let events = self.events.events().iter().enumerate().filter_map(restored).collect();
+        Self { events, is_complete: self.is_complete, ..Self::default() }
+    }
+
+    fn partition_of(&self, key: Key) -> Option<&TopicPartition> {
+        self.keys.iter().find(|(_, known)| **known == key).map(|(partition, _)| partition)
+    }
 }
 
 /// The bytes of a record's value.
@@ -114,4 +170,48 @@ pub(crate) fn decode(record: &ConsumerRecord) -> Record {
     let text = record.value.as_deref().and_then(|bytes| std::str::from_utf8(bytes).ok());
     let value = Value(text.and_then(|text| text.parse().ok()).unwrap_or(-1));
     Record { offset: jepsen::Offset(record.offset.0), value }
+}
+
+#[cfg(test)]
+mod tests {
+    use jepsen::transactions::check;
+    use protocol::PartitionIndex;
+
+    use super::*;
+
+    /// Whether the checker accepts a restore with the first `count` of a committed transaction's two records.
+    fn is_accepted(has_committed_earlier: bool, count: usize) -> bool {
+        let mut log = TransactionLog::default();
+        let transaction = log.events.begin(Process::Client(0), "transfers", Protocol::V2);
+        let mut reads = Reads::new();
+        for index in 0..2 {
+            let at = TopicPartition { topic: "orders".into(), partition: PartitionIndex(index) };
+            let (key, value) = (log.key(&at), log.new_value());
+            log.events.push(Event::Send { transaction, key, value, source: None });
+            reads.insert(at, vec![Record { offset: jepsen::Offset(0), value }]);
+        }
+
+        log.events.push(Event::RequestCommit { transaction });
+        log.events.push(Event::End { transaction, outcome: Outcome::Committed });
+        let earlier_events = log.events.events().len() - usize::from(!has_committed_earlier);
+        for (at, records) in &reads {
+            let key = log.key(at);
+            log.events.push(Event::FinalRead { key, records: records.clone() });
+        }
+        assert_eq!(log.final_reads(), reads);
+
+        reads.values_mut().skip(count).for_each(Vec::clear);
+        let restored = log.restored(earlier_events, &reads, &BTreeMap::new());
+        check(&restored.events).errors.is_empty()
+    }
+
+    #[test]
+    fn transaction_that_commits_during_a_backup_is_whole_or_absent() {
+        assert_eq!([0, 1, 2].map(|count| is_accepted(false, count)), [true, false, true]);
+    }
+
+    #[test]
+    fn transaction_that_commits_before_a_backup_is_whole() {
+        assert_eq!([0, 1, 2].map(|count| is_accepted(true, count)), [false, false, true]);
+    }
 }

@@ -10,6 +10,7 @@ mod tests;
 use std::{collections::BTreeMap, ops::Range};
 
 use broker::observer::{Event, ReplicaId};
+use bytes::Bytes;
 use protocol::{
     Offset,
     records::{BatchHeader, Batches},
@@ -44,6 +45,16 @@ impl Observer {
     /// Turns the check on. The scenario may give up damaged records only if it ignores the fault budget.
     pub(crate) fn watch_compaction(&self) {
         self.model().compacted_logs.is_watched = true;
+    }
+
+    /// The offset of each key's committed value, if a compacted log ended at `end`. `None` if a batch is unknown.
+    pub(crate) fn values_at(
+        &self,
+        id: PartitionId,
+        end: Offset,
+    ) -> Option<BTreeMap<Bytes, Offset>> {
+        let model = self.model();
+        model.compacted_logs.forms.get(&id)?.values_at(&model.partitions.get(&id)?.committed, end)
     }
 }
 

@@ -36,11 +36,17 @@ impl Model {
         self.source_of(id, |source, id, _| source.deleted_end(id)).unwrap_or(Offset(0))
     }
 
-    fn deleted_end(&self, id: PartitionId) -> Offset {
+    pub(super) fn deleted_end(&self, id: PartitionId) -> Offset {
         let partition = &self.partitions[&id];
-        let is_tiered = partition.tiered_end_max > Offset(0);
-        let own = if is_tiered { partition.log_start_max } else { partition.local_start_max };
-        own.max(partition.deletion_requested).max(self.deleted_in_source(id))
+        let was_untiered = self.topics.get(&id.topic).is_some_and(|topic| topic.was_untiered);
+        let local = if partition.tiered_end_max == Offset(0) || was_untiered {
+            partition.local_start_max
+        } else {
+            Offset(0)
+        };
+
+        let own = local.max(partition.log_start_max).max(partition.deletion_requested);
+        own.max(self.deleted_in_source(id))
     }
 }
 

@@ -106,6 +106,8 @@ pub(crate) struct Topic {
     pub(crate) is_synced: bool,
     /// Whether the topic has ever been compacted.
     pub(crate) is_compacted: bool,
+    /// Whether the topic has ever been without tiering, so that its log started where a local one did.
+    pub(super) was_untiered: bool,
     /// Whether `retention.bytes` has ever been set.
     pub(crate) has_size_retention: bool,
     /// The shortest retention that it ever had.
@@ -382,9 +384,15 @@ impl Model {
             let Some(name) = self.transactional_name(partition_id) else { break };
             let result =
                 match self.source.as_ref().filter(|_| self.is_mirrored(partition_id, batch)) {
-                    Some(source) => self.transactions.commit_mirrored(&name, batch, |offset| {
-                        source.transactions(|all| all.outcome(&name, offset))
-                    }),
+                    Some(source) => {
+                        // Another topic of the source may have the name by now.
+                        let original = self
+                            .source_of(partition_id, |model, id, _| model.transactional_name(id))
+                            .flatten();
+                        self.transactions.commit_mirrored(&name, batch, |offset| {
+                            source.transactions(|all| all.outcome(original.as_ref()?, offset))
+                        })
+                    }
                     None => self.transactions.commit(&name, batch, &mut self.coverage),
                 };
             result.map_err(|finding| self.violation(finding, Some(partition_id)))?;
@@ -600,11 +608,15 @@ impl Model {
         for topic in image.topics().iter() {
             let layers = image.configs().layers(topic.name.as_str(), &self.static_config);
             let config = TopicConfig::resolve(&layers);
+            let mirror = image.mirrors().topic(topic.id).cloned();
+            let has_holes =
+                mirror.as_ref().is_some_and(|record| self.restores_compacted_topic(record));
             let known = self.topics.entry(topic.id).or_insert_with(|| Topic {
                 name: topic.name.clone(),
                 min_insync_replicas: usize::MAX,
                 is_synced: true,
                 is_compacted: false,
+                was_untiered: false,
                 has_size_retention: false,
                 retention: Retention::default(),
                 is_unclean_allowed: false,
@@ -615,7 +627,7 @@ impl Model {
             });
 
             known.name.clone_from(&topic.name);
-            known.mirror = image.mirrors().topic(topic.id).cloned();
+            known.mirror = mirror;
             known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
             let is_overridden = |it: &ConfigResource| {
                 image.configs().of(it).get("log.flush.interval.messages").is_some()
@@ -624,7 +636,8 @@ impl Model {
             known.is_synced &= config.flush_messages == Some(1)
                 && (layers.topic.get("flush.messages").is_some()
                     || !image.configs().resources().any(is_overridden));
-            known.is_compacted |= config.cleanup_policy.compact;
+            known.is_compacted |= config.cleanup_policy.compact || has_holes;
+            known.was_untiered |= !config.remote.is_enabled;
             known.has_size_retention |= config.retention_bytes.is_some();
             known.retention = Retention {
                 ms: known.retention.ms.into_iter().chain(config.retention_ms).min(),

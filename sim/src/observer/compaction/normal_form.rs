@@ -150,6 +150,23 @@ impl NormalForm {
         Ok(())
     }
 
+    /// The offset of each key's committed value below `end`. `None` if a batch is unknown.
+    pub(super) fn values_at(
+        &self,
+        committed: &Log,
+        end: Offset,
+    ) -> Option<BTreeMap<Bytes, Offset>> {
+        let mut records = Records::default();
+        for batch in committed.batches().take_while(|batch| batch.end <= end) {
+            records.apply(self.originals.get(&(batch.base, batch.epoch))?);
+        }
+
+        let Records { required, mut latest, .. } = records;
+        latest
+            .retain(|_, offset| required.get(&*offset).is_some_and(|record| !record.is_tombstone));
+        Some(latest)
+    }
+
     /// Applies the batches that were committed since the last call.
     fn follow(&mut self, committed: &Log) {
         if self.last.take_if(|last| !committed.has(last)).is_some() {

@@ -1,4 +1,4 @@
-//! The invariants of a mirror topic, on its leader and its followers.
+//! The invariants of a mirror topic, on its leader and its followers. A topic from a backup is one too.
 //!
 //! - `mirror-matches-source`: a copied batch is the one that the source has committed at its offset, and continues
 //!   the replica's log there. Gap batches and the log start offset cover only offsets that the source has deleted.
@@ -23,7 +23,13 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         Event::Appended { header, .. } => {
             let batch = context.batch_info(header);
             if model.is_mirrored(*partition_id, &batch) {
-                return check_copy(context, &batch);
+                // A restore ends a compacted log with an empty batch of its own, if the last offsets are gone.
+                let is_filler = mirror.is_restore()
+                    && context.is_compacted()
+                    && header.record_count == 0
+                    && batch.producer.0 < 0
+                    && !batch.is_control();
+                return if is_filler { Ok(()) } else { check_copy(context, &batch) };
             }
             demand!(
                 mirror.is_stopped,
