@@ -4,6 +4,7 @@
 //! Add one only to show that a check finds a loss or an outage that was real, or that a new check
 //! works. Mutants cover the rest without a switch in the product.
 
+mod backups;
 mod controllers;
 mod groups;
 mod lives;
@@ -139,6 +140,7 @@ const TABLES: &[&[Definition]] = &[
     schemas::BUGS,
     trash::BUGS,
     lives::BUGS,
+    backups::BUGS,
     reverted_fixes::BUGS,
 ];
 

@@ -208,6 +208,14 @@ properties! {
     /// the id of a copied one.
     MIRROR_STOPS_CLEANLY: "mirror-stops-cleanly" = "mirror-stops-cleanly",
 
+    // Backups
+    /// A backup has the records that were acknowledged before its run, the state of compacted topics at its cut, and the
+    /// settings. `prune` leaves it intact, and a restore brings it back. In a healthy cluster it is complete.
+    BACKUP_IS_WHOLE: "backup-is-whole" = "backup-is-whole",
+    /// In a backup that calls itself consistent, each transaction is whole or absent, with its offsets. No group is beyond
+    /// its input, or lacks input that it has not consumed.
+    BACKUP_IS_CONSISTENT: "backup-is-consistent" = "backup-is-consistent",
+
     // Liveness, once faults end
     /// A controller becomes active.
     CONTROLLER_ELECTED: "controller-elected" = "V1",

@@ -3,6 +3,8 @@
 mod acks_one;
 mod acls;
 mod awaited_brokers;
+mod backup_checks;
+mod backups;
 mod balancing;
 mod checks;
 mod clocks;
@@ -466,6 +468,11 @@ scenarios! {
         mirror_transactions::late_fetch_commits_no_recopied_batch,
         mirror_transactions::failover_aborts_copied_transactions,
     }
+    BACKUPS on (transaction_fixture::three_brokers_with_transactions) {
+        backups::backup_waits_for_a_delayed_marker,
+        backups::backup_notices_a_purged_tail,
+        backups::dead_backup_holds_commits_only_briefly,
+    }
     BALANCING on (balancing::four_brokers) {
         balancing::balancer_fills_new_broker_and_then_rests,
         balancing::balancer_ignores_rolling_restart,
@@ -526,6 +533,7 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
     ("transactions", &[TRANSACTION_SWARMS, PIPELINE_SWARMS, TRANSACTIONS]),
     ("shares", &[SHARE_SWARMS, SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY, SHARE_GROUPS]),
     ("mirroring", &[MIRROR_SWARMS, MIRRORS]),
+    ("backups", &[BACKUP_SWARMS, BACKUP_SWARMS, BACKUPS]),
     ("journal", &[JOURNAL, JOURNAL_SWARMS, JOURNAL_DIVERGENCE_SWARMS]),
     ("operations", &[CLUSTER_OPERATIONS, GROUP_OPERATIONS, TRANSACTION_OPERATIONS, RECOVERY_SWARMS]),
     ("trash", &[UNDELETE_SWARMS, LAST_COPY_SWARMS, UNDELETE_SWARMS, TRASH, TIERED_TRASH]),
@@ -547,7 +555,7 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
 
 /// Returns the named scenario, or the swarm. With the name of a campaign the seed picks one of its scenarios:
 /// `transactions`, `shares`, `tiering`, `mirroring`, `journal`, `operations`, `security`, `elections`,
-/// `trash`, `disasters`, `conformance`, or `directed` for all but the swarms and the large clusters.
+/// `trash`, `disasters`, `backups`, `conformance`, or `directed` for all but the swarms and the large clusters.
 ///
 /// # Errors
 /// No scenario has that name.

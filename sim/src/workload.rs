@@ -2,6 +2,7 @@
 //! checks. They are independent of the faults that are injected.
 
 pub(crate) mod access_changes;
+pub(crate) mod backups;
 pub mod churn;
 pub mod consume;
 pub(crate) mod coordinator_link;
@@ -12,6 +13,7 @@ pub mod poll_recorder;
 pub(crate) mod probe;
 pub mod produce;
 pub mod producer_ids;
+pub(crate) mod purged_topic;
 pub(crate) mod queue;
 pub mod registers;
 pub(crate) mod registry;

@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Security};
+use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Env, Security};
 use madsim::runtime::Handle;
 use metadata::config::{Overrides, TopicConfig};
 use protocol::{BrokerId, TopicName, TopicPartition, sync::Mutex};
@@ -23,13 +23,14 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cluster_spec::{BROKER_PORT, ClusterSpec, NodeSpec, address_of},
     cluster_view::ClusterView,
+    env::SkewedClock,
     history::History,
     machine::{Machine, configuration},
     net::Network,
     object_store::SimBucket,
     observer::Observer,
     schedule::Scheduler,
-    trace::Trace,
+    trace::{Trace, now},
 };
 
 /// The id from which the clients' address is derived. No node uses it.
@@ -226,7 +227,18 @@ impl World {
         addresses: Vec<IpAddr>,
         retry_for: Duration,
     ) -> Result<Cluster> {
-        let env = self.client_env(security);
+        Self::connect_in(self.client_env(security), addresses, retry_for).await
+    }
+
+    /// Like [`Self::client`], with the true time. The clock of any other client starts again with that client.
+    pub(crate) async fn client_with_true_time(&self) -> Result<Cluster> {
+        let clock = SkewedClock::new(Instant::now(), i64::try_from(now().as_millis())?);
+        let env = Env { clock: Arc::new(clock), ..self.client_env(self.default_security()) };
+        let addresses = self.brokers().map(Machine::address).collect();
+        Self::connect_in(env, addresses, CLIENT_RETRY_TIMEOUT).await
+    }
+
+    async fn connect_in(env: Env, addresses: Vec<IpAddr>, retry_for: Duration) -> Result<Cluster> {
         let options = ClusterOptions {
             connection: ConnectionOptions {
                 connect_timeout: Duration::from_secs(2),

@@ -1,6 +1,7 @@
 //! The swarm. A seed draws a few features, workloads, operations and faults, and runs them together. Each
 //! workload brings its own checks. Afterwards the healed cluster must converge, become idle, and waste nothing.
 
+mod backups;
 mod changing_queues;
 mod costs;
 mod dense;
@@ -42,7 +43,10 @@ use self::{
 };
 use super::checks::probed;
 use crate::{
-    choices, convergence, entity::Entity, nemesis::file_damage::scrub, workload::StopSignal,
+    choices, convergence,
+    entity::Entity,
+    nemesis::file_damage::scrub,
+    workload::{StopSignal, backups::Backups},
     world::World,
 };
 
@@ -71,6 +75,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("ChangingQueues", |part| Box::pin(changing_queues::run(part))),
     ("StreamsGroup", |part| Box::pin(groups::stream(part))),
     ("Registry", |part| Box::pin(schemas::run(part))),
+    ("Backup", |part| Box::pin(backups::take(part))),
     ("Security", |part| Box::pin(security::change_access(part))),
     ("Misdirect", |part| Box::pin(security::run_strangers(part))),
     ("Monitoring", |part| Box::pin(monitoring::run(part))),
@@ -95,6 +100,7 @@ enum Stage {
 struct Part<'a> {
     site: &'a Site,
     applications: Option<&'a Applications>,
+    backups: Option<&'a Backups>,
     stop: &'a StopSignal,
     barrier: &'a Barrier,
     stage: Cell<u8>,
@@ -120,17 +126,31 @@ impl Deref for Part<'_> {
 async fn run(world: World, plan: Plan) -> Result<()> {
     choices::vary_product();
     let site = &Site::start(world.clone(), plan).await?;
+    let backups = site.plan.has(Feature::Backup).then(|| Backups::new(&world));
     let workloads = async {
-        Box::pin(run_workloads(site)).await?;
+        Box::pin(run_workloads(site, backups.as_ref())).await?;
         Entity::named("trash").run(trash::wait_until_empty(&world)).await
     };
     probed(&world, workloads).await?;
-    if world.is_blind || site.plan.has(Feature::Dense) {
+    if world.is_blind {
         return Ok(());
     }
+
+    if !site.plan.has(Feature::Dense) {
+        Box::pin(run_last_stages(site)).await?;
+    }
+    if let Some(backups) = &backups {
+        Entity::named("restore of a backup").run(backups::restore(site, backups)).await?;
+    }
+    Ok(())
+}
+
+/// The stages after the workloads, which a dense seed leaves out.
+async fn run_last_stages(site: &Site) -> Result<()> {
+    let world = &site.world;
     for broker in world.brokers() {
         // The broker logs its findings.
-        let _result = timeout(SCRUB_TIME_MAX, scrub(&world, broker)).await;
+        let _result = timeout(SCRUB_TIME_MAX, scrub(world, broker)).await;
     }
     Entity::named("costs").run(costs::check(site)).await?;
     if site.plan.has(Feature::LastingFault) {
@@ -142,7 +162,7 @@ async fn run(world: World, plan: Plan) -> Result<()> {
     disasters::run(site).await
 }
 
-async fn run_workloads(site: &Site) -> Result<()> {
+async fn run_workloads(site: &Site, backups: Option<&Backups>) -> Result<()> {
     let (mut migration, mut applications) = (None, None);
     if site.plan.has_mirror() {
         let started = Entity::named("mirror").run(Migration::start(site)).await?;
@@ -153,8 +173,14 @@ async fn run_workloads(site: &Site) -> Result<()> {
     let workloads: Vec<_> =
         WORKLOADS.iter().filter(|(names, _)| site.plan.has_any(names)).collect();
     let (stop, barrier) = (&StopSignal::default(), &Barrier::new(workloads.len() + 1));
-    let part =
-        || Part { site, applications: applications.as_ref(), stop, barrier, stage: Cell::new(0) };
+    let part = || Part {
+        site,
+        applications: applications.as_ref(),
+        backups,
+        stop,
+        barrier,
+        stage: Cell::new(0),
+    };
     let workloads = workloads.into_iter().map(|(name, workload)| {
         let part = part();
         Entity::named(name).run(async move {

@@ -100,6 +100,8 @@ features! {
     LastingFault = 35,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
+    /// Backups are taken and pruned. In the end one is restored into a new cluster.
+    Backup = 12,
     /// Single messages, tasks, disk calls and uploads are held.
     Holds = 45,
     /// A short run with short timeouts and many faults. It is last, so it displaces no other choice.
@@ -121,6 +123,9 @@ const IMPLIED: &[(&str, &str)] = &[
     ("ClassicGroup ConsumerGroup FollowerReads", "Records"),
     ("ExpiringIds", "Pipeline"),
     ("Restore", "Tiering"),
+    ("Backup", "Transactions"),
+    ("Backup", "Pipeline"),
+    ("Backup", "Compaction"),
     ("MoveLogDir", "SeveralDisks"),
     ("SecondQuorum", "Misdirect"),
     ("UnregisterMovingBroker RemoveLostReplica", "NoBudget"),
@@ -144,6 +149,9 @@ const CONFLICTS: &[(&str, &str)] = &[
     ("MirrorPromotion", "MirrorFailover"),
     // Each is the end of the cluster.
     ("LastingFault", "Restore"),
+    ("Backup", "Restore"),
+    // No cut covers a mirror's transactions, and a recovered quorum may lack topics.
+    ("Backup", "MirrorPromotion MirrorFailover Recovery"),
     // These take long, which a dense seed must not.
     ("Dense", "MirrorPromotion MirrorFailover Divergence Recovery LastingFault Restore"),
     // An id that has expired fences no zombie.

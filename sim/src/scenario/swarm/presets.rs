@@ -26,6 +26,7 @@ const DAMAGE: &str = "FileDamage BitRot? Kill? PowerLoss? Wipe? Restart? Electio
 const SLIPS: &str = "FileSlip DecayEverywhere? ForgottenDisk? FullDisk? Kill? PowerLoss? Election";
 const RECKLESS: &str = "OffsetsAndSchemas? SlipSeries? FollowAdvice? RollBackBroker?";
 const MIRRORED: &str = "Pipeline Compaction Tiering? Security? Elect?";
+const BACKED_UP: &str = "Backup Tiering? Security? TopicChurn? Retention? Elect? Dense?";
 const SINGLE: &str = "SingleNode Records TopicAdmin Kill KillWhileStarting KillWithinChange Restart \
                       Cut Reset Silence SlowLink SlowDisk ClockJump";
 const POWER: &str = "PowerLoss PowerLossWhileStarting PowerLossWithinChange";
@@ -132,6 +133,7 @@ presets! {
         mirror_promotion_swarm: [15] ["MirrorPromotion", MIRRORED, FAULTS]
         mirror_failover_swarm: [15] ["MirrorFailover", MIRRORED, FAULTS]
     }
+    BACKUP_SWARMS { backup_swarm: [15] [BACKED_UP, REQUESTS, FAULTS] }
     DISASTER_SWARMS {
         lost_disks_swarm: [0] ["LostDisks", FAULTS]
         rollback_swarm: [0] ["Rollback", FAULTS]

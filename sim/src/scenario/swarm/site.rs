@@ -29,7 +29,8 @@ use crate::{
 
 /// The APIs whose requests are duplicated and whose responses are lost, with the highest probability of a
 /// duplicate. One of InitProducerId fences a healthy producer.
-const FAULTY_APIS: [(&[ApiKey], f64); 8] = [
+const FAULTY_APIS: [(&[ApiKey], f64); 9] = [
+    (&[ApiKey::ManageCut], 0.1),
     (&[ApiKey::CallRegistry, ApiKey::ReadSchemas], 0.1),
     (&[ApiKey::Produce, ApiKey::AddPartitionsToTxn, ApiKey::AddOffsetsToTxn], 0.05),
     (&[ApiKey::InitProducerId, ApiKey::TxnOffsetCommit, ApiKey::OffsetCommit], 0.1),

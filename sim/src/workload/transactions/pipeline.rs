@@ -232,7 +232,7 @@ async fn next_records(
     Ok(records)
 }
 
-async fn committed_offsets(cluster: &Cluster) -> Result<Offsets> {
+pub(crate) async fn committed_offsets(cluster: &Cluster) -> Result<Offsets> {
     let admin = Admin::new(cluster.clone());
     admin
         .list_consumer_group_offsets(&GROUP_ID.into())

@@ -1,0 +1,146 @@
+//! Backups amid a commit and amid purges, and a backup that dies during its cut.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use backup::{CreateOptions, Meter};
+use futures_util::{
+    FutureExt,
+    future::{join, try_join},
+};
+use protocol::{
+    ErrorCode, Offset, TransactionProtocol, Uuid,
+    api::manage_cut::{HOLD, ManageCutRequest},
+};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    backup_checks::check_and_restore,
+    checks::as_violation,
+    group_fixture::require,
+    raw_producer::{RawProducer, call},
+    three_brokers_and_controllers,
+    transaction_fixture::{TransactionFixture, check_history},
+};
+use crate::{
+    entity::{Rng, task_rng},
+    property::{BACKUP_IS_CONSISTENT, BACKUP_IS_WHOLE, TRANSACTIONS_COMPLETE},
+    workload::{
+        Flush, StopSignal,
+        backups::Backups,
+        purged_topic::PurgedTopic,
+        transactions::producer::{Protocols, RecordedProducer},
+    },
+    world::World,
+};
+
+/// The time that each step of a slow backup takes, and the longest pause between two purges.
+const STEP_TIME: Duration = Duration::from_millis(20);
+
+/// The time within which a commit completes once nothing holds it.
+const COMMIT_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A backup begins when one partition has a transaction's commit marker, and that of the other is delayed. It must wait
+/// for that marker, also beyond its first hold. Planted bug `BackupSkipsCut`.
+pub(super) async fn backup_waits_for_a_delayed_marker(world: World) -> Result<()> {
+    let fixture = TransactionFixture::start(world).await?;
+    let TransactionFixture { world, cluster, partition, other_partition, state_partition, .. } =
+        &fixture;
+    let backups = Backups::new(world);
+
+    let mut options = Protocols::Mixed.options("transfers");
+    options.timeout = Duration::from_secs(60);
+    let mut producer = RecordedProducer::init(&world.history, cluster.clone(), options).await?;
+    let mut transaction = producer.begin()?;
+    transaction.send(partition, None).await;
+    transaction.send(other_partition, None).await;
+    transaction.flush().await;
+
+    let (coordinator, leader) =
+        (world.leader(state_partition).await?, world.leader(partition).await?);
+    let broken_link = world.isolate_from(&coordinator, [&leader]);
+    let back_up = async {
+        let has_marker =
+            || world.observer.transactions(|all| all.is_committed(other_partition, Offset(0)));
+        world.wait_for("the first marker", has_marker).await?;
+
+        let repair = async move {
+            sleep(Duration::from_millis(task_rng().gen_range(1_000..3_000))).await;
+            drop(broken_link);
+        };
+        let (taken, ()) = join(Box::pin(backups.take_whole()), repair).await;
+        as_violation(BACKUP_IS_WHOLE, taken)
+    };
+    let (has_committed, ()) = try_join(Box::pin(transaction.commit()), Box::pin(back_up)).await?;
+    ensure!(has_committed, "the cut has aborted a transaction");
+
+    fixture.wait_until_complete().await?;
+    check_history(world, cluster, &[partition.clone(), other_partition.clone()]).await?;
+    Box::pin(check_and_restore(&backups, three_brokers_and_controllers(1), None)).await
+}
+
+/// A consumer purges its topic faster than slow backups copy their tails. None of them may call itself consistent without
+/// the records at its group's offset. Planted bug `BackupTrustsTails`.
+pub(super) async fn backup_notices_a_purged_tail(world: World) -> Result<()> {
+    let fixture = TransactionFixture::start(world).await?;
+    let (backups, stop) = (Backups::new(&fixture.world), StopSignal::default());
+    let topic = PurgedTopic::create(&fixture.world, Flush::Sometime).await?;
+
+    let back_up = async {
+        let (mut options, meter) = (CreateOptions::default(), Meter::default());
+        options.cuts_max = 2;
+
+        let mut result = Ok(());
+        for _ in 0..4 {
+            let taken = slowly(Box::pin(backups.take(&options, &meter))).await;
+            result = result.and(taken.map(drop));
+        }
+        stop.stop();
+        result
+    };
+    let (failed_commits, result) = join(topic.run(STEP_TIME, &stop), Box::pin(back_up)).await;
+    *backups.failed_commits.lock() = failed_commits;
+
+    as_violation(BACKUP_IS_WHOLE, result)?;
+    as_violation(BACKUP_IS_WHOLE, backups.take_whole().await)?;
+    let spec = three_brokers_and_controllers(1).with("offsets.topic.num.partitions=1");
+    Box::pin(check_and_restore(&backups, spec, None)).await
+}
+
+/// Lets a future take one step in each [`STEP_TIME`].
+async fn slowly<F: Future + Unpin>(mut future: F) -> F::Output {
+    loop {
+        if let Some(output) = (&mut future).now_or_never() {
+            return output;
+        }
+        sleep(STEP_TIME).await;
+    }
+}
+
+/// A hold that is never released delays a commit until it expires, and no longer.
+pub(super) async fn dead_backup_holds_commits_only_briefly(world: World) -> Result<()> {
+    let fixture = TransactionFixture::start(world).await?;
+    let protocol = [TransactionProtocol::V1, TransactionProtocol::V2][task_rng().gen_range(0..2)];
+    let mut producer = RawProducer::init(&fixture, protocol).await?;
+    producer.write("held").await?;
+
+    let request = ManageCutRequest { cut_id: Uuid([7; 16]), action: HOLD, ..Default::default() };
+    let (code, response) =
+        call(&fixture, &fixture.state_partition, &request, 0, |response| response.error_code)
+            .await?;
+    ensure!(
+        code == ErrorCode::None && response.coordinators.len() == 1 && response.remaining_ms > 0,
+        "the coordinator holds nothing: {response:?}"
+    );
+
+    let began = Instant::now();
+    producer.end(true).await?;
+    let (waited, hold) =
+        (began.elapsed(), Duration::from_millis(response.remaining_ms.try_into()?));
+
+    // A part of the hold has passed while its response was on its way.
+    let details = format!("a commit takes {waited:?} during a hold of {hold:?}");
+    require(waited >= hold / 2, BACKUP_IS_CONSISTENT, &details)?;
+    require(waited <= hold + COMMIT_TIME_MAX, TRANSACTIONS_COMPLETE, &details)?;
+    fixture.expect_values(TRANSACTIONS_COMPLETE, &["held"]).await
+}
