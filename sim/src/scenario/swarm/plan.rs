@@ -102,6 +102,8 @@ features! {
     Rehearsal = 8,
     /// The cluster is lost, and a new one is restored from its bucket.
     Restore = 6,
+    /// Backups are taken and pruned. In the end one is restored into a new cluster.
+    Backup = 12,
     /// Single messages, tasks, disk calls and uploads are held.
     Holds = 45,
     /// A short run with short timeouts and many faults. It is last, so it displaces no other choice.
@@ -124,6 +126,9 @@ const IMPLIED: &[(&str, &str)] = &[
     ("ExpiringIds", "Pipeline"),
     ("Restore", "Tiering"),
     ("Rehearsal", "LastingFault"),
+    ("Backup", "Transactions"),
+    ("Backup", "Pipeline"),
+    ("Backup", "Compaction"),
     ("MoveLogDir", "SeveralDisks"),
     ("SecondQuorum", "Misdirect"),
     ("UnregisterMovingBroker RemoveLostReplica", "NoBudget"),
@@ -147,6 +152,9 @@ const CONFLICTS: &[(&str, &str)] = &[
     ("MirrorPromotion", "MirrorFailover"),
     // Each is the end of the cluster.
     ("LastingFault", "Restore"),
+    ("Backup", "Restore"),
+    // No cut covers a mirror's transactions, and a recovered quorum may lack topics.
+    ("Backup", "MirrorPromotion MirrorFailover Recovery"),
     // These take long, which a dense seed must not.
     ("Dense", "MirrorPromotion MirrorFailover Divergence Recovery LastingFault Restore"),
     // An id that has expired fences no zombie.
