@@ -415,6 +415,12 @@ metrics! {
         HANGING_TRANSACTIONS: Gauge = "ottla_hanging_transactions";
     }
 
+    "Brokers: backups" {
+        /// The time of the newest complete and consistent backup that was reported to this broker, in
+        /// seconds since the Unix epoch. Absent until the first report after a start.
+        BACKUP_LAST_SUCCESS: Gauge = "ottla_backup_last_success_timestamp_seconds";
+    }
+
     "Brokers: client telemetry" {
         /// Clients that have recently asked this broker for their subscription, or pushed metrics.
         TELEMETRY_CLIENTS: Gauge = "kafka_server_client_metrics_instance_count";

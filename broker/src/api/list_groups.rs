@@ -33,10 +33,11 @@ pub(super) async fn handle(
         match listed {
             Ok(groups) => response.groups.extend(groups.into_iter().filter(may_describe)),
             // The shard's new coordinator lists its groups.
-            Err(ErrorCode::NotCoordinator) => {}
+            Err(ErrorCode::NotCoordinator) if !coordinator.leads() => {}
             // The list would be incomplete, so the client must retry.
-            Err(error) => {
-                return ListGroupsResponse { error_code: error, ..ListGroupsResponse::default() };
+            Err(_) => {
+                let error_code = ErrorCode::CoordinatorLoadInProgress;
+                return ListGroupsResponse { error_code, ..ListGroupsResponse::default() };
             }
         }
     }

@@ -26,7 +26,6 @@ use protocol::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 use serdes::Part;
 use tokio::{select, time::Instant};
 
-pub(crate) use self::last_records::read_range;
 use self::{
     decoding::DecodingFlags,
     filter::FilterFlags,

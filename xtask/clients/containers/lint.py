@@ -4,6 +4,7 @@ import json
 import os
 import re
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import kubernetes_validate
@@ -38,6 +39,16 @@ EVERY_OPTION = {
     "priorityClassName": "high",
     "podAnnotations": {"team": "data"},
     "podLabels": {"team": "data", "app.kubernetes.io/name": "other"},
+    "backup": {
+        "enabled": True,
+        "url": "s3://bucket/prod",
+        "storeOptions": {"region": "eu-west-1"},
+        "extraArgs": ["--throttle=10MiB"],
+        "envFrom": [{"secretRef": {"name": "bucket"}}],
+        "serviceAccountName": "backup",
+        "keySecret": "backup-key",
+        "clientConfigSecret": "backup-login",
+    },
     "podMonitor": {"enabled": True, "loginSecret": "metrics", "labels": {"release": "prometheus"}},
 }
 
@@ -120,6 +131,29 @@ def cluster_id_is_stable_and_differs_between_releases(_root, _cleanup):
     assert cluster_id("ottla-b", {}) != cluster_id("ottla", {})
 
 
+def backup_job_prunes_after_a_backup_and_is_no_node(_root: Path, _cleanup: ExitStack) -> None:
+    def pod(values: shipped.Object) -> shipped.Object:
+        return render(values)["CronJob/ottla-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+
+    assert "CronJob/ottla-backup" not in render({})
+    secure = pod(EVERY_OPTION | SECURE)
+    (create,), (prune,) = secure["spec"]["initContainers"], secure["spec"]["containers"]
+    store = [
+        "s3://bucket/prod",
+        "--store-option=region=eu-west-1",
+        "--key-file=/etc/ottla-backup-key/key",
+    ]
+    assert create["args"][:5] == ["backup", "create", *store]
+    assert create["args"][-1] == "--throttle=10MiB"
+    assert prune["args"] == ["backup", "prune", *store, "--keep=30d"]
+    assert "node.pem" not in json.dumps(secure)
+    selector = render(EVERY_OPTION)["Service/ottla"]["spec"]["selector"]
+    assert not selector.items() <= secure["metadata"]["labels"].items()
+
+    keeping = pod({"backup": {"enabled": True, "url": "s3://bucket/prod", "keep": ""}})["spec"]
+    assert "initContainers" not in keeping and keeping["containers"][0]["name"] == "create"
+
+
 def invalid_values_are_refused(_root, _cleanup):
     table = [
         ({"replicas": 2}, "controllers (3) exceeds replicas (2)"),
@@ -127,6 +161,8 @@ def invalid_values_are_refused(_root, _cleanup):
         ({"external": {"enabled": True, "host": "k{id}"}}, "external.allowPlaintext"),
         (SECURE | {"external": {"enabled": True}}, "needs external.host"),
         (SECURE | {"external": {"enabled": True, "host": "kafka"}}, "needs {id}"),
+        ({"backup": {"enabled": True}}, "needs backup.url"),
+        (SECURE | {"backup": {"enabled": True, "url": "s3://b"}}, "backup.clientConfigSecret"),
         ({"replica": 5}, "replica"),
         ({"config": {"node.id": 1}}, "config must not set node.id"),
         ({"config": {"num.partitions": "1\nnode.id=1"}}, "num.partitions"),
@@ -238,6 +274,7 @@ run_checks(
         numbers_are_rendered_as_written,
         only_a_change_of_the_configuration_restarts_pods,
         cluster_id_is_stable_and_differs_between_releases,
+        backup_job_prunes_after_a_backup_and_is_no_node,
         invalid_values_are_refused,
         check_before_scaling_down_passes_only_on_evidence,
         rack_that_cannot_be_written_stops_the_pod,

@@ -17,6 +17,8 @@ pub struct TransactionSettings {
     pub topic: TransactionsTopic,
     /// The interval between a leader's checks for hanging transactions.
     pub hanging_check_interval: Duration,
+    /// `ottla.backup.hold.max.ms`: how long a backup may have commits refused. Zero allows no holds.
+    pub hold_length_max: Duration,
 }
 
 /// The settings with which `__transaction_state` is created.
@@ -57,6 +59,7 @@ impl TransactionSettings {
             },
             hanging_check_interval: settings
                 .millis("ottla.transaction.hanging.check.interval.ms")?,
+            hold_length_max: settings.millis("ottla.backup.hold.max.ms")?,
         })
     }
 }

@@ -43,6 +43,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The first bytes of a Produce request.
 const PRODUCE_KEY: [u8; 2] = (protocol::ApiKey::Produce as i16).to_be_bytes();
 
+/// The same for AppendRestored. It waits for followers, so it must not take the memory of their requests either.
+const APPEND_RESTORED_KEY: [u8; 2] = (protocol::ApiKey::AppendRestored as i16).to_be_bytes();
+
 /// A request's bytes, and the memory permit that covers them.
 #[derive(Debug)]
 pub struct Frame {
@@ -282,7 +285,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 body.granted = PRODUCE_KEY.len();
                 return;
             }
-            body.uses_reserve = granted > 0 && !buffer.starts_with(&PRODUCE_KEY);
+            let has_records =
+                buffer.starts_with(&PRODUCE_KEY) || buffer.starts_with(&APPEND_RESTORED_KEY);
+            body.uses_reserve = granted > 0 && !has_records;
         }
 
         let budget = reserve.as_ref().filter(|_| body.uses_reserve).unwrap_or(budget);

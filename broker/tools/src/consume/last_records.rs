@@ -50,7 +50,7 @@ pub(super) async fn first_offsets(
 }
 
 /// Passes the records at these offsets to `visit`.
-pub(crate) async fn read_range(
+async fn read_range(
     cluster: &Cluster,
     isolation: Isolation,
     at: &TopicPartition,
