@@ -125,7 +125,7 @@ impl Log {
         if !was_active {
             // Recovery may have dropped index entries without a sync, and new batches will take their
             // places.
-            if !segment.indexes_synced {
+            if !segment.indexes_synced && !bug!(ReopenedIndexNotSynced) {
                 segment.sync_indexes()?;
             }
             segment.activate()?;
