@@ -1,7 +1,8 @@
-//! Faults that affect the requests of one API: lost responses, stalled responses and duplicates.
+//! Faults that affect the requests of one API: lost responses, stalled responses, delays and duplicates.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     time::Duration,
 };
 
@@ -14,6 +15,9 @@ use crate::entity::Rng;
 /// The longest delay of a duplicate is two to this power, in milliseconds.
 const DUPLICATE_DELAY_EXPONENT_MAX: u32 = 12;
 
+/// The delay of a request. Most outlast the session of a group's member.
+const REQUEST_DELAY: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(6);
+
 /// The faults in effect, by API key.
 #[derive(Debug, Default)]
 pub(super) struct ApiFaults {
@@ -21,6 +25,8 @@ pub(super) struct ApiFaults {
     response_loss: BTreeMap<i16, f64>,
     /// The probability with which a request is delivered again.
     duplication: BTreeMap<i16, f64>,
+    /// The probability with which a request is delayed.
+    delay: BTreeMap<i16, f64>,
     stalled_responses: BTreeSet<i16>,
 }
 
@@ -43,6 +49,12 @@ impl Network {
         self.state().api_faults.duplication.insert(api as i16, probability);
     }
 
+    /// Delays requests of an API by some seconds with the given probability, until [`Network::heal`].
+    /// Later requests on their connections wait too, so the API must have connections of its own.
+    pub(crate) fn delay_requests(&self, api: ApiKey, probability: f64) {
+        self.state().api_faults.delay.insert(api as i16, probability);
+    }
+
     /// Holds back the responses of an API, and all later ones on their connections, until
     /// [`Network::heal`].
     pub(crate) fn stall_responses(&self, api: ApiKey) {
@@ -55,6 +67,14 @@ impl Network {
         let is_lost = state.picks(|faults| &faults.response_loss, request);
         state.responses_lost += u64::from(is_lost);
         is_lost
+    }
+
+    /// The extra delay of a segment that completes these requests, if chance picks one of them.
+    pub(super) fn delay_of_requests(&self, requests: &[Request]) -> Option<Duration> {
+        let mut state = self.state();
+        let request =
+            requests.iter().find(|request| state.picks(|faults| &faults.delay, request))?;
+        Some(state.stream_of((request.from, request.to.ip())).gen_range(REQUEST_DELAY))
     }
 
     /// Schedules a duplicate of this request, if chance picks it.

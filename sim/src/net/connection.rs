@@ -255,6 +255,10 @@ async fn carry_one_way(
 
         connection.hang_if_silent(sender).await;
         sleep(network.delay(link)).await;
+        if let Some(delay) = network.delay_of_requests(&completed) {
+            sleep(delay).await;
+            connection.hang_if_silent(sender).await;
+        }
         if read > 0 && connection.wait_while_held(link, &completed).await {
             connection.hang_if_silent(sender).await;
             // The client may have retried the requests behind this one, whatever their APIs.

@@ -185,6 +185,21 @@ impl SharedEventLog {
     fn lock(&self) -> MutexGuard<'_, EventLog> {
         self.0.lock()
     }
+
+    /// The offset after the last record that a consumer has received since it was assigned a partition.
+    fn position(&self, consumer: ConsumerId, at: &TopicPartition) -> Option<Offset> {
+        let events = self.lock();
+        for event in events.iter().rev().filter(|event| event.consumer == consumer) {
+            match &event.news {
+                EventKind::Delivered { partition, offset } if partition == at => {
+                    return Some(offset.plus(1));
+                }
+                EventKind::Assigned { partitions, .. } if partitions.contains(at) => return None,
+                _ => {}
+            }
+        }
+        None
+    }
 }
 
 impl Members {
@@ -453,6 +468,7 @@ impl Slot {
             auto_commit,
             listener: Some(Arc::new(Listener {
                 consumer,
+                commits_by_hand: self.commits_by_hand,
                 events: self.events.clone(),
                 recorder: recorder.clone(),
             })),
@@ -499,10 +515,11 @@ impl Process {
     }
 }
 
-/// Records the member's assignments.
+/// Records the member's assignments, and its automatic commits before a revocation.
 #[derive(Debug)]
 struct Listener {
     consumer: ConsumerId,
+    commits_by_hand: bool,
     events: SharedEventLog,
     recorder: PollRecorder,
 }
@@ -514,5 +531,25 @@ impl RebalanceListener for Listener {
         self.events.record(self.consumer, EventKind::Assigned { generation, partitions });
         self.recorder.start_new_process();
         Box::pin(ready(Ok(())))
+    }
+
+    /// The client hides the result of an automatic commit, so this repeats it for `commit-fencing`.
+    fn revoked<'a>(&'a self, mut rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
+        let (consumer, events) = (self.consumer, &self.events);
+        let position = |at: &TopicPartition| Some((at.clone(), events.position(consumer, at)?));
+        let offsets: BTreeMap<_, _> = rebalance.partitions().iter().filter_map(position).collect();
+        if self.commits_by_hand || offsets.is_empty() {
+            return Box::pin(ready(Ok(())));
+        }
+
+        Box::pin(async move {
+            let began = now();
+            events.record(consumer, EventKind::Commits { offsets: offsets.clone() });
+            match rebalance.commit().await {
+                Ok(()) => events.record(consumer, EventKind::Committed { began, offsets }),
+                Err(error) => tracing::debug!(?consumer, %error, "commit at a revocation failed"),
+            }
+            Ok(())
+        })
     }
 }

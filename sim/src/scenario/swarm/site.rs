@@ -47,6 +47,9 @@ const FAULTY_APIS: [(&[ApiKey], f64); 8] = [
     (&[ApiKey::StreamsGroupHeartbeat, ApiKey::AlterPartition], 0.4),
 ];
 
+/// The APIs whose requests are delayed, so that a member's session expires in the middle of its rebalance.
+const DELAYED_APIS: [(ApiKey, f64); 2] = [(ApiKey::JoinGroup, 0.25), (ApiKey::SyncGroup, 0.05)];
+
 /// The choices that change the metadata and rely on the result, which a stale store would lack.
 const METADATA_CHANGES: &str = "TopicAdmin TopicChurn Retention Security StreamsGroup Balancer \
                                 ChangeVoters MirrorPromotion MirrorFailover Undelete";
@@ -128,6 +131,12 @@ impl Site {
                 world.network.lose_responses(api, lost);
             }
         }
+        if plan.has_any("Holds Duplicates LostResponses") {
+            for (api, probability) in DELAYED_APIS {
+                world.network.delay_requests(api, probability);
+            }
+        }
+
         choices::allow_rare_paths(!faults.faults.is_empty());
         let operations = Operations(Operation::all().filter(|it| plan.has(it)).collect());
         Box::pin(operations.run_with_faults(world, faults, duration)).await?;
