@@ -114,7 +114,8 @@ faults! { |world, target|
     /// An operator deletes, restores or moves a partition's files on one or two stopped brokers.
     FileSlip: SyncedLoss => offline_damage::slip(world, target).await?,
     /// All replicas of a partition are killed, each with a flipped bit in another batch, or one with a flipped
-    /// leader epoch in its last batch.
+    /// leader epoch in its last batch. Or one is killed after a failover, with a flipped bit in each new epoch's
+    /// first batch.
     DecayEverywhere: SyncedLoss => offline_damage::decay(world, target).await?,
     /// An operator leaves a disk out of `log.dirs` for one start.
     ForgottenDisk: SyncedLoss => offline_damage::forget_disk(world, target).await,

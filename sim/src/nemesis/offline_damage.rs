@@ -1,13 +1,14 @@
 //! Slips and decay that hit one partition's files while brokers are stopped. Each record keeps an intact copy.
 
 use std::{
+    ops::Range,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use anyhow::Result;
 use futures_util::future::join_all;
-use protocol::{LeaderEpoch, TopicPartition, records::Batches};
+use protocol::{LeaderEpoch, Offset, TopicPartition, records::Batches};
 use storage::disk::{Disk, Mode};
 use tokio::time::{sleep, timeout};
 
@@ -24,7 +25,7 @@ use crate::{
 };
 
 /// The bits of a batch's leader epoch, which its CRC does not cover.
-pub(crate) const EPOCH_BITS: std::ops::Range<usize> = 96..128;
+pub(crate) const EPOCH_BITS: Range<usize> = 96..128;
 
 /// The least significant bit of the big-endian epoch.
 pub(crate) const LOWEST_EPOCH_BIT: usize = EPOCH_BITS.end - 8;
@@ -32,6 +33,10 @@ pub(crate) const LOWEST_EPOCH_BIT: usize = EPOCH_BITS.end - 8;
 /// How often, and for how long, a fault looks for the first batch of a new leader epoch.
 const NEW_EPOCH_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const NEW_EPOCH_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The range of the time between the crash of a peer and that of the replica whose new epochs are damaged.
+const FAILOVER_WAIT_MIN: Duration = Duration::from_millis(200);
+const FAILOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 
 type Files = Vec<(PathBuf, Vec<u8>)>;
 
@@ -122,13 +127,62 @@ fn slip_once(
     Ok(())
 }
 
-/// Kills all replicas of a partition, and flips bits in their batches.
+/// Kills replicas, and flips bits in their batches.
 pub(super) async fn decay(world: &World, target: &Machine) -> Result<()> {
-    if task_rng().gen_bool(0.5) {
-        flip_new_epoch(world, target).await
-    } else {
-        decay_everywhere(world, target).await
+    match task_rng().gen_range(0..4) {
+        0 => flip_new_epoch(world, target).await,
+        1 => decay_everywhere(world, target).await,
+        _ => flip_epoch_starts(world, target).await,
     }
+}
+
+/// Kills a peer, and soon afterwards the target. Then flips a bit in the first batch of the last leader epoch in each
+/// of the target's logs. A random batch is rarely such a boundary, which often no checkpoint has yet.
+async fn flip_epoch_starts(world: &World, target: &Machine) -> Result<()> {
+    let Some((_, peers)) = pick_partition(world, target) else { return Ok(()) };
+    let Some(peer) = peers.choose(&mut task_rng()).copied() else { return Ok(()) };
+    let Some(_hold) = peer.try_reserve() else { return Ok(()) };
+
+    peer.kill();
+    sleep(log_uniform(FAILOVER_WAIT_MIN, FAILOVER_WAIT_MAX)).await;
+    target.kill();
+    sleep(TEARDOWN_DELAY).await;
+
+    if world.observer.has_intact_copies_without(&[target.id()]) {
+        for (partition, state) in world.cast.partitions() {
+            // Only a committed batch is sure to have another copy.
+            if is_replicated_on(&state, target)
+                && let Some((offset, path, bytes)) = last_epoch_start(target, &partition)
+                && offset < world.observer.committed_end(&partition)
+            {
+                let bit = task_rng().gen_range(8 * bytes.start + EPOCH_BITS.end..8 * bytes.end);
+                apply(world, target, &path, &Damage::FlippedAt(bit))?;
+            }
+        }
+    }
+
+    restart(world, &[peer, target]).await;
+    Ok(())
+}
+
+/// The base offset, the file and the bytes of the first batch with the last leader epoch in a replica's active segment.
+fn last_epoch_start(
+    machine: &Machine,
+    partition: &TopicPartition,
+) -> Option<(Offset, PathBuf, Range<usize>)> {
+    let log = machine.log_of(partition)?;
+    let segment = files_in(machine, &log, |name| name.ends_with(".log")).pop()?;
+    let bytes = machine.disk().look_at(&segment)?;
+
+    let (mut epoch, mut first, mut position) = (None, None, 0);
+    for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
+        if epoch != Some(header.partition_leader_epoch) {
+            epoch = Some(header.partition_leader_epoch);
+            first = Some((header.base_offset, position..position + batch.len()));
+        }
+        position += batch.len();
+    }
+    first.map(|(offset, range)| (offset, segment, range))
 }
 
 /// Kills a partition's leader, and all other replicas as soon as its successor has appended. Then flips a bit in the
@@ -233,9 +287,7 @@ fn pick_partition<'a>(
     target: &Machine,
 ) -> Option<(TopicPartition, Vec<&'a Machine>)> {
     let mut partitions = world.cast.partitions();
-    partitions.retain(|(_, it)| {
-        it.replicas.len() > 1 && it.replicas.contains(&target.id()) && !it.is_reassigning()
-    });
+    partitions.retain(|(_, state)| is_replicated_on(state, target));
     let (name, state) = partitions.choose(&mut task_rng())?;
     Some((
         name.clone(),
@@ -246,6 +298,11 @@ fn pick_partition<'a>(
             .map(|id| world.machine(*id))
             .collect(),
     ))
+}
+
+/// Whether a partition has a replica on the target and one elsewhere, and is not being reassigned.
+fn is_replicated_on(state: &metadata::Partition, target: &Machine) -> bool {
+    state.replicas.len() > 1 && state.replicas.contains(&target.id()) && !state.is_reassigning()
 }
 
 async fn restart(world: &World, machines: &[&Machine]) {
@@ -260,7 +317,7 @@ async fn restart(world: &World, machines: &[&Machine]) {
 pub(crate) fn batches(
     machine: &Machine,
     partition: &TopicPartition,
-) -> Vec<(protocol::Offset, PathBuf, std::ops::Range<usize>)> {
+) -> Vec<(Offset, PathBuf, Range<usize>)> {
     let mut all = Vec::new();
     for path in machine
         .log_of(partition)

@@ -69,8 +69,10 @@ impl Site {
         let flush =
             if plan.has(Feature::Journal) { Flush::BeforeAcknowledging } else { Flush::Sometime };
         // Files can be damaged in many ways, and the budget often refuses.
-        let weighted =
-            |fault: &Fault| repeat_n(*fault, if *fault == Fault::FileDamage { 3 } else { 1 });
+        let weighted = |fault: &Fault| {
+            let is_damage = matches!(fault, Fault::FileDamage | Fault::DecayEverywhere);
+            repeat_n(*fault, if is_damage { 3 } else { 1 })
+        };
         let faults = Fault::ALL.iter().filter(|it| plan.has(it)).flat_map(weighted).collect();
         let mut faults = FaultPlan::new(faults, plan.period, flush);
         if world.spec().is_single() {
