@@ -3,16 +3,19 @@
 //! partitions, so that log starts, log ends and epoch boundaries often coincide.
 //!
 //! Records may be lost. The observer checks every truncation and append, and the running replicas
-//! must always return to the ISR.
+//! must always return to the ISR. A consumer must notice every truncation too (KIP-320).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use client::{Acks, Admin, Cluster, Producer, ProducerOptions, ProducerRecord};
+use client::{
+    Acks, Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset, OffsetSpec,
+    Producer, ProducerOptions, ProducerRecord,
+};
 use futures_util::future::try_join_all;
 use protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
 use tokio::time::sleep;
@@ -20,14 +23,22 @@ use tokio::time::sleep;
 use super::Site;
 use crate::{
     convergence,
-    entity::{Rng, seq::SliceRandom, task_rng},
+    entity::{
+        Rng,
+        seq::{IteratorRandom, SliceRandom},
+        task_rng,
+    },
     machine::Machine,
     nemesis::{self, Fault},
-    property::{REPLICAS_CONVERGE, Violation},
-    scenario::partition_fixture::sleep_up_to,
+    property::{READS_MATCH_LOG, REPLICAS_CONVERGE, Violation},
+    scenario::{
+        checks::eventually,
+        partition_fixture::{by_offset, sleep_up_to},
+    },
     workload::{
         Flush, create, small_topic,
         tiered_topics::{delete_records, tiered_if_possible},
+        transactions::readers::read_from,
     },
     world::World,
 };
@@ -46,6 +57,16 @@ const FAULTS: [Fault; 3] = [Fault::KillWithinChange, Fault::PowerLossWithinChang
 /// The longest pause after a turn, in which checkpoints, retention and compaction run.
 const PAUSE_MS_MAX: u64 = 4_000;
 
+/// The time for the running followers to fetch an append.
+const REPLICATION_TIME: Duration = Duration::from_millis(100);
+
+/// The number of the consumer's polls in a turn, and the timeout of each.
+const POLLS: usize = 6;
+const POLL_TIME_MAX: Duration = Duration::from_millis(200);
+
+/// The time limit for the consumer to notice the last truncation.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(30);
+
 struct Turns {
     /// Whether no other workload keeps a broker from losing its data.
     may_lose: bool,
@@ -53,16 +74,41 @@ struct Turns {
     /// The partitions whose records are deleted by request.
     deleted: Vec<TopicPartition>,
     compacted: Vec<TopicPartition>,
+    /// The partitions that lose records only to elections. The consumer reads them.
+    kept: Vec<TopicPartition>,
+    /// The offsets at which the turns began in `deleted`. Some replica's leader epoch may start at each.
+    turn_starts: BTreeMap<TopicPartition, BTreeSet<Offset>>,
     records_sent: u64,
+}
+
+/// A consumer, and the logs as it has read them.
+struct Reader {
+    consumer: Consumer,
+    logs: BTreeMap<TopicPartition, Vec<ConsumerRecord>>,
 }
 
 pub(super) async fn run(site: &Site) -> Result<()> {
     let (world, may_lose) = (&site.world, !site.plan.needs_durability());
     convergence::wait_for_replication(world.clone()).await?;
     let mut turns = Turns::start(world.clone(), site.faults.flush, may_lose).await?;
+    let mut reader = Reader::new(world.client().await?, &turns.kept);
+
     for _ in 0..if may_lose { TURNS } else { TURNS / 3 } {
         let running = turns.run_other_brokers().await?;
         let cluster = world.client_of(&running[0]).await?;
+        turns.note_turn_start();
+
+        if running.len() > 1 && task_rng().gen_bool(0.6) {
+            let has_emptied = Box::pin(turns.empty_at_former_starts(&cluster)).await?;
+            // A clean shutdown checkpoints the emptied logs.
+            if has_emptied && task_rng().gen_bool(0.6) {
+                for broker in &running {
+                    broker.stop().await?;
+                }
+                continue;
+            }
+        }
+
         for _ in 0..task_rng().gen_range(0..4) {
             turns.append(&cluster, 0.5).await?;
         }
@@ -70,14 +116,56 @@ pub(super) async fn run(site: &Site) -> Result<()> {
         if task_rng().gen_bool(0.3) {
             turns.append(&cluster, 0.3).await?;
         }
+        if task_rng().gen_bool(0.7) {
+            Box::pin(reader.read()).await;
+        }
         if task_rng().gen_bool(0.4) {
             sleep_up_to(PAUSE_MS_MAX).await;
         }
     }
+
     nemesis::heal(world).await?;
     turns.wait_for_isr(&world.brokers().cloned().collect::<Vec<_>>()).await?;
     // The logs are compared from their first common batch on.
-    turns.append(&world.client().await?, 1.0).await
+    let cluster = world.client().await?;
+    turns.append(&cluster, 1.0).await?;
+
+    let has_final_records = async || reader.check(&cluster).await;
+    eventually(READS_MATCH_LOG, CATCH_UP_TIME_MAX, has_final_records).await
+}
+
+impl Reader {
+    fn new(cluster: Cluster, partitions: &[TopicPartition]) -> Self {
+        let options = ConsumerOptions { offset_reset: OffsetReset::Earliest, ..Default::default() };
+        let mut consumer = Consumer::new(cluster, options);
+        consumer.assign(partitions.iter().cloned());
+        Self { consumer, logs: BTreeMap::new() }
+    }
+
+    /// Polls for a while. A record replaces those that were read from its offset on.
+    async fn read(&mut self) {
+        for _ in 0..POLLS {
+            for record in self.consumer.poll(POLL_TIME_MAX).await.unwrap_or_default() {
+                let log = self.logs.entry(record.partition.clone()).or_default();
+                log.retain(|earlier| earlier.offset < record.offset);
+                log.push(record);
+            }
+        }
+    }
+
+    /// Reads on, and fails if a record that the consumer has not read again differs from the log's.
+    async fn check(&mut self, cluster: &Cluster) -> Result<()> {
+        self.read().await;
+
+        for (at, read) in &self.logs {
+            let log = by_offset(read_from(cluster, at, OffsetSpec::Beginning).await?);
+            let stale = read.iter().find(|record| {
+                log.get(&record.offset).is_some_and(|kept| kept.value != record.value)
+            });
+            ensure!(stale.is_none(), "the consumer has missed the truncation of {stale:?}");
+        }
+        Ok(())
+    }
 }
 
 impl Turns {
@@ -85,7 +173,7 @@ impl Turns {
         let replicas = i16::try_from(world.spec().brokers())?;
         let cluster = world.client().await?;
         let topic = |name| {
-            let segment_bytes = if task_rng().gen_bool(0.5) { "200" } else { "1000" };
+            let segment_bytes = ["200", "1000", "6000"][task_rng().gen_range(0..3)];
             small_topic(name, PARTITIONS, flush)
                 .replication_factor(replicas)
                 .config("internal.segment.bytes", segment_bytes)
@@ -104,7 +192,13 @@ impl Turns {
             .config("min.cleanable.dirty.ratio", "0.01");
         let (deleted, compacted) =
             (create(&cluster, deleted).await?, create(&cluster, compacted).await?);
-        Ok(Self { may_lose, world, deleted, compacted, records_sent: 0 })
+
+        // A consumer sees the records of a single running broker only if that broker may commit them.
+        let kept = topic("kept").config("min.insync.replicas", "1").config("retention.ms", "-1");
+        let kept = create(&cluster, kept).await?;
+
+        let turn_starts = BTreeMap::new();
+        Ok(Self { may_lose, world, deleted, compacted, kept, turn_starts, records_sent: 0 })
     }
 
     /// Ends the brokers outside a random subset, then starts those in it. Returns them once they
@@ -121,6 +215,12 @@ impl Turns {
                 4..6 => other.stop().await?,
                 _ => other.kill(),
             }
+        }
+
+        // A broker that starts alone leads whatever its log, so the others must truncate.
+        if !chosen.iter().any(Machine::is_running) && task_rng().gen_bool(0.5) {
+            self.start_broker(&chosen[0]).await?;
+            self.wait_for_isr(&chosen[..1]).await?;
         }
         try_join_all(chosen.iter().map(|broker| self.start_broker(broker))).await?;
         self.wait_for_isr(&chosen).await?;
@@ -154,8 +254,50 @@ impl Turns {
         world.wait_for_metadata_propagation().await
     }
 
-    /// Writes a batch of up to three records to a `share` of the partitions, with acks=1.
+    fn note_turn_start(&mut self) {
+        for at in &self.deleted {
+            let end = self.world.observer.committed_end(at);
+            self.turn_starts.entry(at.clone()).or_default().insert(end);
+        }
+    }
+
+    /// Fills each log that an election has shortened up to the start of a former turn, and deletes all its records.
+    /// Returns whether there was such a log.
+    async fn empty_at_former_starts(&mut self, cluster: &Cluster) -> Result<bool> {
+        let mut counts = BTreeMap::new();
+        for (at, starts) in &self.turn_starts {
+            let end = self.world.observer.committed_end(at);
+            if let Some(start) = starts.range(end.plus(1)..).choose(&mut task_rng()) {
+                counts.insert(at.clone(), start.0 - end.0);
+            }
+        }
+        if counts.is_empty() {
+            return Ok(false);
+        }
+
+        self.write(cluster, &counts).await?;
+        sleep(REPLICATION_TIME).await;
+
+        let ends = counts.keys().map(|at| (at.clone(), self.world.observer.committed_end(at)));
+        let ends: BTreeMap<_, _> = ends.collect();
+        self.delete_before(cluster, &ends).await?;
+        Ok(true)
+    }
+
+    /// Writes a batch of up to three records to a `share` of the partitions.
     async fn append(&mut self, cluster: &Cluster, share: f64) -> Result<()> {
+        let chosen = self.partitions().filter(|_| task_rng().gen_bool(share));
+        let counts: BTreeMap<TopicPartition, i64> =
+            chosen.map(|at| (at.clone(), task_rng().gen_range(1..=3))).collect();
+        self.write(cluster, &counts).await
+    }
+
+    /// Writes this many records to each partition, with acks=1.
+    async fn write(
+        &mut self,
+        cluster: &Cluster,
+        counts: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<()> {
         let options = ProducerOptions {
             acks: Acks::Leader,
             idempotence: false,
@@ -163,10 +305,8 @@ impl Turns {
             ..ProducerOptions::default()
         };
         let producer = Producer::new(cluster.clone(), options);
-        let chosen: Vec<_> =
-            self.partitions().filter(|_| task_rng().gen_bool(share)).cloned().collect();
-        for at in chosen {
-            for _ in 0..task_rng().gen_range(1..=3) {
+        for (at, count) in counts {
+            for _ in 0..*count {
                 self.records_sent += 1;
                 let value = Bytes::from(self.records_sent.to_string());
                 let record = ProducerRecord::new(at.topic.clone(), value)
@@ -188,8 +328,16 @@ impl Turns {
             let end = self.world.observer.last_stable_offset(at);
             before.insert(at.clone(), Offset((end.0 - kept).max(0)));
         }
+        self.delete_before(cluster, &before).await
+    }
+
+    async fn delete_before(
+        &self,
+        cluster: &Cluster,
+        before: &BTreeMap<TopicPartition, Offset>,
+    ) -> Result<()> {
         let admin = Admin::new(cluster.clone());
-        let deletion = delete_records(&self.world, &admin, &before);
+        let deletion = delete_records(&self.world, &admin, before);
         // The leader deletes at once, but its response waits for the stopped members of the ELR.
         if self
             .world
@@ -209,6 +357,6 @@ impl Turns {
     }
 
     fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.deleted.iter().chain(&self.compacted)
+        self.deleted.iter().chain(&self.compacted).chain(&self.kept)
     }
 }
