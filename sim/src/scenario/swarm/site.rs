@@ -48,6 +48,9 @@ const FAULTY_APIS: [(&[ApiKey], f64); 9] = [
     (&[ApiKey::StreamsGroupHeartbeat, ApiKey::AlterPartition], 0.4),
 ];
 
+/// The APIs whose requests are delayed, so that a member's session expires in the middle of its rebalance.
+const DELAYED_APIS: [(ApiKey, f64); 2] = [(ApiKey::JoinGroup, 0.25), (ApiKey::SyncGroup, 0.05)];
+
 /// The choices that change the metadata and rely on the result, which a stale store would lack.
 const METADATA_CHANGES: &str = "TopicAdmin TopicChurn Retention Security StreamsGroup Balancer \
                                 ChangeVoters MirrorPromotion MirrorFailover Undelete";
@@ -67,8 +70,10 @@ impl Site {
         let flush =
             if plan.has(Feature::Journal) { Flush::BeforeAcknowledging } else { Flush::Sometime };
         // Files can be damaged in many ways, and the budget often refuses.
-        let weighted =
-            |fault: &Fault| repeat_n(*fault, if *fault == Fault::FileDamage { 3 } else { 1 });
+        let weighted = |fault: &Fault| {
+            let is_damage = matches!(fault, Fault::FileDamage | Fault::DecayEverywhere);
+            repeat_n(*fault, if is_damage { 3 } else { 1 })
+        };
         let faults = Fault::ALL.iter().filter(|it| plan.has(it)).flat_map(weighted).collect();
         let mut faults = FaultPlan::new(faults, plan.period, flush);
         if world.spec().is_single() {
@@ -129,6 +134,12 @@ impl Site {
                 world.network.lose_responses(api, lost);
             }
         }
+        if plan.has_any("Holds Duplicates LostResponses") {
+            for (api, probability) in DELAYED_APIS {
+                world.network.delay_requests(api, probability);
+            }
+        }
+
         choices::allow_rare_paths(!faults.faults.is_empty());
         let operations = Operations(Operation::all().filter(|it| plan.has(it)).collect());
         Box::pin(operations.run_with_faults(world, faults, duration)).await?;
