@@ -1,6 +1,9 @@
 //! The faults that may last for ever, and what the product promises during each.
 
-use std::iter::repeat_n;
+use std::{
+    iter::repeat_n,
+    net::{IpAddr, Ipv4Addr},
+};
 
 use anyhow::{Context, Result};
 use metadata::{ClusterImage, Partition};
@@ -19,11 +22,12 @@ use crate::{
 };
 
 /// Each fault with its weight. Those that few clusters can have weigh more.
-const WEIGHTS: [(LastingFault, usize); 7] = [
+const WEIGHTS: [(LastingFault, usize); 8] = [
     (LastingFault::NameServerDown, 3),
     (LastingFault::NoNewConnections, 1),
+    (LastingFault::UnreachableBroker, 4),
     (LastingFault::FullDisk, 1),
-    (LastingFault::SmallDisks, 2),
+    (LastingFault::SmallDisks, 3),
     (LastingFault::NodeGone, 1),
     (LastingFault::BucketDown, 3),
     (LastingFault::NoQuorum, 1),
@@ -35,12 +39,20 @@ const BUCKET_OUTAGES: [Effect; 5] =
 /// The most free space of a full disk, if the reserve is smaller. A few writes use it up.
 const FULL_DISK_BYTES: u32 = 2_000;
 
+/// An address that no simulated machine has.
+const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 255, 1));
+
+/// Without this setting, leadership stays on a broker that its followers cannot reach.
+const DETECTION_ENABLE: &str = "ottla.unresponsive.broker.detection.enable";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LastingFault {
     /// The nodes' lookups fail or time out.
     NameServerDown,
     /// No node can open a connection to another.
     NoNewConnections,
+    /// The other brokers cannot connect to one broker. Clients and controllers can, and it reaches everything.
+    UnreachableBroker,
     /// One broker's disk is below its reserve, or has no space at all.
     FullDisk,
     /// All disks are little larger than their data, and a replica must set more records aside than its disk has free.
@@ -59,7 +71,8 @@ pub(super) enum Promise {
     /// All operations on the nodes that are not impaired.
     #[default]
     Everything,
-    /// All but a restart, since a node keeps its peers' addresses only in memory.
+    /// All but a restart. A node keeps its peers' addresses only in memory, and an unreachable broker could be the last
+    /// one left to lead.
     RunningNodes,
     /// Nothing that needs a new connection. A change of the metadata may succeed, and must do no harm.
     OpenConnections,
@@ -131,6 +144,7 @@ impl LastingFault {
             _ if spec.is_single() => false,
             Self::NameServerDown => spec.has_host_names() && !(spec.is_secured() && is_balanced),
             Self::NoNewConnections => !is_balanced,
+            Self::UnreachableBroker => !is_balanced && tolerates_unreachable_broker(world),
             Self::FullDisk => !dispensable_brokers(world).is_empty(),
             Self::SmallDisks => !is_balanced && small_disks::is_possible(world),
             Self::NodeGone => !dispensable_nodes(world).is_empty(),
@@ -147,6 +161,7 @@ impl LastingFault {
                 }
                 Ok(Outage::promising(Promise::OpenConnections))
             }
+            Self::UnreachableBroker => hide_broker(world),
             Self::FullDisk => fill_disk(world),
             Self::SmallDisks => {
                 Box::pin(small_disks::begin(world, flush)).await?;
@@ -191,6 +206,33 @@ fn stop_name_server(world: &World) -> Outage {
         true => Outage::promising(Promise::OpenConnections),
         false => Outage::promising(Promise::RunningNodes),
     }
+}
+
+/// A controller on a broker's node would be unreachable too, or could not reach the broker.
+fn tolerates_unreachable_broker(world: &World) -> bool {
+    let image = world.cast.image();
+    let detects = |controller: &Machine| {
+        let dynamic = image.configs().broker_value(controller.id(), DETECTION_ENABLE);
+        let configured = controller.config().static_overrides.get(DETECTION_ENABLE);
+        let value = dynamic.or_else(|| configured.map(String::as_str));
+        value.is_none_or(|value| value == "true")
+    };
+
+    world.controllers().all(|controller| !controller.spec().is_broker && detects(controller))
+        && dispensable_brokers(world).len() >= 2
+}
+
+/// The broker is not impaired: as a follower it works, so all partitions must.
+fn hide_broker(world: &World) -> Result<Outage> {
+    let brokers = dispensable_brokers(world);
+    let hidden = *brokers.choose(&mut task_rng()).context("no broker is active")?;
+
+    world.trace.note(format_args!("no broker can connect to node {}", hidden.id()));
+    for other in world.brokers().filter(|other| other.id() != hidden.id()) {
+        world.network.misdirect(other.address(), hidden.address(), &[NOWHERE]);
+        world.network.reset(other.address(), hidden.address());
+    }
+    Ok(Outage::promising(Promise::RunningNodes))
 }
 
 fn fill_disk(world: &World) -> Result<Outage> {

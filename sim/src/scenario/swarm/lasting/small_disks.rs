@@ -60,7 +60,8 @@ pub(super) async fn begin(world: &World, flush: Flush) -> Result<()> {
     let election = async {
         write(&producer, &at, 1).await?;
         follower.kill();
-        let lost_records = usize::try_from(free_bytes(leader))? / RECORD_BYTES + 2;
+        // Half as much again, since the disk may gain free space before the truncation.
+        let lost_records = usize::try_from(free_bytes(leader) * 3 / 2)? / RECORD_BYTES;
         write(&producer, &at, lost_records).await?;
 
         leader.kill();
