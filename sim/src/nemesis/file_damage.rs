@@ -7,21 +7,25 @@ use std::{
 
 use anyhow::{Result, anyhow};
 use client::cluster::Pool;
-use protocol::{ErrorCode, Offset, api::scrub_replica::ScrubReplicaRequest};
+use protocol::{
+    ErrorCode, Offset, TopicId, TopicPartition, api::scrub_replica::ScrubReplicaRequest,
+};
 use storage::{
     disk::{Disk, Mode},
-    formats::JOURNAL_FILES,
+    formats::{JOURNAL_FILES, PARTITION_METADATA},
 };
 use tokio::time::{sleep, timeout};
 
 use super::{
-    TEARDOWN_DELAY, kill::crash_during_disk_change, log_uniform, random_duration,
+    TEARDOWN_DELAY, kill::crash_during_disk_change, log_uniform, poll_until, random_duration,
     restart::stop_or_kill,
 };
 use crate::{
+    convergence::topic_id,
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     property::{DAMAGE_REPAIRED, Violation},
+    workload::{churn, tiered_topics::RECREATED},
     world::World,
 };
 
@@ -29,6 +33,13 @@ use crate::{
 pub(crate) const REPAIR_TIME_MAX: Duration = Duration::from_secs(90);
 
 const SCRUB_PAUSE: Duration = Duration::from_millis(500);
+
+/// The topics that workloads delete and create again. Each has several replicas, so its logs may lose their ids.
+const RECREATED_TOPICS: [&str; 2] = [churn::NAME, RECREATED];
+
+/// How long a stopped broker waits for the recreation of a topic, and how often it is looked for.
+const RECREATION_WAIT_MAX: Duration = Duration::from_secs(10);
+const RECREATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A way to damage a file.
 #[derive(Clone, Debug)]
@@ -48,6 +59,10 @@ pub(crate) enum Damage {
 /// Damages a file, and often others of its log, while the broker runs or is down. The fault lasts
 /// until a scrub finds no damage.
 pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
+    if !logs_of_recreated_topics(world, target).is_empty() && task_rng().gen_bool(0.5) {
+        return damage_outdated_logs(world, target).await;
+    }
+
     let Some(path) = pick_file(target) else { return Ok(()) };
     let damage = match task_rng().gen_range(0..6) {
         0 => Damage::Deleted,
@@ -80,6 +95,45 @@ pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
     }
     wait_for_repair(world, target).await;
     Ok(())
+}
+
+/// Keeps a broker down until a new topic has the name of one of its logs. That log then loses its topic id, so only
+/// its other files tell it from the new topic's.
+async fn damage_outdated_logs(world: &World, target: &Machine) -> Result<()> {
+    target.kill();
+    sleep(TEARDOWN_DELAY).await;
+
+    let outdated = || {
+        let mut logs = logs_of_recreated_topics(world, target);
+        logs.retain(|(log, current)| topic_id(target, log).is_some_and(|id| id != *current));
+        logs
+    };
+    poll_until(RECREATION_WAIT_MAX, RECREATION_POLL_INTERVAL, || !outdated().is_empty()).await;
+
+    // Another fault may have started the broker.
+    if !target.is_running() {
+        for (log, _) in outdated() {
+            let damage = if task_rng().gen_bool(0.5) { Damage::Deleted } else { Damage::Emptied };
+            apply(world, target, &log.join(PARTITION_METADATA), &damage)?;
+        }
+        target.start();
+    }
+
+    wait_for_repair(world, target).await;
+    Ok(())
+}
+
+/// A broker's logs with the name of one of the [`RECREATED_TOPICS`], each with the id of the topic that has it now.
+fn logs_of_recreated_topics(world: &World, target: &Machine) -> Vec<(PathBuf, TopicId)> {
+    let image = world.cast.image();
+    let mut logs = Vec::new();
+    for topic in RECREATED_TOPICS.into_iter().filter_map(|name| image.topics().get(name)) {
+        for (partition, _) in topic.partitions().filter(|(_, state)| state.replicas.len() > 1) {
+            let at = TopicPartition { topic: topic.name.clone(), partition };
+            logs.extend(target.log_of(&at).map(|log| (log, topic.id)));
+        }
+    }
+    logs
 }
 
 /// A partition's directory, a file in it, or a checkpoint or the journal of its log directory. Each kind

@@ -26,6 +26,12 @@ use crate::{
 /// The time limit of a send or an admin request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The topic that is cut by DeleteRecords.
+pub(crate) const EXPIRING: &str = "expiring";
+
+/// The topic that is deleted and created again.
+pub(crate) const RECREATED: &str = "recreated";
+
 const LOCAL_RETENTION: &str = "local.retention.bytes";
 
 /// Enables tiering with a short local retention, if the cluster has a bucket.
@@ -69,9 +75,9 @@ impl TieredTopics {
     pub(crate) async fn start(world: &World, flush: Flush, stop: &StopSignal) -> Result<Self> {
         let (cluster, mut tasks, mut rng) = (world.client().await?, Vec::new(), task_rng());
         for (name, change) in [
-            ("expiring", Change::DeleteRecords),
+            (EXPIRING, Change::DeleteRecords),
             ("switched", Change::SwitchTiering),
-            ("recreated", Change::Recreate),
+            (RECREATED, Change::Recreate),
         ] {
             if change == Change::SwitchTiering && world.bucket.is_none()
                 || !world
