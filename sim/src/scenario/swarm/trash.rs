@@ -1,20 +1,26 @@
-//! `deletion-completes`: deleted topics and the entries of the trash leave when they are due.
+//! `deletion-completes`: deleted topics and the entries of the trash leave when they are due, and deleted records
+//! leave the disks.
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use anyhow::{Result, bail, ensure};
 use client::{Admin, ConfigResource, admin::ConfigChange};
 use metadata::config::DELETED_TOPIC_RETENTION_MS;
-use protocol::Timestamp;
+use protocol::{Offset, Timestamp, TopicPartition};
 use storage::trash::TrashClass;
+use tokio::time::timeout;
 
 use crate::{
     convergence::topic_id,
     env::true_time,
+    nemesis::offline_damage::batches,
     observer::trash::EntryName,
     property::DELETION_COMPLETES,
     scenario::{checks::eventually, recovery::release_deleted_topics},
-    workload::trash::purge,
+    workload::{
+        tiered_topics::{EXPIRING, REQUEST_TIMEOUT, delete_records},
+        trash::purge,
+    },
     world::World,
 };
 
@@ -24,10 +30,52 @@ const RETENTION_MS: i64 = 1;
 /// The time limit for the controller and the brokers to act.
 const TIME_MAX: Duration = Duration::from_secs(90);
 
+/// Deletes all records of an idle topic that has been through the faults, and waits until no replica has their
+/// segments. While producers write, the next roll would hide a segment that stays.
+async fn wait_until_records_are_freed(world: &World) -> Result<()> {
+    // A tiered log deletes its local segments by other rules.
+    if world.is_blind || world.bucket.is_some() {
+        return Ok(());
+    }
+
+    let mut partitions = world.cast.partitions();
+    partitions.retain(|(at, _)| at.topic.as_str() == EXPIRING);
+    for (at, _) in partitions {
+        let admin = Admin::new(world.client().await?);
+        let end = world.observer.last_stable_offset(&at);
+        let before = BTreeMap::from([(at.clone(), end)]);
+        let result = timeout(REQUEST_TIMEOUT, delete_records(world, &admin, &before)).await;
+
+        // Only an acknowledged request promises anything.
+        if matches!(&result, Ok(Ok(errors)) if errors.is_empty()) {
+            eventually(DELETION_COMPLETES, TIME_MAX, async || check_freed(world, &at, end)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no ISR member has a segment whose batches all precede `start`.
+fn check_freed(world: &World, at: &TopicPartition, start: Offset) -> Result<()> {
+    for id in world.cast.isr_of(at) {
+        let mut last_batches = BTreeMap::new();
+        for (base_offset, segment, _) in batches(world.machine(id), at) {
+            last_batches.insert(segment, base_offset);
+        }
+
+        if let Some((segment, _)) = last_batches.iter().find(|(_, last)| **last < start) {
+            bail!("node {id} still has {}, although the log starts at {start}", segment.display());
+        }
+    }
+    Ok(())
+}
+
 /// Ends the retention of the deleted topics in a healed cluster, and waits until they and all due entries
 /// are gone. A topic whose deletion time the majority's clock may not have reached is purged instead.
 /// One of which a disaster recovery has kept logs waits for the operator, who discards them.
+/// Deleted records must be gone first.
 pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
+    Box::pin(wait_until_records_are_freed(world)).await?;
+
     let now = majority_time_min(world);
     if world.is_blind || check_empty(world, now).is_ok() {
         return Ok(());
