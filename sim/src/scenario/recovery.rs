@@ -347,7 +347,9 @@ async fn lose_quorum_and_recover(
 /// Lets a broker acknowledge records alone for a while, and leaves all brokers stopped.
 async fn leave_only_copies_on(world: &World, broker: &Machine) {
     world.brokers().filter(|other| other.id() != broker.id()).for_each(Machine::kill);
-    sleep_up_to(3_000).await;
+    // After a short time, the checkpoint of its high watermark precedes those records.
+    let time_max_ms = if task_rng().gen_bool(0.5) { 400 } else { 3_000 };
+    sleep_up_to(time_max_ms).await;
     broker.kill();
 
     for (at, _) in world.cast.partitions() {
