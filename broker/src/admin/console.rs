@@ -25,6 +25,7 @@ mod query;
 mod quorum;
 mod reassignments;
 mod records;
+mod rehearsal;
 mod replication;
 mod schemas;
 mod security;
@@ -87,6 +88,7 @@ pub(super) struct Console {
     requests: Semaphore,
     actions: actions::Actions,
     record_reads: records::Throttle,
+    rehearsals: rehearsal::Queue,
 }
 
 impl Console {
@@ -100,6 +102,7 @@ impl Console {
             requests: Semaphore::new(REQUESTS_MAX),
             actions: actions::Actions::default(),
             record_reads: records::Throttle::new(broker.config.console.search_bytes_per_second_max),
+            rehearsals: rehearsal::Queue::new(),
             broker,
         }
     }
@@ -198,6 +201,7 @@ impl Console {
             "users" => security::users(source, query).await,
             "quotas" => security::quotas(source, query).await,
             "reassignments" => reassignments::list(source, query).await,
+            "rehearsal" => rehearsal::describe(source, query, &self.rehearsals).await,
             "groups" => groups::list(source, query).await,
             "group" => groups::describe(source, query).await,
             "transactions" => transactions::list(source, query).await,

@@ -277,3 +277,39 @@ fn deleted_topic_is_shown_in_the_trash() {
     assert_eq!(entry["end_offset"], "2");
     assert!(entry["expires_at"].as_i64() > entry["trashed_at"].as_i64(), "{entry}");
 }
+
+#[test]
+fn rehearsal_has_the_findings_of_the_command_and_a_bounded_size() {
+    let console = Console::start(&["broker.rack=a"]);
+    console.run("topic create orders --partitions 51", "");
+
+    let picture = console.api("rehearsal");
+    assert_eq!(column(&picture["nodes"], "/zone"), json!(["a"]));
+    assert_eq!(picture["outcome"], Value::Null);
+
+    let report = console.wait_for("rehearsal?lose=zone%3Da", |body| body["degraded"] == json!([]));
+    let outcome = &report["outcome"];
+    let findings = outcome["findings"].as_array().unwrap();
+    assert_eq!(
+        column(&outcome["findings"], "/label"),
+        json!(["quorum", "records lost", "offline"])
+    );
+    assert_eq!(outcome["partition_count"], 51);
+    assert_eq!(outcome["partitions"].as_array().unwrap().len(), 50);
+
+    // The number of lost records is unknown if a broker is slow, so that finding is not compared.
+    let output = Session::with(&console.node).output("cluster rehearse --lose zone=a", "");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    for text in [&findings[0]["message"], &findings[2]["message"], &outcome["fixes"][0]["advice"]] {
+        assert!(printed.contains(text.as_str().unwrap()), "{text} is not in {printed}");
+    }
+
+    for (lose, status, message) in [
+        ("9", 404, "no broker or controller 9"),
+        ("zone%3Db", 404, "no broker has the rack"),
+        ("1,,2", 400, "expected a node id"),
+    ] {
+        let response = console.get(&format!("/api/rehearsal?lose={lose}"));
+        assert!(response.status == status && response.body.contains(message), "{}", response.body);
+    }
+}

@@ -44,6 +44,7 @@ const FILES: &[(&str, &str)] = embed![
     "pages/record.js",
     "pages/record_filters.js",
     "pages/records.js",
+    "pages/rehearsal.js",
     "pages/schemas.js",
     "pages/security.js",
     "pages/topics.js",

@@ -4,10 +4,10 @@
 //! requests create the internal topics. Here a request is sent once, to the node that the local image
 //! names.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base::{cluster::PeerNets, network::ListenerKind};
-use client::{Connection, ConnectionOptions, Endpoint};
+use client::{Cluster, ClusterOptions, Connection, ConnectionOptions, Endpoint};
 use protocol::{Request, sync::Mutex};
 use tokio::time::timeout;
 
@@ -47,6 +47,23 @@ impl Peers {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no response from {to} within {CALL_TIMEOUT:?}")),
         }
+    }
+
+    /// A client with its own connections, for code that the console shares with the commands. It
+    /// creates no topic, and does not retry.
+    pub(super) async fn cluster(
+        &self,
+        env: client::Env,
+        bootstrap: Vec<Endpoint>,
+    ) -> Result<Cluster, client::Error> {
+        let env = client::Env { net: Arc::clone(&self.nets.brokers), ..env };
+        let options = ClusterOptions {
+            connection: self.options.clone(),
+            retry_for: Duration::ZERO,
+            allow_auto_topic_creation: false,
+            ..ClusterOptions::default()
+        };
+        Box::pin(Cluster::connect(env, bootstrap, options)).await
     }
 
     async fn exchange<R: Request>(

@@ -222,6 +222,32 @@ async fn settings_need_the_rights_of_their_apis_and_show_no_secret() {
 }
 
 #[tokio::test]
+async fn rehearsal_needs_the_cluster_and_all_topics() {
+    let (node, port) = start().await;
+    let mut admin = node.connect().await;
+    admin.create_topic("table-first", 1, &[]).await;
+    admin.create_topic("table-second", 1, &[]).await;
+
+    let path = "/api/rehearsal?lose=1";
+    for (lacks, next_grant) in [
+        ("Describe on the cluster", on_cluster("bob", Describe)),
+        ("DescribeConfigs on the cluster", on_cluster("bob", DescribeConfigs)),
+        ("Describe on some topics", on_topic("bob", Describe, "table-first")),
+        ("Describe on some topics", on_topic("bob", Describe, "*")),
+        ("DescribeConfigs on some topics", on_topic("bob", DescribeConfigs, "table-first")),
+        ("DescribeConfigs on some topics", on_topic("bob", DescribeConfigs, "*")),
+    ] {
+        let (status, page) = get_as(port, path, "bob").await;
+        assert!(status == 403 && page.contains(&format!("User:bob lacks {lacks}")), "{page}");
+        assert!(!page.contains("table-"), "{page}");
+        grant(&mut admin, vec![next_grant]).await;
+    }
+
+    let (status, page) = get_as(port, path, "bob").await;
+    assert!(status == 200 && page.contains("table-second-0"), "{page}");
+}
+
+#[tokio::test]
 async fn mirror_is_shown_without_credentials_and_forbidden_names() {
     let source = secured_host(&[]).start().await;
     let (node, port) = start().await;

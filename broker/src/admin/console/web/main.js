@@ -13,6 +13,7 @@ import { mirrorsPage } from './pages/mirrors.js'
 import { health, overviewPage } from './pages/overview.js'
 import { reassignmentsPage } from './pages/reassignments.js'
 import { recordDialog } from './pages/record.js'
+import { rehearsalPage } from './pages/rehearsal.js'
 import { subjectPage, subjectsPage } from './pages/schemas.js'
 import { securityPage } from './pages/security.js'
 import { topicPage, topicsPage } from './pages/topics.js'
@@ -35,6 +36,7 @@ const SECTIONS = [
   ['Transactions', 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5', ['transactions']],
   ['Mirrors', 'M5.5 5.5v-3h8v8h-3m-8-5h8v8h-8z', ['mirrors']],
   ['Reassignments', 'M2.5 3v10M6 8h7.5m-3-3 3 3-3 3', ['reassignments']],
+  ['Rehearse', 'M2.5 2.5h4v4h-4zm7 0h4v4h-4zm-7 7h4v4h-4zm7 0 4 4m0-4-4 4', ['rehearsal']],
   ['Trash', 'M2.5 4.5h11M6 4.5v-2h4v2M4 4.5l.5 9h7l.5-9', ['trash']],
   ['Events', 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2m0 3v3l2 1.5', ['events']],
   ['Configuration', 'M2.5 5h11M2.5 11h11M6 3v4m4 2v4', ['configuration']],
@@ -71,6 +73,7 @@ function openPage() {
     case 'transactions': return transactionsPage()
     case 'mirrors': return mirrorsPage(params.name)
     case 'reassignments': return reassignmentsPage()
+    case 'rehearsal': return rehearsalPage()
     case 'trash': return trashPage()
     case 'events': return eventsPage()
     case 'configuration': return configurationPage()

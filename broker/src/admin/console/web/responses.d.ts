@@ -502,3 +502,56 @@ export interface Sample {
   subject: string
   json: string
 }
+
+export interface Rehearsal extends Response {
+  metadata_index: number
+  nodes: RehearsalNode[]
+  /** The findings before any loss. */
+  degraded: Finding[]
+  /** Null without `lose`. */
+  outcome: Outcome | null
+  assumptions: string[]
+}
+
+export interface RehearsalNode {
+  id: number
+  zone: string | null
+  is_broker: boolean
+  is_voter: boolean
+  is_live: boolean
+  disks: { id: string, path: string | null }[]
+}
+
+export interface Outcome {
+  nodes: number[]
+  quorum: { survives: boolean, voters: number, left: number, needed: number }
+  space: { needed_bytes: number, free_bytes: number, is_known: boolean, replicas_without_broker: number }
+  /** The worst first. */
+  findings: Finding[]
+  /** The first of `fix_count`. */
+  fixes: Fix[]
+  fix_count: number
+  /** The worst of the `partition_count` partitions that are part of a finding. */
+  partitions: Prediction[]
+  partition_count: number
+}
+
+export interface Finding {
+  kind: string
+  label: string
+  message: string
+}
+
+export interface Fix {
+  advice: string
+  command: string | null
+}
+
+export interface Prediction {
+  topic: string
+  partition: number
+  replicas: number[]
+  after: { service: 'offline' | 'no-acks-all' | 'works' }
+  is_unclean_election: boolean
+  records_lost: object | null
+}

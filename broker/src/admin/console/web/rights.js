@@ -9,6 +9,7 @@ export function mayOpen(path, own) {
     case 'mirrors': return own?.has_mirrors ?? false
     case 'events': case 'reassignments': case 'trash': case 'acls': case 'users': return own?.sees_cluster ?? false
     case 'configuration': case 'quotas': return own?.sees_configs ?? false
+    case 'rehearsal': return Boolean(own?.sees_cluster && own.sees_configs)
   }
   return true
 }
