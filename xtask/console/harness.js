@@ -145,4 +145,4 @@ async function test(body) {
   process.exit()
 }
 
-module.exports = { bootstrap, client, kill, run, source, test }
+module.exports = { bootstrap, client, kill, nodes, run, source, test }

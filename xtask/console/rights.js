@@ -73,6 +73,7 @@ async function withoutRights(admin) {
     ['topic', { name: TOPIC, tab: 'records' }, `Read on Topic ${TOPIC}`],
     ['events', {}, 'Describe on the cluster'],
     ['group', { id: GROUP }, `Describe on Group ${GROUP}`],
+    ['rehearsal', {}, 'Describe on the cluster'],
   ]) {
     await tab.visit(route, params)
     await tab.shows(`User:nobody lacks ${right}.`)

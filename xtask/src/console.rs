@@ -5,9 +5,11 @@ use crate::cluster::NODES;
 use crate::step::{Outcome, StepContext};
 use crate::{clients, cluster, npm, programs};
 use anyhow::Result;
+use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
-use testkit::Port;
+use testkit::{Cluster, Layout, Listener, Node, Port, Role};
 
 const PACKAGES: [&str; 2] = ["playwright-core@1.66.1", "kafkajs@2.2.4"];
 
@@ -48,31 +50,44 @@ impl<'a> Script<'a> {
     }
 
     fn run(&self, context: &mut StepContext<'_>) -> Result<Outcome> {
-        let modules = npm::modules(context, "playwright", &PACKAGES)?;
-        programs::install_debian(context, "chromium", "chromium")?;
-        let binary = clients::ottla(context)?;
+        let Prepared { mut command, binary, directory } = prepare(context, self.name)?;
         let registry = Port::reserve()?;
         let url = format!("ottla.console.schema.registry.url=http://{}", registry.address());
         let mut settings = [&SETTINGS, self.settings].concat();
         settings.extend(self.has_registry.then_some(url.as_str()));
         let flags: &[&str] = if self.is_secure { &["--secure"] } else { &[] };
-        let directory = context.project.target.join("console").join(self.name);
         let cluster = cluster::dev_cluster_with(&binary, &directory, self.nodes, &settings, flags)?;
         let start_source =
             || cluster::dev_cluster(&binary, &directory.with_file_name("source"), 1, &settings);
         let source = self.has_source.then(start_source).transpose()?;
-        let mut command = Command::new("node");
-        command.arg(context.project.root.join(format!("xtask/console/{}.js", self.name)));
-        command.arg(&binary).arg(&directory).arg(cluster.ready().to_string());
+        command.arg(cluster.ready().to_string());
         command.args(source.as_ref().map(|source| source.bootstrap()));
-        command
-            .env("NODE_PATH", modules)
-            .env("REGISTRY_PORT", registry.address().port().to_string());
+        command.env("REGISTRY_PORT", registry.address().port().to_string());
         context.log.run(&mut command, TIMEOUT)?;
         // A controlled shutdown of thousands of partitions is slow.
         (1..=self.nodes).try_for_each(|node| cluster.kill(node))?;
         Ok(Outcome::Passed(String::new()))
     }
+}
+
+/// A script's command, which still lacks the description of its cluster.
+struct Prepared {
+    command: Command,
+    binary: PathBuf,
+    directory: PathBuf,
+}
+
+/// Installs the browser and the packages, and builds the binary.
+fn prepare(context: &mut StepContext<'_>, script: &str) -> Result<Prepared> {
+    let modules = npm::modules(context, "playwright", &PACKAGES)?;
+    programs::install_debian(context, "chromium", "chromium")?;
+    let binary = clients::ottla(context)?;
+    let directory = context.project.target.join("console").join(script);
+
+    let mut command = Command::new("node");
+    command.arg(context.project.root.join(format!("xtask/console/{script}.js")));
+    command.arg(&binary).arg(&directory).env("NODE_PATH", modules);
+    Ok(Prepared { command, binary, directory })
 }
 
 /// Visits the pages of a cluster whose names and records hold markup, and kills nodes.
@@ -108,4 +123,34 @@ pub(crate) fn settings(context: &mut StepContext<'_>) -> Result<Outcome> {
 pub(crate) fn many_partitions(context: &mut StepContext<'_>) -> Result<Outcome> {
     let settings = &["offsets.topic.num.partitions=1"];
     Script { settings, ..Script::new("many_partitions", 1) }.step(context)
+}
+
+/// Rehearses losses on the picture of three zones and a dedicated controller.
+pub(crate) fn rehearsal(context: &mut StepContext<'_>) -> Result<Outcome> {
+    run_rehearsal(context).or_else(Outcome::skip_if_missing)
+}
+
+/// `ottla dev` gives all nodes the same rack, so this starts the nodes itself.
+fn run_rehearsal(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let Prepared { mut command, binary, directory } = prepare(context, "rehearsal")?;
+    let mut layout = Layout::new(binary.as_path(), &directory, 4);
+    layout.has_admin_ports = true;
+    layout.roles.extend([(3, Role::Broker), (5, Role::Controller)]);
+
+    let mut cluster = Cluster::create(layout)?;
+    let racks = ["a", "b", "<img src=x onerror=alert(1)>,c", "a"];
+    for (node, rack) in cluster.nodes_mut().zip(racks) {
+        node.properties.set("broker.rack", rack);
+    }
+    cluster.format()?;
+    cluster.start()?;
+
+    let describe = |node: &Node| {
+        let admin = format!("http://{}", node.address(Listener::Admin));
+        json!({ "address": node.address(Listener::Client).to_string(), "admin": admin })
+    };
+    let nodes: Vec<Value> = cluster.nodes().map(describe).collect();
+    command.arg(json!({ "nodes": nodes }).to_string());
+    context.log.run(&mut command, TIMEOUT)?;
+    Ok(Outcome::Passed(String::new()))
 }
