@@ -91,6 +91,7 @@ pub(super) const STEPS: &[Step] = &[
     step("console: Chromium, actions", FULL, crate::console::actions),
     step("console: Chromium, charts", FULL, crate::console::charts),
     step("console: Chromium, schemas", FULL, crate::console::schemas),
+    step("console: Chromium, rehearsal", FULL, crate::console::rehearsal),
     step("console: Chromium, rights", FULL, crate::console::settings),
     step("console: 10,000 partitions", FULL, crate::console::many_partitions),
     step("kill -9 under load", CI, clients::kill_under_load),

@@ -93,7 +93,7 @@ features! {
     /// Another quorum with the same cluster id.
     SecondQuorum = 8,
     /// Subsets of the brokers take turns to run.
-    Divergence = 8,
+    Divergence = 16,
     /// The quorum is lost for good.
     Recovery = 8,
     /// A tolerable fault never ends, and operations go on.
@@ -118,6 +118,9 @@ const DISASTERS: &str = "LostDisks Rollback StrayLife LostStore OldBackup WayBac
 /// The choices that only the seeds without the fault budget draw, and the percentage of those that do.
 const UNBUDGETED: &str = "OffsetsAndSchemas SlipSeries FollowAdvice RollBackBroker";
 const UNBUDGETED_PERCENT: u32 = 50;
+
+/// The percentage of the seeds without the fault budget that draw `Recovery`. Only they give up a broker.
+const UNBUDGETED_RECOVERY_PERCENT: u32 = 30;
 
 /// Each choice on the left brings those on the right.
 const IMPLIED: &[(&str, &str)] = &[
@@ -239,6 +242,9 @@ impl Plan {
         match is_among(name, UNBUDGETED) {
             true if self.has(Feature::NoBudget) => UNBUDGETED_PERCENT,
             true => 0,
+            false if name == "Recovery" && self.has(Feature::NoBudget) => {
+                UNBUDGETED_RECOVERY_PERCENT
+            }
             false => listed,
         }
     }

@@ -218,12 +218,14 @@ pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
 pub(super) async fn write_to_few_replicas(part: &Part<'_>) -> Result<()> {
     let mut writers = Vec::new();
     for (name, replicas) in FEW_REPLICAS {
+        // Most jumps of a clock exceed the short retention. Once most clocks have jumped, the observer
+        // must excuse every deletion in such a topic, so the others outlast any jump.
+        let expires = entity::Stream::named(&format!("retention of {name}")).gen_bool(0.5);
         let topic = small_topic(name, 3, part.faults.flush)
             .replication_factor(replicas)
             .config("min.insync.replicas", "1")
             .config("unclean.leader.election.enable", task_rng().gen_bool(0.2).to_string())
-            // Most jumps of a clock exceed this.
-            .config("retention.ms", "120000")
+            .config("retention.ms", if expires { "120000" } else { "86400000" })
             // With `retention.bytes` set, the checks allow replicas to start at different offsets.
             .config("retention.bytes", "1000000000");
         let partitions = create(&part.cluster, tiered_if_possible(&part.world, topic)).await?;
