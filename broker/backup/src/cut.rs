@@ -23,7 +23,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use archive::{Group, Note, NoteKind};
 use client::Cluster;
-use futures_util::future::join_all;
 use protocol::{
     LeaderEpoch, Offset, Timestamp, TopicId, TopicName,
     api::manage_cut::{ManageCutRequest, REPORT},

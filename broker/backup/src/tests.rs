@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use archive::{
     BACKUPS, CHECKPOINTS, Index, Keep, Manifest, Note, NoteKind, PACKS, Partition, Root, SecretKey,
-    Span, Topic, Users,
+    Span, Users,
 };
 use bytes::Bytes;
 use client::Env;

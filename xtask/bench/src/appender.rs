@@ -126,7 +126,6 @@ impl Appender {
             acks: -1,
             timeout_ms: 30_000,
             topic_data: vec![topic],
-            ..ProduceRequest::default()
         }
     }
 }
