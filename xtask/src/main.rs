@@ -7,6 +7,7 @@
 mod aborted_record;
 mod api_snapshot;
 mod applications;
+mod backup;
 mod balancing;
 mod bench;
 mod clients;

@@ -4,7 +4,7 @@ use super::rust;
 use crate::{
     applications,
     applications::streams_groups,
-    clients,
+    backup, clients,
     clients::{kafka_commands, share_groups, transactions},
     containers,
     dist::check as install,
@@ -123,6 +123,8 @@ pub(super) const STEPS: &[Step] = &[
     step("mirroring: Kafka 3.5", FULL, mirroring::move_from_kafka_3),
     step("mirroring: standby", FULL, mirroring::standby),
     step("mirroring: round trips", CI, mirroring::round_trips),
+    step("backup: Kafka Streams bank", FULL, backup::streams_bank),
+    step("backup: Apache Kafka", FULL, backup::apache_kafka),
     step("application: message copier", FULL, applications::message_copier),
     step("application: Kafka Streams", FULL, applications::streams),
     step("application: Streams group", FULL, applications::streams_group),
