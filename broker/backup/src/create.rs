@@ -5,8 +5,8 @@ mod configs;
 mod fetcher;
 mod partition;
 mod pass;
+mod requests;
 mod settings;
-mod source;
 mod topics;
 
 use std::time::Duration;
@@ -17,15 +17,16 @@ use protocol::sometimes;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
-use self::{
-    source::Source,
-    topics::{Copies, Verdict},
-};
+use self::topics::{Copies, Verdict};
 use crate::{
     Error, Meter, Repository, Stage,
-    cut::{self, Attempt, Cut},
+    cut::{self, Attempt, Cut, Source},
     packs::RunWriter,
 };
+
+/// The most cuts while a partition stays unavailable. The backup is then partial in any case, and a commit that awaits
+/// its marker in that partition fails every hold.
+const CUTS_WHILE_UNAVAILABLE_MAX: u32 = 2;
 
 /// The options of [`create`].
 #[derive(Clone, Debug)]
@@ -62,7 +63,7 @@ pub async fn create(
     let mut run = Box::pin(Run::begin(cluster, repository, options, meter)).await?;
 
     meter.set_stage(Stage::Copying);
-    let bounds = Box::pin(cut::read_bounds(cluster, options.timeout)).await?;
+    let bounds = Box::pin(cut::read_bounds(&run.cut_source())).await?;
     run.copies.aim(&bounds);
     Box::pin(run.read_configs(true)).await;
     Box::pin(run.drop_oversized_copies()).await;
@@ -129,7 +130,7 @@ impl Fault {
 
 /// The state of one run.
 struct Run<'a> {
-    source: Source<'a>,
+    source: Source,
     repository: &'a Repository,
     options: &'a CreateOptions,
     meter: &'a Meter,
@@ -185,27 +186,28 @@ impl<'a> Run<'a> {
 
     /// Takes cuts until the copy has all that one needs, or no further cut can help.
     async fn cut(&mut self) -> Result<(Cut, Verdict), Error> {
-        let (cluster, timeout) = (self.source.cluster, self.options.timeout);
-
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let is_last = attempts >= self.options.cuts_max;
 
             // The shorter the tails, the less time the cleaner and a purge have to overtake them.
-            let bounds = Box::pin(cut::read_bounds(cluster, timeout)).await?;
+            let bounds = Box::pin(cut::read_bounds(&self.cut_source())).await?;
             self.copies.aim(&bounds);
             Box::pin(self.read_configs(true)).await;
             Box::pin(self.copy()).await?;
 
-            let cut = match Box::pin(cut::attempt(cluster, timeout)).await? {
+            let source = self.cut_source();
+            let is_last = attempts >= self.options.cuts_max
+                || (attempts >= CUTS_WHILE_UNAVAILABLE_MAX && !source.given_up.is_empty());
+            let cut = match Box::pin(cut::attempt(&source)).await? {
                 Attempt::Taken(cut) => cut,
                 Attempt::Retry { reason, .. } if is_last => {
-                    Box::pin(cut::take_without_hold(cluster, timeout, &reason)).await?
+                    Box::pin(cut::take_without_hold(&self.cut_source(), &reason)).await?
                 }
                 Attempt::Retry { after, reason } => {
                     debug!(reason, "backup cut failed; retrying");
-                    sleep(after.saturating_add(self.source.backoff(attempts))).await;
+                    sleep(after).await;
+                    source.back_off(attempts).await;
                     continue;
                 }
             };
@@ -221,6 +223,13 @@ impl<'a> Run<'a> {
             sometimes!("a backup lacks a tail, and cuts again");
             debug!(notes = verdict.notes.len(), "backup lacks records of its cut; cutting again");
         }
+    }
+
+    /// Each reading has connections of its own, so that no earlier request that has stalled delays it.
+    fn cut_source(&self) -> Source {
+        let mut source = Source::new(&self.source.cluster, self.options.timeout);
+        source.given_up = self.copies.given_up();
+        source
     }
 
     /// Reads the configs of the listed topics: of all, or of those whose configs this run lacks.

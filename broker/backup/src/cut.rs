@@ -85,28 +85,29 @@ pub(crate) enum Attempt {
     },
 }
 
-/// Reads the current bounds, without a hold. It retries a partition for at most `timeout`.
-pub(crate) async fn read_bounds(cluster: &Cluster, timeout: Duration) -> Result<Bounds, Error> {
-    let source = Source::new(cluster, timeout);
-    Ok(Survey::take(&source, Scope::Logs).await?.bounds())
+/// Reads the current bounds, without a hold. It retries a partition for at most the source's timeout.
+pub(crate) async fn read_bounds(source: &Source) -> Result<Bounds, Error> {
+    Ok(Survey::take(source, Scope::Logs).await?.bounds())
 }
 
 /// Makes one attempt. If the cluster has no such API, or refuses the right, it returns [`take_without_hold`].
-/// So it does if a transaction coordinator stays offline.
-pub(crate) async fn attempt(cluster: &Cluster, timeout: Duration) -> Result<Attempt, Error> {
-    let source = Source::new(cluster, timeout);
-    let survey = Survey::take(&source, Scope::LogsAndGroups).await?;
+/// So it does if a coordinator stays offline, and the hold fails.
+pub(crate) async fn attempt(source: &Source) -> Result<Attempt, Error> {
+    let survey = Survey::take(source, Scope::LogsAndGroups).await?;
 
     if bug!(BackupSkipsCut) {
-        let cut = finish_without_hold(&source, survey).await?;
+        let cut = finish_without_hold(source, survey).await?;
         return Ok(Attempt::Taken(Cut { hold: Some(Duration::ZERO), ..cut }));
     }
 
-    match Box::pin(hold::read(&source, &survey)).await {
+    match Box::pin(hold::read(source, &survey)).await {
         Ok(reading) => Ok(Attempt::Taken(survey.into_held_cut(reading))),
-        Err(NoHold::Retry { after, reason }) => Ok(Attempt::Retry { after, reason }),
-        Err(NoHold::Impossible(reason)) => {
-            let mut cut = finish_without_hold(&source, survey).await?;
+        // A commit may await its marker in an offline coordinator's log, which no further hold changes.
+        Err(NoHold::Retry { after, reason }) if survey.layout.offline_coordinators().is_empty() => {
+            Ok(Attempt::Retry { after, reason })
+        }
+        Err(NoHold::Retry { reason, .. } | NoHold::Impossible(reason)) => {
+            let mut cut = finish_without_hold(source, survey).await?;
             cut.notes.push(no_cut(&reason));
             Ok(Attempt::Taken(cut))
         }
@@ -114,15 +115,10 @@ pub(crate) async fn attempt(cluster: &Cluster, timeout: Duration) -> Result<Atte
 }
 
 /// Reads the same things in the same order while commits go on. `reason` goes into the note.
-pub(crate) async fn take_without_hold(
-    cluster: &Cluster,
-    timeout: Duration,
-    reason: &str,
-) -> Result<Cut, Error> {
-    let source = Source::new(cluster, timeout);
-    let survey = Survey::take(&source, Scope::LogsAndGroups).await?;
+pub(crate) async fn take_without_hold(source: &Source, reason: &str) -> Result<Cut, Error> {
+    let survey = Survey::take(source, Scope::LogsAndGroups).await?;
 
-    let mut cut = finish_without_hold(&source, survey).await?;
+    let mut cut = finish_without_hold(source, survey).await?;
     cut.notes.push(no_cut(reason));
     Ok(cut)
 }

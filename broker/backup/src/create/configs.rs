@@ -12,10 +12,8 @@ use protocol::{
     variation::Limit,
 };
 
-use super::{
-    Fault,
-    source::{Source, refusal},
-};
+use super::{Fault, requests::refusal};
+use crate::cut::Source;
 
 const RESOURCES_PER_REQUEST_MAX: Limit = limit!(200, 1..=4);
 
@@ -23,14 +21,14 @@ const RESOURCES_PER_REQUEST_MAX: Limit = limit!(200, 1..=4);
 pub(super) type Described = Result<Vec<ConfigValue>, Fault>;
 
 /// One result for each topic, in order.
-pub(super) async fn of_topics(source: &Source<'_>, topics: &[TopicName]) -> Vec<Described> {
+pub(super) async fn of_topics(source: &Source, topics: &[TopicName]) -> Vec<Described> {
     let names: Vec<String> = topics.iter().map(ToString::to_string).collect();
     describe(source, RESOURCE_TOPIC, &names, topic_configs).await
 }
 
 /// One result for each name, in order. `select` chooses the configs to keep.
 pub(super) async fn describe(
-    source: &Source<'_>,
+    source: &Source,
     resource_type: i8,
     names: &[String],
     select: fn(&[DescribeConfigsResourceResult]) -> Vec<ConfigValue>,
@@ -47,7 +45,7 @@ pub(super) async fn describe(
         }
 
         let response =
-            source.call(&request, 1, |response| retriable_error(&response.results)).await;
+            source.call_any(&request, 1, |response| retriable_error(&response.results)).await;
         let results = match response {
             Ok(response) => response.results,
             Err(fault) => {

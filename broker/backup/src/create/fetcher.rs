@@ -24,14 +24,8 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use super::{
-    Fault,
-    partition::Outcome,
-    source::{Source, refusal},
-    topics::Task,
-    unless_damaged,
-};
-use crate::{Error, Meter, Repository, packs::RunWriter};
+use super::{Fault, partition::Outcome, requests::refusal, topics::Task, unless_damaged};
+use crate::{Error, Meter, Repository, cut::Source, packs::RunWriter};
 
 /// The first Fetch version that returns the log start offset, and the last one that names topics.
 const FETCH_VERSION_MIN: i16 = 5;
@@ -48,7 +42,7 @@ const LIST_OFFSETS_TIMEOUT_MS: i32 = 10_000;
 
 /// The fetcher of one leader.
 pub(super) struct Fetcher<'a> {
-    pub(super) source: &'a Source<'a>,
+    pub(super) source: &'a Source,
     pub(super) repository: &'a Repository,
     pub(super) writer: &'a RunWriter,
     pub(super) meter: &'a Meter,
@@ -135,7 +129,7 @@ impl Fetcher<'_> {
             }
 
             match outcome {
-                Err(fault) => slot.on_fault(fault, Instant::now(), self.source.timeout),
+                Err(fault) => slot.on_fault(fault, Instant::now(), self.source.timeout()),
                 Ok(Outcome::Silent) => silent.push(wanted.task),
                 Ok(outcome) => {
                     if let Outcome::Append(span, batches) = outcome {
@@ -151,7 +145,7 @@ impl Fetcher<'_> {
         for task in silent {
             if advanced.is_empty() {
                 let fault = Fault::Transient("the leader returns no records".to_owned());
-                tasks[task].slot.on_fault(fault, Instant::now(), self.source.timeout);
+                tasks[task].slot.on_fault(fault, Instant::now(), self.source.timeout());
             } else {
                 queue.push_back(task);
             }

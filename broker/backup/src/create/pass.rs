@@ -16,16 +16,16 @@ use protocol::{
     limit,
     variation::Limit,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
     Fault, Run,
     fetcher::Fetcher,
-    source::{Source, refusal},
+    requests::refusal,
     topics::{Task, is_other_topic},
     unless_damaged,
 };
-use crate::{Error, Repository};
+use crate::{Error, Repository, cut::Source};
 
 /// The longest round, which is how long a failed partition waits for its retry while others are copied.
 const ROUND_MAX: Duration = Duration::from_secs(2);
@@ -64,7 +64,7 @@ impl Run<'_> {
 
             if tasks.iter().all(|task| task.slot.failing_since.is_some()) {
                 failed_rounds += 1;
-                sleep(self.source.backoff(failed_rounds)).await;
+                self.source.back_off(failed_rounds).await;
             } else {
                 failed_rounds = 0;
             }
@@ -139,7 +139,7 @@ async fn load_root(repository: &Repository, task: Task<'_>) -> Result<(), Error>
 }
 
 /// Gives each task without a leader either a leader or a fault.
-async fn find_leaders(source: &Source<'_>, tasks: &mut [Task<'_>]) {
+async fn find_leaders(source: &Source, tasks: &mut [Task<'_>]) {
     let (mut names, mut is_retry) = (Vec::<TopicName>::new(), false);
     for task in tasks.iter().filter(|task| task.slot.leader.is_none()) {
         is_retry |= task.slot.failing_since.is_some();
@@ -179,14 +179,14 @@ async fn find_leaders(source: &Source<'_>, tasks: &mut [Task<'_>]) {
         };
         match found {
             Ok(leader) => task.slot.leader = Some(leader),
-            Err(fault) => task.slot.on_fault(fault, Instant::now(), source.timeout),
+            Err(fault) => task.slot.on_fault(fault, Instant::now(), source.timeout()),
         }
     }
 }
 
 /// The client's own lookups are not used, because they may create a topic.
 async fn metadata(
-    source: &Source<'_>,
+    source: &Source,
     names: Vec<TopicName>,
     is_retry: bool,
 ) -> Result<MetadataResponse, Fault> {
@@ -200,7 +200,7 @@ async fn metadata(
         ..Default::default()
     };
 
-    let connection = source.connection(is_retry).await?;
+    let connection = source.any_connection(is_retry).await?;
     let response = connection.call(&request).await?;
     match response.error_code {
         ErrorCode::None => Ok(response),

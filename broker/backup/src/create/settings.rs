@@ -23,7 +23,8 @@ use protocol::{
     },
 };
 
-use super::{Fault, configs, source::Source};
+use super::{Fault, configs};
+use crate::cut::Source;
 
 /// In a filter of DescribeAcls, the code that matches every type, pattern, operation and permission.
 const ANY: i8 = 1;
@@ -41,7 +42,7 @@ const NEVER_COPIED: [(&str, &str); 5] = [
 ];
 
 /// The settings, and a note for each part that they lack.
-pub(super) async fn read(source: &Source<'_>) -> (Settings, Vec<Note>) {
+pub(super) async fn read(source: &Source) -> (Settings, Vec<Note>) {
     let (mut settings, mut notes) = (Settings::default(), Vec::new());
 
     let acls = read_acls(source).await;
@@ -93,10 +94,7 @@ pub(super) async fn read(source: &Source<'_>) -> (Settings, Vec<Note>) {
 }
 
 /// The encrypted SCRAM credentials, or the note that says why the backup lacks them.
-pub(super) async fn read_users(
-    source: &Source<'_>,
-    key: Option<&SecretKey>,
-) -> Result<Bytes, Note> {
+pub(super) async fn read_users(source: &Source, key: Option<&SecretKey>) -> Result<Bytes, Note> {
     const SUBJECT: &str = "SCRAM users";
     let Some(key) = key else {
         return Err(Note::new(NoteKind::LeftOut, SUBJECT, "no key was given to encrypt them"));
@@ -104,7 +102,7 @@ pub(super) async fn read_users(
 
     let request = MetadataBackupRequest { catch_up: true };
     let response = source
-        .call(&request, 0, |response| match response.error_code {
+        .call_any(&request, 0, |response| match response.error_code {
             // Stale metadata could bring back a deleted user.
             ErrorCode::None if !response.is_current => ErrorCode::NotController,
             code => code,
@@ -147,7 +145,7 @@ fn users_in(file: &Bytes) -> Result<Users, String> {
 }
 
 /// `None` if the cluster has no authorizer.
-async fn read_acls(source: &Source<'_>) -> Result<Option<Vec<AclCreation>>, Fault> {
+async fn read_acls(source: &Source) -> Result<Option<Vec<AclCreation>>, Fault> {
     let request = DescribeAclsRequest {
         resource_type_filter: ANY,
         resource_name_filter: None,
@@ -158,7 +156,7 @@ async fn read_acls(source: &Source<'_>) -> Result<Option<Vec<AclCreation>>, Faul
         permission_type: ANY,
     };
     let response = source
-        .call(&request, 1, |response| match response.error_code {
+        .call_any(&request, 1, |response| match response.error_code {
             ErrorCode::SecurityDisabled => ErrorCode::None,
             code => code,
         })
@@ -188,9 +186,9 @@ async fn read_acls(source: &Source<'_>) -> Result<Option<Vec<AclCreation>>, Faul
     Ok(Some(acls))
 }
 
-async fn read_quotas(source: &Source<'_>) -> Result<Vec<EntryData>, Fault> {
+async fn read_quotas(source: &Source) -> Result<Vec<EntryData>, Fault> {
     let request = DescribeClientQuotasRequest::default();
-    let response = source.call(&request, 0, |response| response.error_code).await?;
+    let response = source.call_any(&request, 0, |response| response.error_code).await?;
 
     let mut quotas = Vec::new();
     for mut entry in response.entries.unwrap_or_default() {
@@ -210,7 +208,7 @@ async fn read_quotas(source: &Source<'_>) -> Result<Vec<EntryData>, Fault> {
     Ok(quotas)
 }
 
-async fn list_resources(source: &Source<'_>, resource_type: i8) -> Result<Vec<String>, Fault> {
+async fn list_resources(source: &Source, resource_type: i8) -> Result<Vec<String>, Fault> {
     if resource_type == RESOURCE_BROKER {
         // The empty name stands for the defaults of all brokers.
         return Ok(vec![String::new()]);
@@ -219,7 +217,7 @@ async fn list_resources(source: &Source<'_>, resource_type: i8) -> Result<Vec<St
     // Version 0 lists only the subscriptions to client metrics.
     let version_min = i16::from(resource_type != RESOURCE_CLIENT_METRICS);
     let request = ListConfigResourcesRequest { resource_types: vec![resource_type] };
-    let response = source.call(&request, version_min, |response| response.error_code).await?;
+    let response = source.call_any(&request, version_min, |response| response.error_code).await?;
 
     let resources = response.config_resources.into_iter();
     let mut names: Vec<_> = resources.map(|resource| resource.resource_name).collect();

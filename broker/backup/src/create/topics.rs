@@ -1,6 +1,9 @@
 //! The copies of all topics in a run: which ones continue, and whether they have all that a cut needs. No I/O.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use archive::{ConfigValue, Note, NoteKind, Partition, Topic};
 use client::metadata_cache::Leader;
@@ -153,6 +156,19 @@ impl Copies {
 
     pub(super) fn all_tasks(&mut self) -> Vec<Task<'_>> {
         self.tasks(|_, _| true)
+    }
+
+    /// The partitions that have failed for the whole timeout, with the latest bounds.
+    pub(super) fn given_up(&self) -> BTreeSet<TopicPartition> {
+        let mut partitions = BTreeSet::new();
+        for (name, topic) in self.listed() {
+            for (slot, index) in topic.slots.iter().zip(0..) {
+                if matches!(slot.failure, Some(Fault::Transient(_))) {
+                    partitions.insert(named(name, index));
+                }
+            }
+        }
+        partitions
     }
 
     pub(super) fn topics_to_describe(&self, of_all: bool) -> Vec<TopicName> {

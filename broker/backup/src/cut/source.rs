@@ -1,11 +1,11 @@
 //! Requests to the cluster that is being backed up, each with a time limit.
 
-use std::{fmt, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use client::{Cluster, Connection, Error, cluster::Pool};
 use futures_util::future::join_all;
 use protocol::{
-    BrokerId, ErrorCode, Request, Timestamp, Uuid,
+    BrokerId, ErrorCode, Request, Timestamp, TopicPartition, Uuid,
     api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
 };
 use tokio::time::{sleep, timeout};
@@ -15,27 +15,42 @@ use super::layout::Layout;
 /// A request gets this fraction of the time for retries, so that a silent broker leaves time for its successor.
 const REQUESTS_PER_TIMEOUT: u32 = 3;
 
-/// The connections of one cut.
+/// The time limit of a request that is not retried.
+const ONLY_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The cluster that a run copies, with the connections of its fetches or of one cut.
 #[derive(Debug)]
 pub(crate) struct Source {
-    cluster: Cluster,
-    pool: Pool,
+    pub(crate) cluster: Cluster,
+    pub(crate) pool: Pool,
+    /// The partitions that have already failed for the whole timeout. They are read, but not awaited again.
+    pub(crate) given_up: BTreeSet<TopicPartition>,
+    timeout: Duration,
     request_timeout: Duration,
 }
 
 impl Source {
     /// A source whose partitions and groups are retried for `timeout`.
-    pub(super) fn new(cluster: &Cluster, timeout: Duration) -> Self {
-        Self::with_request_timeout(cluster, timeout / REQUESTS_PER_TIMEOUT)
+    pub(crate) fn new(cluster: &Cluster, timeout: Duration) -> Self {
+        let request_timeout =
+            if timeout.is_zero() { ONLY_REQUEST_TIMEOUT } else { timeout / REQUESTS_PER_TIMEOUT };
+        Self { timeout, ..Self::with_request_timeout(cluster, request_timeout) }
     }
 
+    /// A source that retries nothing.
     pub(super) fn with_request_timeout(cluster: &Cluster, request_timeout: Duration) -> Self {
-        Self { cluster: cluster.clone(), pool: Pool::new(cluster.clone()), request_timeout }
+        Self {
+            cluster: cluster.clone(),
+            pool: Pool::new(cluster.clone()),
+            given_up: BTreeSet::new(),
+            timeout: Duration::ZERO,
+            request_timeout,
+        }
     }
 
     /// The time for which a partition or a group is retried.
-    pub(super) fn timeout(&self) -> Duration {
-        self.request_timeout * REQUESTS_PER_TIMEOUT
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     pub(super) fn request_timeout(&self) -> Duration {
@@ -55,7 +70,7 @@ impl Source {
     }
 
     /// Sleeps until the next retry is due.
-    pub(super) async fn back_off(&self, failures: u32) {
+    pub(crate) async fn back_off(&self, failures: u32) {
         let wait = self.cluster.options().backoff.after(failures, &*self.cluster.env().entropy);
         sleep(wait).await;
     }

@@ -1,7 +1,7 @@
 //! A survey: the cluster's layout, bounds and groups, read with retries while commits go on. A cut
 //! takes its start offsets and share groups from one, and reads again only the things that it could read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{Note, NoteKind};
 use client::Error;
@@ -45,7 +45,7 @@ impl Survey {
             match Box::pin(source.any_layout()).await {
                 Ok(layout) => {
                     Box::pin(survey.read(source, layout, scope)).await;
-                    if is_last || !survey.may_improve(scope) {
+                    if is_last || !survey.may_improve(scope, &source.given_up) {
                         return Ok(survey);
                     }
                 }
@@ -106,8 +106,10 @@ impl Survey {
         wanted
     }
 
-    fn may_improve(&self, scope: Scope) -> bool {
-        let awaits_log = self.logs.values().any(|log| log.as_ref().is_err_and(Error::is_retriable));
+    fn may_improve(&self, scope: Scope, given_up: &BTreeSet<TopicPartition>) -> bool {
+        let awaits_log = self.logs.iter().any(|(at, log)| {
+            log.as_ref().is_err_and(Error::is_retriable) && !given_up.contains(at)
+        });
         let awaits_coordinator =
             scope == Scope::LogsAndGroups && !self.layout.offline_coordinators().is_empty();
         awaits_log || awaits_coordinator || self.groups.may_improve()
@@ -193,9 +195,9 @@ fn offline_notes(layout: &Layout) -> Vec<Note> {
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeSet, time::Duration};
+    use std::time::Duration;
 
-    use protocol::{Offset, Uuid, api::metadata::MetadataResponseTopic};
+    use protocol::{Offset, PartitionIndex, Uuid, api::metadata::MetadataResponseTopic};
 
     use super::*;
     use crate::cut::layout::tests::{layout, topic};
@@ -226,7 +228,9 @@ mod tests {
         let before =
             vec![topic("a", 1, &[(1, 0), (1, 0), (-1, 0)]), topic("b", 2, &[(1, 0)]), schemas()];
         let mut survey = survey(before, 0, 9);
-        assert!(survey.may_improve(Scope::Logs));
+        assert!(survey.may_improve(Scope::Logs, &BTreeSet::new()));
+        let offline = TopicPartition { topic: "a".into(), partition: PartitionIndex(2) };
+        assert!(!survey.may_improve(Scope::Logs, &BTreeSet::from([offline])));
 
         let after =
             vec![topic("a", 1, &[(1, 0), (1, 1), (2, 1)]), topic("b", 9, &[(1, 0)]), schemas()];

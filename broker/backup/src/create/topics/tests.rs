@@ -55,6 +55,18 @@ fn offline_partition_keeps_its_copy_and_causes_one_more_cut() {
 }
 
 #[test]
+fn offline_partition_is_given_up_until_it_has_bounds() {
+    let mut copies = continued();
+    assert!(copies.given_up().is_empty());
+
+    copies.aim(&listing(1, vec![Ok(bounds(0, 2)), Err("no leader".to_owned())]));
+    assert_eq!(copies.given_up(), BTreeSet::from([named(&TopicName::from("orders"), 1)]));
+
+    copies.aim(&listing(1, vec![Ok(bounds(0, 2)); 2]));
+    assert!(copies.given_up().is_empty());
+}
+
+#[test]
 fn transient_fault_is_retried_until_the_timeout() {
     let (mut copies, now, timeout) = (continued(), Instant::now(), Duration::from_secs(30));
     copies.aim(&listing(1, vec![Ok(bounds(0, 2)), Ok(bounds(0, 4))]));

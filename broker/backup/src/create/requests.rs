@@ -1,8 +1,8 @@
 //! The requests of a run that any broker can serve, their retries, and the sizes of logs.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
-use client::{Cluster, Connection, cluster::Pool};
+use client::Connection;
 use futures_util::future::join_all;
 use protocol::{
     BrokerId, ErrorCode, Request, TopicPartition,
@@ -10,31 +10,15 @@ use protocol::{
         DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
     },
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::Fault;
+use crate::cut::Source;
 
-/// The cluster that a run copies.
-pub(super) struct Source<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) pool: Pool,
-    /// How long a failure is retried.
-    pub(super) timeout: Duration,
-}
-
-impl<'a> Source<'a> {
-    pub(super) fn new(cluster: &'a Cluster, timeout: Duration) -> Self {
-        Self { cluster, pool: Pool::new(cluster.clone()), timeout }
-    }
-
-    /// The wait after this many failures, with jitter.
-    pub(super) fn backoff(&self, failures: u32) -> Duration {
-        self.cluster.options().backoff.after(failures, &*self.cluster.env().entropy)
-    }
-
+impl Source {
     /// A connection to any broker. A retry goes to a random one, since the usual one may have stale metadata.
-    pub(super) async fn connection(&self, is_retry: bool) -> Result<Connection, client::Error> {
+    pub(super) async fn any_connection(&self, is_retry: bool) -> Result<Connection, client::Error> {
         if !is_retry {
             return self.cluster.any().await;
         }
@@ -49,7 +33,7 @@ impl<'a> Source<'a> {
     }
 
     /// Sends a request until its response has no error, the error is lasting, or the timeout has passed.
-    pub(super) async fn call<R: Request>(
+    pub(super) async fn call_any<R: Request>(
         &self,
         request: &R,
         version_min: i16,
@@ -64,12 +48,12 @@ impl<'a> Source<'a> {
                 },
                 Err(fault) => fault,
             };
-            if matches!(fault, Fault::Lasting(_)) || started_at.elapsed() >= self.timeout {
+            if matches!(fault, Fault::Lasting(_)) || started_at.elapsed() >= self.timeout() {
                 return Err(fault);
             }
 
             failures += 1;
-            sleep(self.backoff(failures)).await;
+            self.back_off(failures).await;
         }
     }
 
@@ -79,7 +63,7 @@ impl<'a> Source<'a> {
         version_min: i16,
         is_retry: bool,
     ) -> Result<R::Response, Fault> {
-        let connection = self.connection(is_retry).await?;
+        let connection = self.any_connection(is_retry).await?;
         let version = connection.version_of::<R>().ok().filter(|version| *version >= version_min);
         let Some(version) = version else {
             return Err(Fault::Lasting("the cluster has no API to read them".to_owned()));
