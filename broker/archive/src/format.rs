@@ -49,6 +49,9 @@ protocol::stored! {
         /// An encrypted [`Users`], or none.
         users: Blob { 0.. },
         notes: Vec<Note> { 0.. },
+        /// The sum of [`PackId::digest`] over the packs that its run has listed or written, which include all that it
+        /// needs. Zero if that is unknown.
+        packs_digest: i64 { 0.., tag 0 },
     }
 
     /// The topics whose names have the same hash, sorted by name. An unchanged page is not written again.

@@ -4,6 +4,8 @@ use std::fmt;
 
 use protocol::Uuid;
 
+use crate::sha256;
+
 /// The prefix of the manifests.
 pub const BACKUPS: &str = "backups/";
 /// The prefix of the checkpoints.
@@ -98,6 +100,16 @@ impl PackId {
         let (run, sequence) = key.strip_prefix(PACKS)?.split_once('/')?;
         let pack = Self { run: parse_run(run)?, sequence: parse_number(sequence)? };
         (pack.key() == key).then_some(pack)
+    }
+
+    /// Identifies a set of packs, in any order. The wrapping sum of two sets' digests is that of their union.
+    #[must_use]
+    pub fn digest(packs: impl IntoIterator<Item = Self>) -> i64 {
+        let hash = |pack: Self| {
+            let bytes = sha256(pack.key().as_bytes());
+            i64::from_be_bytes(std::array::from_fn(|index| bytes[index]))
+        };
+        packs.into_iter().map(hash).fold(0, i64::wrapping_add)
     }
 }
 

@@ -32,10 +32,12 @@ pub enum NoteKind {
     Recreated,
     /// A log no longer continues the previous backup's copy.
     Truncated,
+    /// An object of the previous backup is missing or damaged, and its content was copied again.
+    Damaged,
 }
 
 impl NoteKind {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Unavailable,
         Self::NoCut,
         Self::Overtaken,
@@ -44,6 +46,7 @@ impl NoteKind {
         Self::Expired,
         Self::Recreated,
         Self::Truncated,
+        Self::Damaged,
     ];
 
     /// The name in manifests and in JSON output.
@@ -58,6 +61,7 @@ impl NoteKind {
             Self::Expired => "expired",
             Self::Recreated => "recreated",
             Self::Truncated => "truncated",
+            Self::Damaged => "damaged",
         }
     }
 

@@ -71,6 +71,7 @@ fn manifest() -> Manifest {
         settings: blob(3),
         users: blob(4),
         notes: vec![Note::new(NoteKind::LeftOut, "s", "d")],
+        packs_digest: 0,
     }
 }
 

@@ -3,6 +3,7 @@
 mod batches;
 mod configs;
 mod fetcher;
+pub(crate) mod inherited;
 mod partition;
 mod pass;
 mod requests;
@@ -38,6 +39,9 @@ pub struct CreateOptions {
     pub cuts_max: u32,
     /// The time between checkpoints, which is the most work that a killed run loses.
     pub checkpoint_interval: Duration,
+    /// Whether to read all batches of the previous backup, and copy the damaged partitions again. Every run notices
+    /// missing objects.
+    pub repairs: bool,
 }
 
 impl Default for CreateOptions {
@@ -46,6 +50,7 @@ impl Default for CreateOptions {
             timeout: Duration::from_secs(30),
             cuts_max: 8,
             checkpoint_interval: Duration::from_secs(30),
+            repairs: false,
         }
     }
 }
@@ -95,6 +100,7 @@ pub async fn create(
     manifest.settings = run.writer.add_or_reuse(tiering::seal(&settings), earlier_settings);
     manifest.users = users;
     manifest.notes.extend(verdict.notes.into_iter().chain(cut.notes).chain(notes));
+    manifest.packs_digest = run.listed_digest.wrapping_add(run.writer.packs_digest());
     Box::pin(run.writer.commit(&manifest)).await?;
 
     if manifest.is_complete() && manifest.is_consistent() {
@@ -138,6 +144,8 @@ struct Run<'a> {
     cluster_id: String,
     /// The parent or the last checkpoint, whose unchanged blobs are referred to again.
     earlier: Manifest,
+    /// Of the packs that existed when the run began.
+    listed_digest: i64,
     copies: Copies,
     new_bytes: i64,
     checkpointed_at: Instant,
@@ -169,7 +177,13 @@ impl<'a> Run<'a> {
             earlier.settings = Blob::default();
         }
 
-        let copies = Copies::new(topics.unwrap_or_default(), std::mem::take(&mut earlier.notes));
+        let mut topics = topics.unwrap_or_default();
+        let reading = options.repairs.then_some(meter);
+        let checked =
+            Box::pin(inherited::drop_damaged(repository, &earlier, &mut topics, reading)).await?;
+
+        let mut notes = std::mem::take(&mut earlier.notes);
+        notes.extend(checked.notes);
         Ok(Self {
             source: Source::new(cluster, options.timeout),
             repository,
@@ -178,7 +192,8 @@ impl<'a> Run<'a> {
             writer,
             cluster_id,
             earlier,
-            copies,
+            listed_digest: checked.packs_digest,
+            copies: Copies::new(topics, notes),
             new_bytes: 0,
             checkpointed_at: Instant::now(),
         })

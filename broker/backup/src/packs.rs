@@ -8,7 +8,8 @@ use std::sync::{
 };
 
 use archive::{
-    BackupId, Blob, Group, Manifest, Root, Topic, group_pages, live_roots, sha256, topic_pages,
+    BackupId, Blob, Group, Manifest, PackId, Root, Topic, group_pages, live_roots, sha256,
+    topic_pages,
 };
 use bytes::Bytes;
 use client::Env;
@@ -142,6 +143,11 @@ impl RunWriter {
     /// Divides groups into pages, and adds those that `earlier` lacks.
     pub(crate) fn add_groups(&self, groups: Vec<Group>, earlier: &[Blob]) -> Vec<Blob> {
         group_pages(groups).iter().map(|page| self.add_or_reuse(seal(page), earlier)).collect()
+    }
+
+    /// The digest of the packs that hold all that was added so far.
+    pub(crate) fn packs_digest(&self) -> i64 {
+        PackId::digest(self.uploads.packs())
     }
 
     /// Uploads all that was added before the call. Only then can those blobs be read.

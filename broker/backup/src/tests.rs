@@ -16,7 +16,8 @@ use protocol::{Offset, Timestamp, TopicName};
 use tiering::seal;
 
 use crate::{
-    Error, Meter, PruneReport, Repository, Selector, VerifyReport, packs::RunWriter, prune, verify,
+    Error, Meter, PruneReport, Repository, Selector, VerifyReport, create::inherited::drop_damaged,
+    packs::RunWriter, prune, verify,
 };
 
 /// Deletes all old backups, and gives up no run.
@@ -226,6 +227,44 @@ async fn verify_names_each_bad_object_and_the_backups_that_need_it() {
     assert_eq!(bad_keys(&report), expected);
     assert_eq!(report.intact, [0, 4].map(|at: usize| manifests[at].id()));
     assert_eq!(report.damaged, [1, 2, 3].map(|at: usize| manifests[at].id()));
+}
+
+/// The number of copies that a run drops from this parent.
+async fn dropped_copies(
+    repository: &Repository,
+    parent: &Manifest,
+    meter: Option<&Meter>,
+) -> usize {
+    let mut topics = repository.topics(parent).await.unwrap();
+    let notes = drop_damaged(repository, parent, &mut topics, meter).await.unwrap().notes;
+    assert_eq!(topics[0].partitions[0] == Partition::default(), !notes.is_empty());
+    notes.len()
+}
+
+#[tokio::test(start_paused = true)]
+async fn run_drops_a_copy_with_a_missing_pack_and_reads_no_index_while_none_is_gone() {
+    let store = MemoryStore::default();
+    let repository = open(&store, None);
+    let (writer, mut first) = copy(&repository, 0, 40).await.unwrap();
+    first.packs_digest = writer.packs_digest();
+    writer.commit(&first).await.unwrap();
+
+    // The listing takes one request, and any further one would wait.
+    let mut topics = repository.topics(&first).await.unwrap();
+    let limited = open(&store.pausing_after(1).0, None);
+    let checked = drop_damaged(&limited, &first, &mut topics, None).await.unwrap();
+    assert_eq!((checked.packs_digest, checked.notes.len()), (first.packs_digest, 0));
+
+    let second = back_up(&repository, 0, 41).await.unwrap();
+    assert_eq!(dropped_copies(&repository, &second, None).await, 0);
+
+    let key = pack_of(&repository, &second, 0).await;
+    store.damage(&key);
+    assert_eq!(dropped_copies(&repository, &second, None).await, 0);
+    assert_eq!(dropped_copies(&repository, &second, Some(&Meter::default())).await, 1);
+
+    store.state.lock().objects.remove(&key);
+    assert_eq!(dropped_copies(&repository, &second, None).await, 1);
 }
 
 #[tokio::test(start_paused = true)]

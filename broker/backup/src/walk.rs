@@ -1,9 +1,9 @@
 //! Visits every blob that some manifests need, and skips those that they share. `prune` marks packs with it, and
-//! `verify` also reads the batches.
+//! `verify` also reads the batches. A run checks its parent with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{Blob, Groups, Manifest, PackId, Settings, Span, TopicPage};
+use archive::{Blob, Groups, Manifest, PackId, Partition, Settings, Span, TopicPage};
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
 use protocol::{Offset, limit, sync::Mutex, variation::Limit};
 use tokio::sync::Semaphore;
@@ -48,6 +48,8 @@ pub(crate) struct Walk<'a> {
     repository: &'a Repository,
     /// With a meter, it also reads the blobs that refer to no others.
     meter: Option<&'a Meter>,
+    /// If known, the packs that exist. Any other is a bad object, without a read.
+    listed: Option<&'a BTreeSet<PackId>>,
     reads: Semaphore,
     state: Mutex<State>,
 }
@@ -96,7 +98,22 @@ impl Part {
 
 impl<'a> Walk<'a> {
     pub(crate) fn new(repository: &'a Repository, meter: Option<&'a Meter>) -> Self {
-        Self { repository, meter, reads: Semaphore::new(READS_MAX), state: Mutex::default() }
+        Self {
+            repository,
+            meter,
+            listed: None,
+            reads: Semaphore::new(READS_MAX),
+            state: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn with_listing(self, listed: &'a BTreeSet<PackId>) -> Self {
+        Self { listed: Some(listed), ..self }
+    }
+
+    /// Visits the blobs of a partition that has an index, and returns the bad objects that it needs.
+    pub(crate) async fn partition(&self, partition: &Partition) -> Result<BadObjects, Error> {
+        self.visit_all(vec![Part::Root(partition.index.clone(), partition.start_offset)]).await
     }
 
     /// Visits the blobs of a manifest, and returns the bad objects that it needs.
@@ -137,6 +154,10 @@ impl<'a> Walk<'a> {
             length: blob.length,
             sha256: <[u8; 32]>::try_from(&blob.sha256[..]).ok(),
         };
+
+        if self.listed.is_some_and(|listed| !listed.contains(&id.pack)) {
+            return Ok(BadObjects::from([(id.pack.key(), "the object does not exist".to_owned())]));
+        }
 
         self.state.lock().totals.packs.insert(id.pack);
         if self.meter.is_none() && !part.has_children() {

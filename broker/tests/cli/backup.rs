@@ -161,6 +161,31 @@ fn damaged_or_missing_object_is_named() {
 }
 
 #[test]
+fn later_backup_copies_a_missing_or_damaged_object_again() {
+    const VALUE: &[u8] = b"the only record";
+    let ((bucket, url), (_node, cli)) = (store(), start());
+    cli.run("topic create orders").unwrap();
+    cli.run_with_input("produce orders", "the only record").unwrap();
+    cli.run(&format!("backup create {url}")).unwrap();
+
+    let pack = || {
+        let mut objects = files(bucket.path()).into_iter();
+        objects.find(|(_, bytes)| bytes.windows(VALUE.len()).any(|part| part == VALUE)).unwrap().0
+    };
+    let assert_repaired = |flag: &str| {
+        let backup = cli.json(&format!("backup create {url} {flag}")).unwrap();
+        assert!(column(&backup["notes"], "/kind").to_string().contains("damaged"), "{backup}");
+        cli.run(&format!("backup verify {url} --id {}", text(&backup["id"]))).unwrap();
+    };
+
+    fs::remove_file(pack()).unwrap();
+    assert_repaired("");
+
+    fs::write(pack(), [0; 1000]).unwrap();
+    assert_repaired("--repair");
+}
+
+#[test]
 fn repeated_backups_end_at_a_signal() {
     let ((_bucket, url), (_node, cli)) = (store(), start());
     let mut command = cli.command(&format!("backup create {url} --every 100ms"));

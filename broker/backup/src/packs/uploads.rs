@@ -137,6 +137,12 @@ impl Uploads {
         blob
     }
 
+    /// The packs so far, also the open ones.
+    pub(super) fn packs(&self) -> Vec<PackId> {
+        let end = self.shared.state.lock().next_sequence;
+        (0..end).map(|sequence| PackId { run: self.shared.run, sequence }).collect()
+    }
+
     /// Waits until more may be added.
     pub(super) async fn make_room(&self) -> Result<(), Error> {
         let held_bytes_max = HELD_BYTES_MAX.get();

@@ -38,6 +38,9 @@ pub(super) struct Create {
     /// Start a backup at this interval, such as 5m, until a signal. A failure is only printed.
     #[arg(long, value_name = "TIME", value_parser = parse_interval)]
     every: Option<Duration>,
+    /// Read all of the previous backup, and copy the damaged partitions again.
+    #[arg(long, conflicts_with = "every")]
+    repair: bool,
     #[command(flatten)]
     throttle: Throttle,
     #[command(flatten)]
@@ -77,6 +80,7 @@ impl Create {
         let cluster = self.connect.within(self.connect.cluster(false)).await?;
         let mut options = CreateOptions::default();
         options.timeout = self.connect.timeout.explicit().unwrap_or(options.timeout);
+        options.repairs = self.repair;
 
         let meter = self.throttle.meter();
         let creating = Box::pin(::backup::create(&cluster, repository, &options, &meter));
