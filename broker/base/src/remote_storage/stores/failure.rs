@@ -16,6 +16,7 @@ pub const OTHER_REGION: &str = "the bucket is in another region";
 pub const NO_CREDENTIALS: &str = "the platform provides no credentials";
 pub const CREDENTIALS_REFUSED: &str = "the credentials are refused";
 pub const PERMISSION_DENIED: &str = "permission denied";
+pub const LOCKED: &str = "the object is locked";
 pub const THROTTLED: &str = "the store throttles requests";
 pub const FULL: &str = "the store is full";
 pub const KEY_UNUSABLE: &str = "the bucket's KMS key is not usable";
@@ -77,6 +78,9 @@ pub(super) fn classify(error: &object_store::Error, options: &StoreOptions) -> S
         (_, Some("InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated")) => {
             (Archived, ARCHIVED)
         }
+        // A deletion in a batch has no error code, and its reason phrase varies.
+        (Some(409), None) if text.contains("delete request failed for key") => (Denied, LOCKED),
+        (_, Some(code)) if code.starts_with("BlobImmutable") => (Denied, LOCKED),
         (Some(403), None)
         | (_, Some("AccessDenied" | "AuthorizationFailure" | "AuthorizationPermissionMismatch")) => {
             (Denied, PERMISSION_DENIED)

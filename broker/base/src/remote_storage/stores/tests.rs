@@ -199,6 +199,7 @@ async fn errors_keep_only_the_status_and_the_code() {
         (400, "KMS.ThrottlingException", Throttled, failure::THROTTLED),
         (400, "KMS.DisabledException", Denied, failure::KEY_UNUSABLE),
         (400, "KMS.NotFoundException", Denied, failure::KEY_UNUSABLE),
+        (409, "BlobImmutableDueToPolicy", Denied, failure::LOCKED),
         (403, "QuotaExceeded", Full, failure::FULL),
         (403, "InvalidObjectState", Archived, failure::ARCHIVED),
     ];
@@ -219,6 +220,14 @@ async fn errors_keep_only_the_status_and_the_code() {
         assert!(error.starts_with(failure::UNREACHABLE), "{error}");
         assert!(!format!("{error} {store:?}").contains("hunter"), "{error} {store:?}");
     }
+}
+
+#[test]
+fn refused_deletion_in_an_azure_batch_is_a_lock() {
+    let text = "Bulk delete request failed for key p/key: Conflict (code: 409)";
+    let error = object_store::Error::Generic { store: "MicrosoftAzure", source: text.into() };
+    let options = crate::config::remote_storage::StoreOptions(std::collections::BTreeMap::new());
+    assert_eq!(failure::classify(&error, &options).kind, StoreErrorKind::Denied);
 }
 
 #[tokio::test]
