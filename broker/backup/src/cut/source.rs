@@ -15,9 +15,6 @@ use super::layout::Layout;
 /// A request gets this fraction of the time for retries, so that a silent broker leaves time for its successor.
 const REQUESTS_PER_TIMEOUT: u32 = 3;
 
-/// The time limit of a request that is not retried.
-const ONLY_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The cluster that a run copies, with the connections of its fetches or of one cut.
 #[derive(Debug)]
 pub(crate) struct Source {
@@ -25,32 +22,27 @@ pub(crate) struct Source {
     pub(crate) pool: Pool,
     /// The partitions that have already failed for the whole timeout. They are read, but not awaited again.
     pub(crate) given_up: BTreeSet<TopicPartition>,
-    timeout: Duration,
     request_timeout: Duration,
 }
 
 impl Source {
     /// A source whose partitions and groups are retried for `timeout`.
     pub(crate) fn new(cluster: &Cluster, timeout: Duration) -> Self {
-        let request_timeout =
-            if timeout.is_zero() { ONLY_REQUEST_TIMEOUT } else { timeout / REQUESTS_PER_TIMEOUT };
-        Self { timeout, ..Self::with_request_timeout(cluster, request_timeout) }
+        Self::with_request_timeout(cluster, timeout / REQUESTS_PER_TIMEOUT)
     }
 
-    /// A source that retries nothing.
     pub(super) fn with_request_timeout(cluster: &Cluster, request_timeout: Duration) -> Self {
         Self {
             cluster: cluster.clone(),
             pool: Pool::new(cluster.clone()),
             given_up: BTreeSet::new(),
-            timeout: Duration::ZERO,
             request_timeout,
         }
     }
 
     /// The time for which a partition or a group is retried.
     pub(crate) fn timeout(&self) -> Duration {
-        self.timeout
+        self.request_timeout * REQUESTS_PER_TIMEOUT
     }
 
     pub(super) fn request_timeout(&self) -> Duration {

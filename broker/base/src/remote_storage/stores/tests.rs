@@ -226,7 +226,7 @@ async fn errors_keep_only_the_status_and_the_code() {
 fn refused_deletion_in_an_azure_batch_is_a_lock() {
     let text = "Bulk delete request failed for key p/key: Conflict (code: 409)";
     let error = object_store::Error::Generic { store: "MicrosoftAzure", source: text.into() };
-    let options = crate::config::remote_storage::StoreOptions(std::collections::BTreeMap::new());
+    let options = StoreOptions::default();
     assert_eq!(failure::classify(&error, &options).kind, StoreErrorKind::Denied);
 }
 
