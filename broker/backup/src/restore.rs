@@ -53,6 +53,8 @@ pub struct RestoreOptions {
     pub restores_schemas: bool,
     /// Whether a partial backup, or one whose cut has failed, may be restored.
     pub accepts_inconsistent: bool,
+    /// Whether batches return although their records are invalid, as the source has stored them.
+    pub accepts_unreadable: bool,
     /// Makes every check of the plan, and changes nothing.
     pub is_dry_run: bool,
     /// The longest wait without progress.
@@ -68,6 +70,7 @@ impl Default for RestoreOptions {
             restores_acls: true,
             restores_schemas: true,
             accepts_inconsistent: false,
+            accepts_unreadable: false,
             is_dry_run: false,
             timeout: Duration::from_secs(60),
         }
@@ -264,6 +267,11 @@ impl Restore<'_> {
     }
 
     fn copier(&self) -> Copier<'_> {
-        Copier { target: self.target, repository: self.repository, meter: self.meter }
+        Copier {
+            target: self.target,
+            repository: self.repository,
+            meter: self.meter,
+            accepts_unreadable: self.options.accepts_unreadable,
+        }
     }
 }

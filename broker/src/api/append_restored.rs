@@ -34,6 +34,7 @@ pub(super) async fn handle(
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout.min(WAIT_MAX);
 
+    let accepts_unreadable = request.accepts_unreadable;
     let (mut seen, mut budget) = (BTreeSet::new(), YieldBudget::start());
     let mut partitions = Vec::with_capacity(request.partitions.len());
     for requested in request.partitions {
@@ -55,7 +56,17 @@ pub(super) async fn handle(
             find(&broker, &context, request.restore_id, &requested)
         };
         let served = match found {
-            Ok(target) => Box::pin(serve(&broker, target, requested, deadline, &mut result)).await,
+            Ok(target) => {
+                Box::pin(serve(
+                    &broker,
+                    target,
+                    requested,
+                    accepts_unreadable,
+                    deadline,
+                    &mut result,
+                ))
+                .await
+            }
             Err(refusal) => Err(refusal),
         };
 
@@ -109,6 +120,7 @@ async fn serve(
     broker: &Broker,
     Target { partition, is_finished }: Target,
     requested: RestoredBatches,
+    accepts_unreadable: bool,
     deadline: Instant,
     result: &mut RestoredPartition,
 ) -> Result<(), RefusedBatch> {
@@ -122,6 +134,7 @@ async fn serve(
         expected_end: requested.expected_end_offset,
         backup_start: requested.log_start_offset,
         batches: requested.records,
+        accepts_unreadable,
     };
     let (validator, now) = (&broker.replicas.batch_validator, broker.env.clock.now());
     let appended = partition.append_restored(validator, append, deadline, now).await;

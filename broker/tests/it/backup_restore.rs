@@ -90,7 +90,12 @@ async fn append(
         log_start_offset: Offset(log_start),
         records,
     }];
-    let request = AppendRestoredRequest { restore_id: RESTORE_ID, timeout_ms: 10_000, partitions };
+    let request = AppendRestoredRequest {
+        restore_id: RESTORE_ID,
+        timeout_ms: 10_000,
+        accepts_unreadable: false,
+        partitions,
+    };
     client.call(0, &request).await.partitions.remove(0)
 }
 

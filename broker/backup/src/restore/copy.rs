@@ -48,6 +48,7 @@ pub(super) struct Copier<'a> {
     pub(super) target: &'a Target,
     pub(super) repository: &'a Repository,
     pub(super) meter: &'a Meter,
+    pub(super) accepts_unreadable: bool,
 }
 
 /// The state that the passes bring every partition to.
@@ -335,7 +336,12 @@ impl Copier<'_> {
         for part in requested.chunks(PARTITIONS_MAX.get()) {
             let (ids, partitions): (Vec<usize>, Vec<RestoredBatches>) =
                 part.iter().cloned().unzip();
-            let request = AppendRestoredRequest { restore_id: *restore_id, timeout_ms, partitions };
+            let request = AppendRestoredRequest {
+                restore_id: *restore_id,
+                timeout_ms,
+                accepts_unreadable: self.accepts_unreadable,
+                partitions,
+            };
             let response = pool.connection(leader).await?.call(&request).await?;
 
             check_count("AppendRestored", ids.len(), response.partitions.len())?;

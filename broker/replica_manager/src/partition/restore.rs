@@ -17,6 +17,8 @@ pub struct RestoredAppend {
     /// The backup's log start offset.
     pub backup_start: Offset,
     pub batches: Bytes,
+    /// Whether the records of data batches stay unread.
+    pub accepts_unreadable: bool,
 }
 
 impl Partition {
@@ -53,12 +55,12 @@ impl Partition {
     pub async fn append_restored(
         self: &Arc<Self>,
         validator: &BatchValidator,
-        RestoredAppend { expected_end, backup_start, batches }: RestoredAppend,
+        RestoredAppend { expected_end, backup_start, batches, accepts_unreadable }: RestoredAppend,
         deadline: Instant,
         now: Timestamp,
     ) -> Result<(), RefusedBatch> {
         // The previous append replicates meanwhile.
-        let headers = validator.check_restored(batches.clone()).await?;
+        let headers = validator.check_restored(batches.clone(), accepts_unreadable).await?;
 
         let mut log = self.committed_mirror_log(deadline).await?;
         if log.end_offset != expected_end {

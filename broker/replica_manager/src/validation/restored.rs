@@ -2,6 +2,7 @@
 //!
 //! Every record is read, as for a produced batch. The traces of compaction are allowed: missing offsets, empty batches
 //! and delete horizons. The topic's policies do not apply, because the records may be older than they are.
+//! A header may understate its maximum timestamp: a source that does not read compressed batches stores such ones.
 
 use protocol::{
     ErrorCode,
@@ -20,7 +21,10 @@ pub(super) fn memory_bytes_max(batches: &[u8]) -> usize {
 }
 
 /// Returns the headers. Their order is checked against the log.
-pub(super) fn check(bytes: &[u8]) -> Result<Vec<BatchHeader>, RefusedBatch> {
+pub(super) fn check(
+    bytes: &[u8],
+    accepts_unreadable: bool,
+) -> Result<Vec<BatchHeader>, RefusedBatch> {
     let refuse = |message: String| RefusedBatch::new(ErrorCode::InvalidRecord, message);
 
     let (mut batches, mut headers) = (Batches::new(bytes), Vec::new());
@@ -29,6 +33,13 @@ pub(super) fn check(bytes: &[u8]) -> Result<Vec<BatchHeader>, RefusedBatch> {
         check_batch(&header, batch).map_err(|error| {
             refuse(format!("invalid batch at offset {}: {error}", header.base_offset))
         })?;
+        if !accepts_unreadable && let Err(error) = read_records(&header, batch) {
+            return Err(refuse(format!(
+                "the batch at offset {} has records that consumers may fail to read: {error}. To restore it as \
+                 its source had it, run `ottla backup restore` again with --accept-unreadable.",
+                header.base_offset
+            )));
+        }
         headers.push(header);
     }
 
@@ -40,6 +51,7 @@ pub(super) fn check(bytes: &[u8]) -> Result<Vec<BatchHeader>, RefusedBatch> {
 
 fn check_batch(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
     validate(batch)?;
+    header.attributes.compression()?;
     if header.attributes.is_transactional() && !header.has_producer_id() {
         return Err(BatchError::Record("a transactional batch has no producer id"));
     }
@@ -53,12 +65,12 @@ fn check_batch(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
             return Err(BatchError::Record("a control batch is not a transaction marker"));
         }
     }
+    Ok(())
+}
 
+fn read_records(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
     for record in RecordStream::produced(header, batch, DECOMPRESSED_BYTES_MAX)? {
-        // The time index and retention rely on the header's maximum.
-        if record?.timestamp > header.max_timestamp {
-            return Err(BatchError::Record("a timestamp exceeds the batch's maximum"));
-        }
+        record?;
     }
     Ok(())
 }
@@ -70,7 +82,7 @@ mod tests {
         LeaderEpoch, Offset, ProducerId, Timestamp,
         records::{
             Batch, BatchBuilder, BatchOptions, Compression, ControlRecord, EndTransactionMarker,
-            TimestampType, gap_batches, set_max_timestamp,
+            HEADER_SIZE, TimestampType, gap_batches, set_max_timestamp,
         },
     };
 
@@ -100,7 +112,22 @@ mod tests {
         let marker = ControlRecord::EndTransaction(commit).to_batch(Timestamp(4), options);
 
         let all = [compacted(&data, 1), compacted(&data, 0), compacted(&marker, 0), data, marker];
-        assert_eq!(check(&all.concat()).map(|headers| headers.len()), Ok(all.len()));
+        assert_eq!(check(&all.concat(), false).map(|headers| headers.len()), Ok(all.len()));
+    }
+
+    #[test]
+    fn every_batch_that_a_source_stores_can_be_restored() {
+        let mut understated = batch(&BatchOptions::default()).to_vec();
+        set_max_timestamp(&mut understated, TimestampType::CreateTime, Timestamp(2));
+        assert!(check(&understated, false).is_ok());
+
+        // The first record claims more bytes than the batch has. The new timestamp renews the CRC.
+        let mut unreadable = understated;
+        unreadable[HEADER_SIZE] = 0x7e;
+        set_max_timestamp(&mut unreadable, TimestampType::CreateTime, Timestamp(3));
+        let message = check(&unreadable, false).unwrap_err().message.unwrap();
+        assert!(message.contains("--accept-unreadable"), "{message}");
+        assert!(check(&unreadable, true).is_ok());
     }
 
     #[test]
@@ -108,8 +135,6 @@ mod tests {
         let valid = batch(&BatchOptions::default()).to_vec();
         let mut flipped = valid.clone();
         *flipped.last_mut().unwrap() ^= 1;
-        let mut understated = valid.clone();
-        set_max_timestamp(&mut understated, TimestampType::CreateTime, Timestamp(2));
 
         let transactional = BatchOptions { transactional: true, ..Default::default() };
         let control = BatchOptions {
@@ -120,14 +145,16 @@ mod tests {
         };
         for (case, invalid) in [
             ("flipped", flipped),
-            ("understated", understated),
             ("incomplete", valid[..valid.len() - 1].to_vec()),
             ("gap", gap_batches(Offset(3)..Offset(4), LeaderEpoch(0)).to_vec()),
             ("no producer", batch(&transactional).to_vec()),
             ("no marker", batch(&control).to_vec()),
         ] {
-            let refused = check(&[&valid[..], &invalid[..]].concat()).expect_err(case);
-            assert_eq!(refused.error, ErrorCode::InvalidRecord, "{case}");
+            let batches = [&valid[..], &invalid[..]].concat();
+            for accepts_unreadable in [false, true] {
+                let refused = check(&batches, accepts_unreadable).expect_err(case);
+                assert_eq!(refused.error, ErrorCode::InvalidRecord, "{case}");
+            }
         }
     }
 }

@@ -78,13 +78,15 @@ impl BatchValidator {
     pub(crate) async fn check_restored(
         &self,
         batches: Bytes,
+        accepts_unreadable: bool,
     ) -> Result<Vec<BatchHeader>, RefusedBatch> {
         if batches.is_empty() {
             return Ok(Vec::new());
         }
 
         let memory_bytes = restored::memory_bytes_max(&batches);
-        self.on_blocking_pool(memory_bytes, move || restored::check(&batches)).await
+        self.on_blocking_pool(memory_bytes, move || restored::check(&batches, accepts_unreadable))
+            .await
     }
 
     async fn on_blocking_pool<T: Send + 'static>(

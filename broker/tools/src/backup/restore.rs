@@ -52,6 +52,9 @@ pub(super) struct Restore {
     /// Restore a backup that is partial, or whose cut has failed.
     #[arg(long)]
     accept_inconsistent: bool,
+    /// Restore batches with invalid records too, as the source had them.
+    #[arg(long)]
+    accept_unreadable: bool,
     /// Check and print the plan, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -101,6 +104,7 @@ impl Restore {
         options.restores_acls = !self.no_acls;
         options.restores_schemas = !self.no_schemas;
         options.accepts_inconsistent = self.accept_inconsistent;
+        options.accepts_unreadable = self.accept_unreadable;
         options.is_dry_run = self.dry_run;
         options.timeout = self.connect.timeout.explicit().unwrap_or(options.timeout);
         options

@@ -17,6 +17,8 @@ crate::api! {
         restore_id: Uuid { 0.. },
         /// The longest wait for the high watermarks.
         timeout_ms: i32 { 0.. },
+        /// Whether the records of data batches stay unread, as in a mirror. A source may have stored invalid ones.
+        accepts_unreadable: bool { 0.. },
         /// Each partition at most once.
         partitions: Vec<RestoredBatches> { 0.. },
     }
