@@ -21,6 +21,9 @@ use crate::Error;
 /// The most metadata records that one request causes, unless one topic needs more.
 const RECORDS_MAX: Limit = limit!(5_000, 1..=100);
 
+/// The most partitions that one request adds to a topic, which is the controller's limit.
+const NEW_PARTITIONS_MAX: Limit = limit!(10_000, 1..=8);
+
 /// The records of a new topic, beside those of its partitions and configs.
 const TOPIC_RECORDS: usize = 2;
 
@@ -37,8 +40,7 @@ pub(super) async fn begin(
     loop {
         let count = request_len(rest, RECORDS_MAX.get());
         let (part, later) = rest.split_at_mut(count);
-        let topics: Vec<_> = part.iter().map(|plan| plan.topic.clone()).collect();
-        let results = manage(target, BEGIN, topics, validate_only).await?;
+        let results = create(target, part, validate_only).await?;
 
         for (plan, result) in part.iter_mut().zip(results) {
             if result.error_code == ErrorCode::TopicAlreadyExists {
@@ -62,6 +64,31 @@ pub(super) async fn begin(
         format!("a restore overwrites no topic, and the cluster already has {}", listed(&taken)),
         "choose other topics or names with --topic SOURCE[=TARGET], or delete those if none of their records is needed",
     ))
+}
+
+/// Sends `BEGIN` until the topics have all their partitions, or one is refused.
+async fn create(
+    target: &Target,
+    plans: &[TopicPlan],
+    validate_only: bool,
+) -> Result<Vec<RestorableTopicResult>, Error> {
+    let step = i32::try_from(NEW_PARTITIONS_MAX.get()).unwrap_or(i32::MAX);
+    let mut count_max = step;
+    loop {
+        let topics: Vec<_> = plans.iter().map(|plan| limited(&plan.topic, count_max)).collect();
+        let results = manage(target, BEGIN, topics, validate_only).await?;
+
+        let is_complete = plans.iter().all(|plan| plan.topic.partition_count <= count_max);
+        let is_refused = results.iter().any(|result| !result.error_code.is_none());
+        if is_complete || is_refused || validate_only {
+            return Ok(results);
+        }
+        count_max = count_max.saturating_add(step);
+    }
+}
+
+fn limited(topic: &RestorableTopic, count_max: i32) -> RestorableTopic {
+    RestorableTopic { partition_count: topic.partition_count.min(count_max), ..topic.clone() }
 }
 
 /// Opens the topics to clients.

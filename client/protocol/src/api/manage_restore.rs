@@ -4,7 +4,8 @@
 use crate::{ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid};
 
 /// Creates each topic, closed to producers and consumers. A topic that this restore has created earlier succeeds
-/// unchanged. Each topic succeeds or fails on its own.
+/// unchanged, but grows to `partition_count` while it is closed: one request creates at most 10,000 partitions.
+/// Each topic succeeds or fails on its own.
 pub const BEGIN: i8 = 0;
 /// Opens the topics, all or none. Their leaders then abort the open transactions. An open topic succeeds unchanged.
 pub const FINISH: i8 = 1;

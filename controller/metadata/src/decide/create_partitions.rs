@@ -27,7 +27,7 @@ impl ClusterImage {
         self.grow_topics(request, false)
     }
 
-    /// Only its mirror may add partitions to a read-only topic.
+    /// Only its mirror or its restore may add partitions to a read-only topic.
     pub(super) fn grow_topics(
         &self,
         request: &CreatePartitionsRequest,
@@ -83,7 +83,7 @@ impl ClusterImage {
             ));
         };
         self.check_unused_by_registry(topic)?;
-        if self.mirrors().is_restoring(topic.id) {
+        if self.mirrors().is_restoring(topic.id) && !is_by_mirror {
             let message = format!(
                 "Topic '{}' is being restored from a backup. Add the partitions afterwards.",
                 topic.name

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::{
     ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid,
     api::{
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         manage_restore::{
             BEGIN, FINISH, ManageRestoreRequest, ManageRestoreResponse, RestorableTopic,
@@ -90,12 +91,22 @@ impl ClusterImage {
     ) -> Decision<Vec<RestorableTopicResult>> {
         let validate_only = request.validate_only;
         let mut creation = CreateTopicsRequest { validate_only, ..CreateTopicsRequest::default() };
-        let (mut results, mut new_topics) = (Vec::new(), Vec::new());
+        let mut growth = CreatePartitionsRequest { validate_only, ..Default::default() };
+        let (mut results, mut new_topics, mut growing) = (Vec::new(), Vec::new(), Vec::new());
         for topic in &request.topics {
             let mut result = result_for(&topic.name);
             match self.restore_target(request.restore_id, topic) {
                 Ok(Target::Existing(state)) => {
                     (result.topic_id, result.is_finished) = (state.topic_id, state.is_stopped);
+                    if !state.is_stopped && self.lacks_partitions(topic) {
+                        let (name, count) = (topic.name.clone(), topic.partition_count);
+                        growth.topics.push(CreatePartitionsTopic {
+                            name,
+                            count,
+                            assignments: None,
+                        });
+                        growing.push(results.len());
+                    }
                 }
                 Ok(Target::New(first_local_epoch)) => {
                     creation.topics.push(creatable(topic));
@@ -131,7 +142,21 @@ impl ClusterImage {
             };
             states.insert(state.topic_id, state);
         }
-        Decision { records: as_mirror_topics(records, states), response: results }
+        let mut records = as_mirror_topics(records, states);
+
+        let Decision { records: partitions, response } = self.grow_topics(&growth, true);
+        records.extend(partitions);
+        for (position, grown) in growing.into_iter().zip(response.results) {
+            let result = &mut results[position];
+            (result.error_code, result.error_message) = (grown.error_code, grown.error_message);
+        }
+        Decision { records, response: results }
+    }
+
+    fn lacks_partitions(&self, topic: &RestorableTopic) -> bool {
+        let wanted = usize::try_from(topic.partition_count).unwrap_or(0);
+        let existing = self.topics().get(topic.name.as_str());
+        existing.is_some_and(|existing| existing.partition_count() < wanted)
     }
 
     fn restore_target(&self, id: Uuid, topic: &RestorableTopic) -> Result<Target<'_>, Refusal> {

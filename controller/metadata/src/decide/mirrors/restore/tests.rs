@@ -1,7 +1,6 @@
 use protocol::{
     ProducerId, Timestamp,
     api::{
-        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
         manage_restore::RestorableConfig,
         manage_trash::{ManageTrashRequest, UNDELETE},
@@ -84,6 +83,27 @@ fn begin_creates_closed_topics_once_and_overwrites_none() {
     }
     let twice = send(&mut cluster, &request(BEGIN, vec![topic("v"), topic("v")]));
     assert_eq!(twice.error_code, ErrorCode::InvalidRequest);
+}
+
+#[test]
+fn closed_topic_grows_beyond_the_partitions_of_one_request() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let restoring = begin(&mut cluster, "t");
+    let sized =
+        |partition_count| request(BEGIN, vec![RestorableTopic { partition_count, ..topic("t") }]);
+    let count = |cluster: &TestCluster| cluster.image.topics().get("t").unwrap().partition_count();
+
+    assert_eq!(send(&mut cluster, &sized(10_003)).topics[0].error_code, ErrorCode::PolicyViolation);
+    // A second run starts with the first step again.
+    for partition_count in [10_002, 2] {
+        let response = send(&mut cluster, &sized(partition_count));
+        assert_eq!((response.topics[0].error_code, count(&cluster)), (ErrorCode::None, 10_002));
+    }
+    assert_eq!(cluster.partition("t", 10_001).leader_epoch, cluster.partition("t", 0).leader_epoch);
+
+    send(&mut cluster, &request(FINISH, vec![restoring]));
+    send(&mut cluster, &sized(10_003));
+    assert_eq!(count(&cluster), 10_002);
 }
 
 #[test]
