@@ -156,7 +156,10 @@ impl Controller {
                 }
             },
         };
-        self.decide(move |image, _| image.update_features(&request, version)).await
+        self.decide(move |image, context| {
+            image.update_features(&request, version, context.now, context.settings)
+        })
+        .await
     }
 
     /// Describes the quorum from the leader's point of view. `now` is the wall-clock time.

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use protocol::{
-    ErrorCode,
+    ErrorCode, Timestamp,
     api::update_features::{
         FeatureUpdateResult, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE, UPGRADE, UpdateFeaturesRequest,
         UpdateFeaturesResponse,
     },
 };
 
-use super::{Decision, Refusal};
+use super::{Decision, Refusal, Settings};
 use crate::{ClusterImage, Feature, MetadataRecord, MetadataVersion, record::FeatureLevelRecord};
 
 /// A request to finalise a feature at a level.
@@ -55,8 +55,14 @@ impl ClusterImage {
         &self,
         request: &UpdateFeaturesRequest,
         version: i16,
+        now: Timestamp,
+        settings: &Settings,
     ) -> Decision<UpdateFeaturesResponse> {
-        let Decision { records, response } = match parse_updates(request, version) {
+        let checked = parse_updates(request, version).and_then(|updates| {
+            updates.iter().try_for_each(|update| self.check_timed_risks(update, now, settings))?;
+            Ok(updates)
+        });
+        let Decision { records, response } = match checked {
             Ok(updates) => self.finalise_features(&updates, request.validate_only),
             Err(refusal) => Decision::unchanged(Err(refusal)),
         };
@@ -96,6 +102,27 @@ impl ClusterImage {
             records.clear();
         }
         Decision { records, response: Ok(()) }
+    }
+
+    /// Refuses a safe downgrade that would lose records now, although a later one would not.
+    fn check_timed_risks(
+        &self,
+        update: &FeatureUpdate,
+        now: Timestamp,
+        settings: &Settings,
+    ) -> Result<(), Refusal> {
+        let FeatureUpdate { name, level, upgrade_type } = update;
+        if *name == MetadataVersion::FEATURE
+            && *level < self.features().level(name)
+            && *upgrade_type == UpgradeType::SafeDowngrade
+            && let Some(reason) = self.backup_downgrade_risk(*level, now, settings)
+        {
+            let message = format!(
+                "Invalid update version {level} for feature {name}. The downgrade is unsafe. {reason}"
+            );
+            return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
+        }
+        Ok(())
     }
 
     /// Whether the update would drop metadata that the new level cannot encode.

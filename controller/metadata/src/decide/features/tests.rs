@@ -149,7 +149,8 @@ fn request_and_response_follow_the_api_version() {
             feature_updates: vec![update],
             ..UpdateFeaturesRequest::default()
         };
-        let Decision { records, response } = cluster.image.update_features(&request, version);
+        let Decision { records, response } =
+            cluster.image.update_features(&request, version, cluster.now, &cluster.settings);
         (records.len(), response.error_code, response.results.len())
     };
     assert_eq!(send(0, 1, UPGRADE, true), (1, ErrorCode::None, 1));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid,
+    ErrorCode, LeaderEpoch, Timestamp, TopicId, TopicName, Uuid,
     api::{
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
@@ -16,7 +16,7 @@ use protocol::{
 
 use super::{as_mirror_topics, first_local_epoch, invalid};
 use crate::{
-    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal,
+    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, Settings,
     generation::reports::INTERNAL_TOPICS, record::MirrorTopicRecord, validate_topic_name,
 };
 
@@ -246,6 +246,32 @@ impl ClusterImage {
         Some(format!(
             "A backup is being restored into topic '{}', and a lower level would serve its incomplete \
              records. Complete the restore, or delete its topics, first.",
+            topic.name
+        ))
+    }
+
+    /// Why a finished restore makes a downgrade of `metadata.version` to `level` unsafe at `now`.
+    pub(in crate::decide) fn backup_downgrade_risk(
+        &self,
+        level: i16,
+        now: Timestamp,
+        settings: &Settings,
+    ) -> Option<String> {
+        if level >= MetadataVersion::BACKUP_RESTORE.level() {
+            return None;
+        }
+
+        let mut finished =
+            self.mirrors().topics().filter(|state| state.is_restore() && state.is_stopped);
+        let topic = finished.find_map(|state| {
+            let topic = self.topics().by_id(state.topic_id)?;
+            let config = self.topic_config(topic, settings);
+            let retention_ms = config.retention_ms.filter(|_| config.cleanup_policy.delete)?;
+            (now.0.saturating_sub(state.created_at.0) <= retention_ms).then_some(topic)
+        })?;
+        Some(format!(
+            "Topic '{}' was restored from a backup less than its retention.ms ago, and an older broker would \
+             delete its old records at once. Wait that long, or set retention.ms=-1 on it.",
             topic.name
         ))
     }

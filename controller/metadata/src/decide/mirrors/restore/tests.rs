@@ -1,9 +1,10 @@
 use protocol::{
-    ProducerId, Timestamp,
+    ProducerId,
     api::{
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
         manage_restore::RestorableConfig,
         manage_trash::{ManageTrashRequest, UNDELETE},
+        update_features::{self, SAFE_DOWNGRADE, UpdateFeaturesRequest},
     },
 };
 
@@ -190,4 +191,37 @@ fn restore_and_a_lower_level_exclude_each_other() {
     assert_eq!(cluster.decide(|image, _| image.finalise_features(&downgrade, false)), Ok(()));
     let refused = send(&mut cluster, &request(BEGIN, vec![topic("u")]));
     assert_eq!(refused.error_code, ErrorCode::UnsupportedVersion);
+}
+
+#[test]
+fn safe_downgrade_waits_until_the_restored_records_may_expire() {
+    let mut cluster = TestCluster::with_brokers(1);
+    for (name, key, value) in [
+        ("hourly", "retention.ms", "3600000"),
+        ("endless", "retention.ms", "-1"),
+        ("compacted", "cleanup.policy", "compact"),
+    ] {
+        let configs = vec![RestorableConfig { name: key.to_owned(), value: value.to_owned() }];
+        let begun =
+            send(&mut cluster, &request(BEGIN, vec![RestorableTopic { configs, ..topic(name) }]));
+        let restoring = RestorableTopic { topic_id: begun.topics[0].topic_id, ..topic(name) };
+        assert_eq!(
+            send(&mut cluster, &request(FINISH, vec![restoring])).error_code,
+            ErrorCode::None
+        );
+    }
+
+    let feature_updates = vec![update_features::FeatureUpdate {
+        feature: MetadataVersion::FEATURE.to_owned(),
+        max_version_level: MetadataVersion::BACKUP_RESTORE.level() - 1,
+        upgrade_type: SAFE_DOWNGRADE,
+        allow_downgrade: false,
+    }];
+    let downgrade = UpdateFeaturesRequest { feature_updates, ..Default::default() };
+    let refusal_after = |elapsed_ms: i64| {
+        let now = Timestamp(cluster.now.0 + elapsed_ms);
+        cluster.image.update_features(&downgrade, 2, now, &cluster.settings).response.error_message
+    };
+    assert!(refusal_after(3_600_000).unwrap().contains("Topic 'hourly' was restored"));
+    assert_eq!(refusal_after(3_600_001), None);
 }
