@@ -45,6 +45,10 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);
     }
+    // `delete.retention.ms` must not pass for a tombstone before any consumer can read it.
+    if resolved.mirror.as_ref().is_some_and(|state| state.is_restoring()) {
+        (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
+    }
     if image.recovery().is_open {
         (resolved.remote.local_retention_ms, resolved.remote.local_retention_bytes) = (None, None);
         (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
@@ -83,7 +87,7 @@ pub fn with_layers<T>(
 
 #[cfg(test)]
 mod tests {
-    use metadata::record::{RecoveryRecord, RemoteLogRecord, TopicRecord};
+    use metadata::record::{MirrorTopicRecord, RecoveryRecord, RemoteLogRecord, TopicRecord};
     use protocol::Uuid;
 
     use super::*;
@@ -105,5 +109,20 @@ mod tests {
 
         image.replay(&RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into());
         assert_eq!(resolve(&config, &image, "t").remote.local_retention_ms, None);
+    }
+
+    #[test]
+    fn restored_topic_is_compacted_only_once_it_is_open() {
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let (mut image, topic_id) = (ClusterImage::default(), Uuid([1; 16]));
+        image.replay(&TopicRecord { name: "t".into(), topic_id }.into());
+
+        for (is_stopped, lag_ms) in [(false, i64::MAX), (true, 0)] {
+            let mirror = format!("{}t", MirrorTopicRecord::RESTORE_PREFIX);
+            image.replay(
+                &MirrorTopicRecord { topic_id, mirror, is_stopped, ..Default::default() }.into(),
+            );
+            assert_eq!(resolve(&config, &image, "t").min_compaction_lag_ms, lag_ms);
+        }
     }
 }
