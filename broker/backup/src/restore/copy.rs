@@ -54,6 +54,8 @@ pub(super) struct Copier<'a> {
 /// The state that the passes bring every partition to.
 #[derive(Clone, Copy)]
 enum Goal {
+    /// The leader has created the log.
+    Led,
     /// All batches are committed, and the log starts where the backup's does.
     Copied,
     /// The leader serves clients, and the abort markers are committed.
@@ -89,7 +91,14 @@ impl Copier<'_> {
 
         let mut unfinished = jobs_of(plans);
         unfinished.retain(|job| !plans[job.origin.0].was_finished);
-        for job in Box::pin(self.run(Goal::Copied, unfinished)).await? {
+
+        // A log that is not created yet would miss the first pass, and wait for all batches of the others.
+        let mut led = Box::pin(self.run(Goal::Led, unfinished)).await?;
+        for job in &mut led {
+            job.is_done = false;
+        }
+
+        for job in Box::pin(self.run(Goal::Copied, led)).await? {
             Box::pin(self.check_start(&job)).await?;
             let (topic, partition) = job.origin;
             plans[topic].open_transactions[partition] = job.open_transactions;
@@ -166,6 +175,7 @@ impl Copier<'_> {
         bytes_max: usize,
     ) -> Result<Vec<Job>, Error> {
         let result = match goal {
+            Goal::Led => Box::pin(self.confirm_led(leader, &mut jobs)).await,
             Goal::Copied => Box::pin(self.send_batches(leader, &mut jobs, bytes_max)).await,
             Goal::Open => Box::pin(self.confirm_open(leader, &mut jobs)).await,
         };
@@ -178,6 +188,14 @@ impl Copier<'_> {
             other => other?,
         }
         Ok(jobs)
+    }
+
+    async fn confirm_led(&self, leader: BrokerId, jobs: &mut [Job]) -> Result<(), Error> {
+        let probes = entries(jobs, Job::probe);
+        for (id, _) in self.exchange(leader, jobs, probes).await? {
+            jobs[id].is_done = true;
+        }
+        Ok(())
     }
 
     async fn send_batches(
