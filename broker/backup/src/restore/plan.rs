@@ -59,6 +59,8 @@ pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Sel
     let mut stored: BTreeMap<TopicName, Topic> =
         stored.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
     if options.topics.is_empty() {
+        // A partial backup has a note for a topic without partitions, which must not keep the others from returning.
+        stored.retain(|_, topic| !(options.accepts_inconsistent && topic.partitions.is_empty()));
         let schemas = stored.remove(SCHEMAS_TOPIC).filter(|_| options.restores_schemas);
         return Ok(Selection { topics: stored, schemas });
     }
@@ -222,6 +224,14 @@ pub(super) mod tests {
         );
         assert_eq!(selected(&[("_schemas", "_schemas")], true).unwrap(), (String::new(), true));
         assert_eq!(selected(&[("_schemas", "s")], true).unwrap(), ("_schemas=s".to_owned(), false));
+    }
+
+    #[test]
+    fn accepted_partial_backup_returns_without_its_unlisted_topics() {
+        let stored = vec![topic("a"), Topic { partitions: Vec::new(), ..topic("b") }];
+        let options = RestoreOptions { accepts_inconsistent: true, ..Default::default() };
+        let selection = select(stored, &options).unwrap();
+        assert_eq!(Vec::from_iter(selection.topics.keys().map(ToString::to_string)), ["a"]);
     }
 
     #[test]
