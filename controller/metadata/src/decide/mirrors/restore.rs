@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid,
+    ErrorCode, LeaderEpoch, Timestamp, TopicId, TopicName, Uuid,
     api::{
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         manage_restore::{
             BEGIN, FINISH, ManageRestoreRequest, ManageRestoreResponse, RestorableTopic,
@@ -15,7 +16,7 @@ use protocol::{
 
 use super::{as_mirror_topics, first_local_epoch, invalid};
 use crate::{
-    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal,
+    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, Settings,
     generation::reports::INTERNAL_TOPICS, record::MirrorTopicRecord, validate_topic_name,
 };
 
@@ -90,12 +91,22 @@ impl ClusterImage {
     ) -> Decision<Vec<RestorableTopicResult>> {
         let validate_only = request.validate_only;
         let mut creation = CreateTopicsRequest { validate_only, ..CreateTopicsRequest::default() };
-        let (mut results, mut new_topics) = (Vec::new(), Vec::new());
+        let mut growth = CreatePartitionsRequest { validate_only, ..Default::default() };
+        let (mut results, mut new_topics, mut growing) = (Vec::new(), Vec::new(), Vec::new());
         for topic in &request.topics {
             let mut result = result_for(&topic.name);
             match self.restore_target(request.restore_id, topic) {
                 Ok(Target::Existing(state)) => {
                     (result.topic_id, result.is_finished) = (state.topic_id, state.is_stopped);
+                    if !state.is_stopped && self.lacks_partitions(topic) {
+                        let (name, count) = (topic.name.clone(), topic.partition_count);
+                        growth.topics.push(CreatePartitionsTopic {
+                            name,
+                            count,
+                            assignments: None,
+                        });
+                        growing.push(results.len());
+                    }
                 }
                 Ok(Target::New(first_local_epoch)) => {
                     creation.topics.push(creatable(topic));
@@ -131,7 +142,21 @@ impl ClusterImage {
             };
             states.insert(state.topic_id, state);
         }
-        Decision { records: as_mirror_topics(records, states), response: results }
+        let mut records = as_mirror_topics(records, states);
+
+        let Decision { records: partitions, response } = self.grow_topics(&growth, true);
+        records.extend(partitions);
+        for (position, grown) in growing.into_iter().zip(response.results) {
+            let result = &mut results[position];
+            (result.error_code, result.error_message) = (grown.error_code, grown.error_message);
+        }
+        Decision { records, response: results }
+    }
+
+    fn lacks_partitions(&self, topic: &RestorableTopic) -> bool {
+        let wanted = usize::try_from(topic.partition_count).unwrap_or(0);
+        let existing = self.topics().get(topic.name.as_str());
+        existing.is_some_and(|existing| existing.partition_count() < wanted)
     }
 
     fn restore_target(&self, id: Uuid, topic: &RestorableTopic) -> Result<Target<'_>, Refusal> {
@@ -221,6 +246,32 @@ impl ClusterImage {
         Some(format!(
             "A backup is being restored into topic '{}', and a lower level would serve its incomplete \
              records. Complete the restore, or delete its topics, first.",
+            topic.name
+        ))
+    }
+
+    /// Why a finished restore makes a downgrade of `metadata.version` to `level` unsafe at `now`.
+    pub(in crate::decide) fn backup_downgrade_risk(
+        &self,
+        level: i16,
+        now: Timestamp,
+        settings: &Settings,
+    ) -> Option<String> {
+        if level >= MetadataVersion::BACKUP_RESTORE.level() {
+            return None;
+        }
+
+        let mut finished =
+            self.mirrors().topics().filter(|state| state.is_restore() && state.is_stopped);
+        let topic = finished.find_map(|state| {
+            let topic = self.topics().by_id(state.topic_id)?;
+            let config = self.topic_config(topic, settings);
+            let retention_ms = config.retention_ms.filter(|_| config.cleanup_policy.delete)?;
+            (now.0.saturating_sub(state.created_at.0) <= retention_ms).then_some(topic)
+        })?;
+        Some(format!(
+            "Topic '{}' was restored from a backup less than its retention.ms ago, and an older broker would \
+             delete its old records at once. Wait that long, or set retention.ms=-1 on it.",
             topic.name
         ))
     }
