@@ -72,6 +72,11 @@ impl RecentEpochs {
         self.0.epoch_for_offset(offset)
     }
 
+    /// The offsets at which these epochs start.
+    pub(crate) fn start_offsets(&self) -> impl Iterator<Item = Offset> {
+        self.0.iter().map(|entry| entry.start_offset)
+    }
+
     /// Whether this batch belongs to the last of these epochs.
     pub(crate) fn ends_with(&self, header: &BatchHeader) -> bool {
         self.0.latest().is_some_and(|latest| {

@@ -16,7 +16,8 @@ use crate::{
 };
 
 /// Checks the leader epochs of consecutive batches, which no CRC covers. Damage changes one batch,
-/// so two neighbours with the same epoch confirm each other.
+/// so two neighbours with the same epoch confirm each other. A batch at the boundary of two epochs
+/// fits either: [`Log::correct_rebuilt_epochs`] decides those afterwards.
 #[derive(Clone, Debug)]
 pub(super) struct EpochValidator {
     /// The last accepted epoch.

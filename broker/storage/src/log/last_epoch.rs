@@ -1,14 +1,15 @@
-//! Protecting the leader epoch of the last batch with [`RecentEpochs`]: updating that file before
-//! an append, and comparing the batch with it when the log is opened.
+//! Protecting the leader epochs that no checkpoint has with [`RecentEpochs`]: updating that file
+//! before an append, and comparing the batches with it when the log is opened.
 //!
-//! A batch that the file contradicts is treated like one with a wrong CRC. Above the recovery point
-//! it is truncated, and below it, it is repaired.
+//! A batch that the file contradicts is treated like one with a wrong CRC. A last batch above the
+//! recovery point is truncated, and any other is repaired.
 
 use protocol::{LeaderEpoch, Offset, Timestamp, bug, records::BatchHeader, sometimes};
 
 use super::Log;
 use crate::{
     Error,
+    leader_epoch_cache::LeaderEpochCache,
     recent_epochs::{RecentEpochs, RecentEpochsUpdate},
 };
 
@@ -32,10 +33,16 @@ impl Log {
         for header in headers {
             epochs.assign(header.partition_leader_epoch, header.base_offset);
         }
-        Some(self.recent_epochs_update(RecentEpochs::of(&epochs)))
+        Some(self.recent_epochs_update(epochs))
     }
 
-    fn recent_epochs_update(&self, next: RecentEpochs) -> RecentEpochsUpdate {
+    fn recent_epochs_update(&self, mut epochs: LeaderEpochCache) -> RecentEpochsUpdate {
+        // The epochs in a hole may be guesses, which would contradict the repaired batches.
+        if let Some(hole) = self.holes().last() {
+            epochs.truncate_from_start(hole.offsets.end.min(self.log_end_offset.plus(-1)));
+        }
+
+        let next = RecentEpochs::of(&epochs);
         RecentEpochsUpdate { path: self.path.clone(), former: self.recent_epochs.clone(), next }
     }
 
@@ -46,17 +53,28 @@ impl Log {
         recorded.is_some() && recorded == self.epochs.epoch_for_offset(last)
     }
 
-    /// Updates a file that lacks the epoch of the last record, after a recovery or a truncation.
-    /// The next recovery would otherwise take that record for damaged. Blocks.
+    /// Updates a file that lacks the epoch of the last record, or has one beyond it, after a
+    /// recovery or a truncation. The next recovery could otherwise take that record for damaged, or
+    /// a later one whose update a power loss has undone. Blocks.
     pub(super) fn refresh_recent_epochs(&mut self) -> Result<(), Error> {
-        let has_last_epoch = self.epochs.epoch_for_offset(self.log_end_offset.plus(-1)).is_some();
-        if self.recent_epochs.is_none() || !has_last_epoch || self.is_last_epoch_recorded() {
+        let Some(recent) = &self.recent_epochs else { return Ok(()) };
+        let end = self.log_end_offset;
+        let has_last_epoch = self.epochs.epoch_for_offset(end.plus(-1)).is_some();
+        let is_ahead = recent.start_offsets().any(|start| start >= end);
+        let is_behind = has_last_epoch && !self.is_last_epoch_recorded();
+        if !is_ahead && !is_behind {
             return Ok(());
         }
 
-        let update = self.recent_epochs_update(RecentEpochs::of(&self.epochs));
-        update.run(&self.dir)?;
-        self.recent_epochs = Some(update.next);
+        if has_last_epoch {
+            let update = self.recent_epochs_update(self.epochs.clone());
+            update.run(&self.dir)?;
+            self.recent_epochs = Some(update.next);
+        } else {
+            self.dir.before_write()?;
+            self.dir.remove_if_exists(&self.path.join(recent.file_name()))?;
+            self.recent_epochs = None;
+        }
         self.dir_changes.changed += 1;
         Ok(())
     }
@@ -113,14 +131,60 @@ impl Log {
         Ok(())
     }
 
+    /// Corrects the leader epoch cache where it was rebuilt from a batch that the file contradicts,
+    /// if the file confirms the next batch. A check then finds the batch damaged, and a repair
+    /// replaces it. Nothing is truncated.
+    ///
+    /// An outdated file cannot cause this: histories with the same epoch at one offset are the same
+    /// up to it (KIP-101).
+    pub(super) fn correct_rebuilt_epochs(&mut self) -> Result<(), Error> {
+        let Some(recent) = self.recent_epochs.clone() else { return Ok(()) };
+        let rebuilt_from = match self.checkpointed_epochs {
+            Some(_) => self.recovery_point.max(self.log_start_offset),
+            None => self.log_start_offset,
+        };
+
+        // The two can only begin to differ where one of them starts an epoch.
+        let cached = self.epochs.clone();
+        let starts = cached.iter().map(|entry| entry.start_offset).chain(recent.start_offsets());
+        for offset in starts.filter(|start| *start > rebuilt_from).chain([rebuilt_from]) {
+            let Some(recorded) = recent.epoch_for_offset(offset) else { continue };
+            if self.epochs.epoch_for_offset(offset) == Some(recorded) {
+                continue;
+            }
+
+            let Some(header) = self.readable_header_from(offset)? else { continue };
+            let Some(next) = self.readable_header_from(header.next_offset())? else { continue };
+            let next_epoch = next.partition_leader_epoch;
+            let is_next_confirmed = recent.epoch_for_offset(next.base_offset) == Some(next_epoch);
+            let is_at_offset = header.base_offset <= offset;
+            if !is_at_offset || !recent.contradicts(&header) || !is_next_confirmed {
+                continue;
+            }
+
+            let mut corrected = LeaderEpochCache::default();
+            corrected.assign(recorded, header.base_offset);
+            corrected.assign(next_epoch, next.base_offset);
+
+            let offsets = header.base_offset..next.base_offset;
+            self.epochs = self.epochs.spliced(&corrected, &offsets);
+            self.suspect_offsets(&offsets);
+        }
+        Ok(())
+    }
+
+    fn readable_header_from(&self, offset: Offset) -> Result<Option<BatchHeader>, Error> {
+        if self.is_readable(offset) { self.header_from(offset) } else { Ok(None) }
+    }
+
     /// The last batch with its epoch in the file, if both the batch and the cache have another.
     fn contradicted_last_batch(&self) -> Result<Option<(BatchHeader, LeaderEpoch)>, Error> {
         let Some(recent) = &self.recent_epochs else { return Ok(None) };
         let last = self.log_end_offset.plus(-1);
-        if self.is_last_epoch_recorded() || !self.is_readable(last) {
+        if self.is_last_epoch_recorded() {
             return Ok(None);
         }
-        let Some(header) = self.header_from(last)? else { return Ok(None) };
+        let Some(header) = self.readable_header_from(last)? else { return Ok(None) };
 
         // Damage changes one batch. If the file contradicts the previous one too, it is outdated.
         let previous = header.base_offset.plus(-1);

@@ -212,6 +212,7 @@ impl Log {
                 log.check_leader_epochs()?;
                 log.correct_rebuilt_last_epoch()?;
             }
+            log.correct_rebuilt_epochs()?;
         } else if let Some(checksums) = checksums
             && checksums.is_synced_before_acks
             && checksums.segments.iter().all(|segment| segment.size == 0)

@@ -1,8 +1,8 @@
-//! The leader epoch of a log's last batch, which no CRC covers and no later batch confirms.
+//! The leader epochs of a log's latest batches, which no CRC covers and no checkpoint has.
 
 use std::path::{Path, PathBuf};
 
-use protocol::{LeaderEpoch, Offset};
+use protocol::{LeaderEpoch, Offset, Timestamp};
 use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{Log, LogConfig, RecoveryConfig, disk::Disk as _};
 
@@ -62,7 +62,15 @@ impl Fixture {
 
     /// Flips a bit of the last batch's epoch. The least significant is number 0.
     fn flip_last_epoch(&self, bit: usize) {
-        let earlier = self.model.batches.range(..self.last_base_offset());
+        self.flip_epoch(self.last_base_offset(), bit);
+    }
+
+    fn base_offset(&self, batch: usize) -> Offset {
+        *self.model.batches.keys().nth(batch).unwrap()
+    }
+
+    fn flip_epoch(&self, base_offset: Offset, bit: usize) {
+        let earlier = self.model.batches.range(..base_offset);
         let position: usize = earlier.map(|(_, batch)| batch.len()).sum();
         let byte = position + EPOCH_POSITION + 3 - bit / 8;
         self.disk.flip_bit(&log_file(Offset(0)), 8 * byte + bit % 8).unwrap();
@@ -73,6 +81,79 @@ impl Fixture {
         self.disk.crash(Crash::Process);
         self.disk = self.disk.reopen();
         self.log = open_log(&self.disk, config()).unwrap().0;
+    }
+
+    fn assert_end_and_epochs(&self, case: &str) {
+        assert_eq!(self.log.log_end_offset(), self.model.end(), "{case}");
+        for header in self.model.headers() {
+            let cached = self.log.epoch_for_offset(header.base_offset);
+            assert_eq!(cached, Some(header.partition_leader_epoch), "{case}");
+        }
+    }
+
+    /// Asserts that the log has its end and its epochs, and no hole but these batches.
+    fn assert_recovered(&mut self, damaged: &[usize], case: &str) {
+        self.assert_end_and_epochs(case);
+
+        run_due_checks(&mut self.log).unwrap();
+        let holes: Vec<_> = self.log.holes().map(|hole| hole.offsets).collect();
+        let offsets_of = |batch: &usize| self.base_offset(*batch)..self.base_offset(*batch + 1);
+        assert_eq!(holes, damaged.iter().map(offsets_of).collect::<Vec<_>>(), "{case}");
+        assert!(self.log.holes().all(|hole| hole.has_flipped_epoch()), "{case}");
+    }
+}
+
+#[test]
+fn flipped_epoch_before_the_last_batch_moves_no_epoch_start() {
+    // A flip yields the epoch of a neighbour, one between them, or one that is out of order.
+    for epochs in [[4, 4, 5, 5], [1, 1, 7, 7], [4, 5, 6, 7]] {
+        for batch in 0..3 {
+            for bit in [0, 1, 2, 3, 30, 31] {
+                let mut fixture = Fixture::new(&epochs);
+                fixture.flip_epoch(fixture.base_offset(batch), bit);
+
+                let case = format!("epochs {epochs:?}, batch {batch}, bit {bit}");
+                fixture.restart();
+                fixture.assert_recovered(&[batch], &case);
+
+                // A crash before the repair does not undo the correction.
+                fixture.restart();
+                fixture.assert_end_and_epochs(&case);
+            }
+        }
+    }
+}
+
+#[test]
+fn synced_epoch_start_stays_without_the_checkpoint() {
+    for batch in [1, 2] {
+        let mut fixture = Fixture::new(&[4, 4, 5, 5]);
+        assert!(sync(&mut fixture.log));
+        fixture.log.log_dir().checkpoint().unwrap();
+        fixture.disk.remove_file(&directory().join("leader-epoch-checkpoint")).unwrap();
+        fixture.flip_epoch(fixture.base_offset(batch), 0);
+
+        fixture.restart();
+        fixture.assert_recovered(&[batch], &format!("batch {batch}"));
+    }
+}
+
+#[test]
+fn update_that_is_undone_after_a_truncation_damages_no_batch() {
+    for epochs in [[4, 6, 6], [5, 5, 5], [6, 6, 7]] {
+        let mut fixture = Fixture::new(&[4, 4, 5]);
+        let end = fixture.base_offset(1);
+        fixture.log.truncate_to(end, Timestamp(0)).unwrap();
+        fixture.model.truncate(end);
+
+        // The truncation has made this name durable, without epoch 5.
+        let durable = recent_epochs_file(&fixture.disk);
+        assert!(!durable.to_string_lossy().contains("-5_"), "{durable:?}");
+        fixture.append(&epochs);
+        fixture.disk.rename(&recent_epochs_file(&fixture.disk), &durable).unwrap();
+
+        fixture.restart();
+        fixture.assert_recovered(&[], &format!("epochs {epochs:?}"));
     }
 }
 
