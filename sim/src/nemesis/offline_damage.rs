@@ -155,7 +155,13 @@ async fn flip_epoch_starts(world: &World, target: &Machine) -> Result<()> {
                 && let Some((offset, path, bytes)) = last_epoch_start(target, &partition)
                 && offset < world.observer.committed_end(&partition)
             {
-                let bit = task_rng().gen_range(8 * bytes.start + EPOCH_BITS.end..8 * bytes.end);
+                // Only the lowest bits give a plausible epoch.
+                let bits = if has_recent_epochs(target, &partition) && task_rng().gen_bool(0.5) {
+                    LOWEST_EPOCH_BIT..LOWEST_EPOCH_BIT + 3
+                } else {
+                    EPOCH_BITS.end..8 * bytes.len()
+                };
+                let bit = 8 * bytes.start + task_rng().gen_range(bits);
                 apply(world, target, &path, &Damage::FlippedAt(bit))?;
             }
         }
@@ -163,6 +169,13 @@ async fn flip_epoch_starts(world: &World, target: &Machine) -> Result<()> {
 
     restart(world, &[peer, target]).await;
     Ok(())
+}
+
+/// Whether a replica has a second copy of its latest leader epochs. A full disk or an older build may have left none.
+fn has_recent_epochs(machine: &Machine, partition: &TopicPartition) -> bool {
+    machine.log_of(partition).is_some_and(|log| {
+        !files_in(machine, &log, |name| name.starts_with("recent-epochs-")).is_empty()
+    })
 }
 
 /// The base offset, the file and the bytes of the first batch with the last leader epoch in a replica's active segment.
