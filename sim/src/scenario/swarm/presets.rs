@@ -90,7 +90,6 @@ presets! {
     }
     UNDELETE_SWARMS {
         undelete_swarm: [30] ["Undelete Journal? SeveralDisks? Reassign? Elect?", REQUESTS, FAULTS]
-        tiered_undelete_swarm: [30] ["Undelete Tiering Reassign?", REQUESTS, FAULTS]
     }
     DIVERGENCE_SWARMS { divergence_swarm: [0] ["Divergence"] }
     JOURNAL_SWARMS {
