@@ -184,7 +184,8 @@ fn print_report(campaign: &Campaign, report: &Report) {
 pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
         Level::Quick | Level::Standard => 1..=5,
-        Level::Ci => 1..=30,
+        // CI has run the standard level's seeds before.
+        Level::Ci => 6..=30,
         Level::Full => 1..=1000,
     };
     check(stage, seeds, None)

@@ -96,11 +96,8 @@ fn acks_1_records_are_lost_within_ten_seeds() {
 }
 
 #[test]
-fn seed_picks_the_default_scenario() {
-    for seed in 0..4 {
-        let output = sim(&["--seed", &seed.to_string()]);
-        assert!(output.status.success(), "{}", stdout(&output));
-    }
+fn default_scenario_is_the_swarm() {
+    assert_eq!(stdout(&sim(&["--seed", "0"])), run_scenario("swarm", 0));
 }
 
 #[test]
