@@ -214,7 +214,13 @@ pub(crate) fn check_transactions(stage: &mut StepContext<'_>) -> Result<Outcome>
 /// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.
 pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome> {
     stage.build(&mut build(stage.toolchain))?;
-    let bugs = planted_bugs::list(stage.project)?;
+    let mut bugs = planted_bugs::list(stage.project)?;
+    if stage.level != Level::Full {
+        for bug in &mut bugs {
+            bug.use_quick_scenario();
+        }
+    }
+
     let names = match stage.level {
         Level::Full => bugs.iter().map(|bug| bug.name.as_str()).collect(),
         Level::Quick | Level::Standard | Level::Ci => planted_bugs::QUICK_BUGS.to_vec(),

@@ -47,6 +47,14 @@ pub(crate) const QUICK_BUGS: [&str; 29] = [
     "TruncationKeepsJournalEntries",
 ];
 
+/// The directed scenarios that replace the presets of some [`QUICK_BUGS`] without `--full`. Each
+/// detects its bug at once, while the preset takes several long seeds.
+const QUICK_SCENARIOS: [(&str, &str); 3] = [
+    ("ShrinkIsrBeforeCommit", "deposed_leader_cannot_acknowledge"),
+    ("MinIsrCheckedOnlyOnAppend", "pending_produce_is_not_acked_below_min_isr"),
+    ("OffsetCommitSkipsFencing", "expired_member_cannot_commit"),
+];
+
 /// The reverted fixes that a unit test pins, and no scenario. Only `cargo xtask sim known-bugs` plants them.
 const WITHOUT_SCENARIO: [&str; 1] = ["ReopenedIndexNotSynced"];
 
@@ -76,6 +84,13 @@ impl PlantedBug {
             properties: fields.next()?.split(',').map(str::to_owned).collect(),
             title: fields.next()?,
         })
+    }
+
+    /// Switches to the bug's scenario in [`QUICK_SCENARIOS`], if it has one.
+    pub(crate) fn use_quick_scenario(&mut self) {
+        if let Some(&(_, scenario)) = QUICK_SCENARIOS.iter().find(|(name, _)| *name == self.name) {
+            scenario.clone_into(&mut self.scenario);
+        }
     }
 
     fn run_options(&self) -> RunOptions {
