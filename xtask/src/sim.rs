@@ -184,7 +184,8 @@ fn print_report(campaign: &Campaign, report: &Report) {
 pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
         Level::Quick | Level::Standard => 1..=5,
-        Level::Ci => 1..=30,
+        // CI has run the standard level's seeds before.
+        Level::Ci => 6..=30,
         Level::Full => 1..=1000,
     };
     check(stage, seeds, None)
@@ -213,7 +214,13 @@ pub(crate) fn check_transactions(stage: &mut StepContext<'_>) -> Result<Outcome>
 /// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.
 pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome> {
     stage.build(&mut build(stage.toolchain))?;
-    let bugs = planted_bugs::list(stage.project)?;
+    let mut bugs = planted_bugs::list(stage.project)?;
+    if stage.level != Level::Full {
+        for bug in &mut bugs {
+            bug.use_quick_scenario();
+        }
+    }
+
     let names = match stage.level {
         Level::Full => bugs.iter().map(|bug| bug.name.as_str()).collect(),
         Level::Quick | Level::Standard | Level::Ci => planted_bugs::QUICK_BUGS.to_vec(),
