@@ -18,8 +18,10 @@ protocol::wire_struct! {
 pub enum NoteKind {
     /// A partition or group could not be read. A partition keeps its earlier copy.
     Unavailable,
-    /// Commits were not held, as on Apache Kafka.
+    /// The cluster offers this user no hold of its commits, as Apache Kafka does not.
     NoCut,
+    /// The last attempt to hold the commits has failed. Another run may succeed.
+    FailedCut,
     /// The cleaner, a log start offset or a truncation took records that the last cut needs.
     Overtaken,
     /// A read-only mirror topic, whose transactions the cut does not cover.
@@ -37,9 +39,10 @@ pub enum NoteKind {
 }
 
 impl NoteKind {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Unavailable,
         Self::NoCut,
+        Self::FailedCut,
         Self::Overtaken,
         Self::MirrorTopic,
         Self::LeftOut,
@@ -55,6 +58,7 @@ impl NoteKind {
         match self {
             Self::Unavailable => "unavailable",
             Self::NoCut => "no-cut",
+            Self::FailedCut => "failed-cut",
             Self::Overtaken => "overtaken",
             Self::MirrorTopic => "mirror-topic",
             Self::LeftOut => "left-out",
@@ -70,7 +74,10 @@ impl NoteKind {
     }
 
     pub(crate) fn breaks_consistency(self) -> bool {
-        matches!(self, Self::Unavailable | Self::NoCut | Self::Overtaken | Self::MirrorTopic)
+        matches!(
+            self,
+            Self::Unavailable | Self::NoCut | Self::FailedCut | Self::Overtaken | Self::MirrorTopic
+        )
     }
 }
 

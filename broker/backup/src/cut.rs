@@ -90,8 +90,8 @@ pub(crate) async fn read_bounds(source: &Source) -> Result<Bounds, Error> {
     Ok(Survey::take(source, Scope::Logs).await?.bounds())
 }
 
-/// Makes one attempt. If the cluster has no such API, or refuses the right, it returns [`take_without_hold`].
-/// So it does if a coordinator stays offline, and the hold fails.
+/// Makes one attempt. If the cluster offers this user no hold, it reads without one, and adds a `NoCut` note.
+/// If a coordinator stays offline and the hold fails, the note is `FailedCut`.
 pub(crate) async fn attempt(source: &Source) -> Result<Attempt, Error> {
     let survey = Survey::take(source, Scope::LogsAndGroups).await?;
 
@@ -100,26 +100,27 @@ pub(crate) async fn attempt(source: &Source) -> Result<Attempt, Error> {
         return Ok(Attempt::Taken(Cut { hold: Some(Duration::ZERO), ..cut }));
     }
 
-    match Box::pin(hold::read(source, &survey)).await {
-        Ok(reading) => Ok(Attempt::Taken(survey.into_held_cut(reading))),
+    let note = match Box::pin(hold::read(source, &survey)).await {
+        Ok(reading) => return Ok(Attempt::Taken(survey.into_held_cut(reading))),
         // A commit may await its marker in an offline coordinator's log, which no further hold changes.
         Err(NoHold::Retry { after, reason }) if survey.layout.offline_coordinators().is_empty() => {
-            Ok(Attempt::Retry { after, reason })
+            return Ok(Attempt::Retry { after, reason });
         }
-        Err(NoHold::Retry { reason, .. } | NoHold::Impossible(reason)) => {
-            let mut cut = finish_without_hold(source, survey).await?;
-            cut.notes.push(no_cut(&reason));
-            Ok(Attempt::Taken(cut))
-        }
-    }
+        Err(NoHold::Retry { reason, .. }) => not_held(NoteKind::FailedCut, &reason),
+        Err(NoHold::Impossible(reason)) => not_held(NoteKind::NoCut, &reason),
+    };
+
+    let mut cut = finish_without_hold(source, survey).await?;
+    cut.notes.push(note);
+    Ok(Attempt::Taken(cut))
 }
 
-/// Reads the same things in the same order while commits go on. `reason` goes into the note.
+/// Reads the same things in the same order while commits go on, after the last hold has failed for `reason`.
 pub(crate) async fn take_without_hold(source: &Source, reason: &str) -> Result<Cut, Error> {
     let survey = Survey::take(source, Scope::LogsAndGroups).await?;
 
     let mut cut = finish_without_hold(source, survey).await?;
-    cut.notes.push(no_cut(reason));
+    cut.notes.push(not_held(NoteKind::FailedCut, reason));
     Ok(cut)
 }
 
@@ -138,12 +139,12 @@ async fn finish_without_hold(source: &Source, mut survey: Survey) -> Result<Cut,
     }
 }
 
-fn no_cut(reason: &str) -> Note {
+fn not_held(kind: NoteKind, reason: &str) -> Note {
     let detail = format!(
         "commits were not held ({reason}), so a transaction may return in part, and a group may \
          disagree with its transactional outputs"
     );
-    Note::new(NoteKind::NoCut, "", detail)
+    Note::new(kind, "", detail)
 }
 
 /// Reports a complete and consistent backup to every broker that responds soon.

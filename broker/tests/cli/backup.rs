@@ -186,6 +186,19 @@ fn later_backup_copies_a_missing_or_damaged_object_again() {
 }
 
 #[test]
+fn cluster_without_holds_only_warns() {
+    let (_bucket, url) = store();
+    let node = Node::start_with(&["ottla.backup.hold.max.ms=0"]);
+    let cli = Cli::new(binary(), node.address());
+    cli.run("topic create orders").unwrap();
+
+    let backup = cli.json(&format!("backup create {url}")).unwrap();
+    assert!(backup["complete"] == true && backup["consistent"] == false, "{backup}");
+    assert!(column(&backup["notes"], "/kind").to_string().contains("no-cut"), "{backup}");
+    cli.run(&format!("backup restore {url} --topic orders=copy")).unwrap();
+}
+
+#[test]
 fn repeated_backups_end_at_a_signal() {
     let ((_bucket, url), (_node, cli)) = (store(), start());
     let mut command = cli.command(&format!("backup create {url} --every 100ms"));

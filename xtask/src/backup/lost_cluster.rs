@@ -159,6 +159,7 @@ impl<'a> Run<'a> {
         for backup in &backups {
             ensure!(backup.complete, "with at most one node down, a run has given {backup:?}");
             ensure!(backup.notes_of("truncated").is_empty(), "no log was truncated: {backup:?}");
+            ensure!(backup.notes_of("no-cut").is_empty(), "the cluster offers holds: {backup:?}");
         }
         Ok(())
     }

@@ -51,7 +51,7 @@ pub(super) struct HeldReading {
 /// The reason why there is no reading.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum NoHold {
-    /// Another attempt would fare no better.
+    /// The cluster offers this user no hold, whatever its health.
     Impossible(String),
     Retry {
         after: Duration,
@@ -133,7 +133,7 @@ async fn prepare(source: &Source, layout: &Layout, first_broker: BrokerId) -> Re
 
     let offline = layout.offline_coordinators();
     if let Some(at) = offline.iter().find(|at| at.topic.as_str() == TRANSACTIONS_TOPIC) {
-        return Err(NoHold::Impossible(format!("{at} is offline")));
+        return Err(NoHold::retry(format!("{at} is offline")));
     }
 
     // A listing silently lacks the groups of a coordinator that is offline or has moved.

@@ -31,17 +31,23 @@ pub(super) struct TopicPlan {
     pub(super) open_transactions: Vec<u32>,
 }
 
-/// A backup that was taken without a cut, or has mirror topics, passes: no other backup of its cluster is better.
+/// A backup of a cluster that offers no holds, or has mirror topics, passes: no other backup of it is better.
 pub(super) fn check_consistency(
     manifest: &Manifest,
     accepts_inconsistent: bool,
 ) -> Result<(), Error> {
     let is_fault = |note: &Note| {
-        matches!(note.kind(), None | Some(NoteKind::Unavailable | NoteKind::Overtaken))
+        matches!(
+            note.kind(),
+            None | Some(NoteKind::Unavailable | NoteKind::FailedCut | NoteKind::Overtaken)
+        )
     };
 
+    // A note about the whole backup has no subject.
+    let describe = |note: &Note| format!("{} {}", note.name, note.subject).trim_end().to_owned();
+
     let faults = manifest.notes.iter().filter(|note| is_fault(note));
-    let mut faults: Vec<_> = faults.map(|note| format!("{} {}", note.name, note.subject)).collect();
+    let mut faults: Vec<_> = faults.map(describe).collect();
     let took_no_cut = manifest.notes.iter().any(|note| note.kind() == Some(NoteKind::NoCut));
     if faults.is_empty() && !manifest.has_cut && !took_no_cut {
         faults.push("its cut has failed".to_owned());
@@ -247,7 +253,7 @@ pub(super) mod tests {
 
     #[test]
     fn only_a_failed_or_partial_backup_needs_acceptance() {
-        use NoteKind::{Expired, MirrorTopic, NoCut, Overtaken, Unavailable};
+        use NoteKind::{Expired, FailedCut, MirrorTopic, NoCut, Overtaken, Unavailable};
         let passes = |has_cut, kinds: &[NoteKind], accepts| {
             let notes = kinds.iter().map(|kind| Note::new(*kind, "t-0", "")).collect();
             let manifest = Manifest { has_cut, notes, ..Default::default() };
@@ -257,6 +263,8 @@ pub(super) mod tests {
         assert!(passes(true, &[Expired], false));
         assert!(passes(false, &[NoCut, MirrorTopic], false));
         assert!(!passes(false, &[], false));
+        assert!(!passes(false, &[FailedCut], false));
+        assert!(passes(false, &[FailedCut], true));
         assert!(!passes(false, &[NoCut, Overtaken], false));
         assert!(!passes(true, &[Unavailable], false));
         assert!(passes(true, &[Unavailable], true));

@@ -155,7 +155,7 @@ mod tests {
         assert!(failure(true, &[NoteKind::Unavailable]).unwrap().ends_with("is partial"));
 
         let overtaken = [NoteKind::NoCut, NoteKind::Overtaken];
-        for kinds in [&overtaken[..], &[NoteKind::MirrorTopic], &[]] {
+        for kinds in [&overtaken[..], &[NoteKind::FailedCut], &[NoteKind::MirrorTopic], &[]] {
             assert!(failure(false, kinds).unwrap().ends_with("is not consistent"), "{kinds:?}");
         }
     }
