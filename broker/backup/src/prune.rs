@@ -170,13 +170,18 @@ async fn mark_root(repository: &Repository, walk: &Walk<'_>, root: Root) -> Resu
         return Err(Error::Object(BadObject { key: root.key(), reason }));
     };
 
-    match walk.manifest(&backup.manifest).await?.pop_first() {
-        None => Ok(()),
-        Some((key, reason)) => {
+    // Checkpoint 0 is written before its parent is confirmed, so a prune may have deleted its packs. Such a run never
+    // commits. Any other run copies again all that lies below a missing object, and the walk has marked the rest.
+    let may_lack_objects = matches!(root, Root::Checkpoint(_, 0));
+
+    let bad_objects = walk.manifest(&backup.manifest).await?;
+    for (key, reason) in bad_objects {
+        if !may_lack_objects || repository.has_object(&key).await? {
             let reason = format!("{reason}; {} needs it", root.key());
-            Err(Error::Object(BadObject { key, reason }))
+            return Err(Error::Object(BadObject { key, reason }));
         }
     }
+    Ok(())
 }
 
 /// False if the store refuses.

@@ -318,7 +318,12 @@ impl Repository {
 
     /// Whether the object exists, whatever its bytes.
     pub(crate) async fn has_root(&self, root: Root) -> Result<bool, Error> {
-        match self.bucket.get(&root.key(), None, |_| Ok(())).await {
+        self.has_object(&root.key()).await
+    }
+
+    /// The same for any key.
+    pub(crate) async fn has_object(&self, key: &str) -> Result<bool, Error> {
+        match self.bucket.get(key, None, |_| Ok(())).await {
             Ok(()) => Ok(true),
             Err(error) if error.kind == StoreErrorKind::NotFound => Ok(false),
             Err(error) => Err(error.into()),

@@ -373,6 +373,29 @@ async fn unreadable_root_keeps_every_pack() {
     assert_eq!(store.keys(PACKS), packs);
 }
 
+#[tokio::test(start_paused = true)]
+async fn first_checkpoint_stops_a_prune_only_for_an_object_that_exists() {
+    let store = MemoryStore::default();
+    let repository = open(&store, None);
+    let pages = back_up(&repository, 0, 2).await.unwrap().topic_pages[0].pack().key();
+    let key = Root::Checkpoint(begin(&repository).await.unwrap().0.id(), 0).key();
+    back_up(&repository, 4, 5).await.unwrap();
+
+    store.damage(&pages);
+    let pruned = prune_all(&repository, KEEP_RUNS).await;
+    assert!(matches!(pruned, Err(Error::Object(bad)) if bad.key == pages));
+
+    // The checkpoint lands after a prune has deleted its parent, and its run is killed.
+    let checkpoint = store.state.lock().objects.remove(&key).unwrap();
+    prune_all(&repository, KEEP_RUNS).await.unwrap();
+    assert!(store.keys(&pages).is_empty());
+    store.state.lock().objects.insert(key, checkpoint);
+
+    let last = back_up(&repository, 6, 7).await.unwrap();
+    assert_eq!(prune_all(&repository, KEEP_RUNS).await.unwrap().deleted_packs, 2);
+    assert_eq!(verify_all(&repository).await.intact, [last.id()]);
+}
+
 /// A run stops before each of its requests in turn, while another finishes and a prune deletes their parent.
 #[tokio::test(start_paused = true)]
 async fn run_is_whole_or_absent_wherever_a_prune_interrupts_it() {
