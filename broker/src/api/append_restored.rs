@@ -10,7 +10,8 @@ use base::{
 use protocol::{
     ErrorCode, Offset, Uuid,
     api::append_restored::{
-        AppendRestoredRequest, AppendRestoredResponse, RestoredBatches, RestoredPartition,
+        AppendRestoredRequest, AppendRestoredResponse, PARTITIONS_MAX, RestoredBatches,
+        RestoredPartition,
     },
 };
 use replica_manager::partition::{MirrorLog, Partition, RefusedBatch, RestoredAppend};
@@ -35,6 +36,7 @@ pub(super) async fn handle(
     let deadline = Instant::now() + timeout.min(WAIT_MAX);
 
     let accepts_unreadable = request.accepts_unreadable;
+    let is_too_large = request.partitions.len() > PARTITIONS_MAX;
     let (mut seen, mut budget) = (BTreeSet::new(), YieldBudget::start());
     let mut partitions = Vec::with_capacity(request.partitions.len());
     for requested in request.partitions {
@@ -50,6 +52,11 @@ pub(super) async fn handle(
 
         let found = if !is_allowed {
             Err(ErrorCode::ClusterAuthorizationFailed.into())
+        } else if is_too_large {
+            Err(RefusedBatch::new(
+                ErrorCode::InvalidRequest,
+                "The request has too many partitions.",
+            ))
         } else if !seen.insert((requested.topic_id, requested.partition)) {
             Err(RefusedBatch::new(ErrorCode::InvalidRequest, "The partition is listed twice."))
         } else {

@@ -5,7 +5,9 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, ScramMechanism,
     Secret, Sequence, Timestamp, Uuid,
     api::{
-        append_restored::{AppendRestoredRequest, RestoredBatches, RestoredPartition},
+        append_restored::{
+            AppendRestoredRequest, PARTITIONS_MAX, RestoredBatches, RestoredPartition,
+        },
         describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
         fetch::FetchRequest,
         list_offsets::{EARLIEST, LATEST},
@@ -165,6 +167,35 @@ async fn refused_request_appends_nothing() {
     let refused = append(&mut client, &ordinary, 0, 0, first).await;
     assert_eq!(refused.error_code, ErrorCode::InvalidTopicException);
     assert_eq!(client.list_offset(7, &ordinary, LATEST).await.offset, Offset(0));
+}
+
+#[tokio::test]
+async fn request_with_too_many_partitions_is_refused_whole() {
+    let node = TestNode::start(&[]).await;
+    let mut client = node.connect().await;
+    let topic = begin(&mut client).await;
+    wait_for_start(&mut client, &topic, 0).await;
+
+    let entry = RestoredBatches {
+        topic_id: topic.id,
+        partition: PartitionIndex(0),
+        expected_end_offset: Offset(0),
+        log_start_offset: Offset(0),
+        records: stored(0, &["a"]),
+    };
+    for (count, expected) in [
+        (PARTITIONS_MAX + 1, (ErrorCode::InvalidRequest, -1)),
+        (PARTITIONS_MAX, (ErrorCode::None, 1)),
+    ] {
+        let request = AppendRestoredRequest {
+            restore_id: RESTORE_ID,
+            timeout_ms: 10_000,
+            accepts_unreadable: false,
+            partitions: vec![entry.clone(); count],
+        };
+        let results = client.call(0, &request).await.partitions;
+        assert_eq!((results.len(), outcome(&results[0])), (count, expected));
+    }
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::future::join;
 use protocol::{
     BrokerId, ErrorCode, Offset, PartitionIndex, TopicId, TopicPartition,
-    api::append_restored::{AppendRestoredRequest, RestoredBatches, RestoredPartition},
+    api::append_restored::{self, AppendRestoredRequest, RestoredBatches, RestoredPartition},
     limit,
     records::BatchHeader,
     variation::Limit,
@@ -36,7 +36,7 @@ const REQUEST_BYTES_MAX: Limit = limit!(8 << 20, 1..=16_384);
 const READS_MAX: Limit = limit!(16, 1..=16);
 
 /// The most partitions in one request.
-const PARTITIONS_MAX: Limit = limit!(1_000, 1..=32);
+const PARTITIONS_MAX: Limit = limit!(append_restored::PARTITIONS_MAX, 1..=32);
 
 /// The longest wait of a leader for its high watermarks. The other partitions of the request wait too.
 const COMMIT_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -8,6 +8,9 @@ use bytes::Bytes;
 
 use crate::{ErrorCode, Offset, PartitionIndex, TopicId, Uuid};
 
+/// The most partitions in one request. A larger one gets INVALID_REQUEST for each, and appends nothing.
+pub const PARTITIONS_MAX: usize = 1_000;
+
 crate::api! {
     key AppendRestored, versions 0..=0, flexible 0..;
 
@@ -19,7 +22,7 @@ crate::api! {
         timeout_ms: i32 { 0.. },
         /// Whether the records of data batches stay unread, as in a mirror. A source may have stored invalid ones.
         accepts_unreadable: bool { 0.. },
-        /// Each partition at most once.
+        /// Each partition at most once, and at most `PARTITIONS_MAX`.
         partitions: Vec<RestoredBatches> { 0.. },
     }
 
