@@ -12,8 +12,10 @@ use base::{
 };
 use coordinator::transaction::HoldRefusal;
 use protocol::{
-    ErrorCode, Offset, Uuid,
-    api::manage_cut::{CHECK, HOLD, ManageCutRequest, ManageCutResponse, RELEASE, REPORT},
+    ErrorCode, Offset, TopicId, Uuid,
+    api::manage_cut::{
+        CHECK, HOLD, LIST_RESTORING, ManageCutRequest, ManageCutResponse, RELEASE, REPORT,
+    },
 };
 use replica_manager::partition::Partition;
 use tokio::time::{Instant, sleep};
@@ -46,6 +48,10 @@ pub(super) async fn handle(
         CHECK => check(&broker, request.cut_id).await,
         RELEASE => release(&broker, request.cut_id).await,
         REPORT => report(&broker, request.age_ms),
+        LIST_RESTORING => ManageCutResponse {
+            restoring_topics: restoring_topics(&broker),
+            ..ManageCutResponse::default()
+        },
         other => refusal(ErrorCode::InvalidRequest, &format!("unknown action {other}")),
     }
 }
@@ -149,8 +155,15 @@ fn respond(broker: &Broker, Held { remaining, coordinators }: Held) -> ManageCut
         coordinator_count: i32::try_from(count).unwrap_or(i32::MAX),
         coordinators,
         read_only_topics,
+        restoring_topics: restoring_topics(broker),
         ..ManageCutResponse::default()
     }
+}
+
+fn restoring_topics(broker: &Broker) -> Vec<TopicId> {
+    let image = broker.image();
+    let restoring = image.mirrors().topics().filter(|topic| topic.is_restoring());
+    restoring.map(|topic| topic.topic_id).collect()
 }
 
 fn no_hold() -> ManageCutResponse {

@@ -158,6 +158,12 @@ fn damaged_or_missing_object_is_named() {
 
     fs::remove_file(&path).unwrap();
     assert_named("missing");
+
+    // Both restores are abandoned, and their topics stay closed.
+    let backup = cli.json(&format!("backup create {url}")).unwrap();
+    assert!(backup["complete"] == true && backup["consistent"] == true, "{backup}");
+    let subjects = column(&backup["notes"], "/subject").to_string();
+    assert!(subjects.contains("damaged") && subjects.contains("missing"), "{backup}");
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! The rule for the brokers' responses to a hold: every transaction coordinator is held, exactly once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{BrokerId, LeaderEpoch, PartitionIndex, api::manage_cut::ManageCutResponse};
+use protocol::{
+    BrokerId, LeaderEpoch, PartitionIndex, TopicId, api::manage_cut::ManageCutResponse,
+};
 
 use super::layout::TRANSACTIONS_TOPIC;
 
@@ -50,9 +52,20 @@ pub(super) fn unsettled(responses: &[(BrokerId, ManageCutResponse)]) -> Option<B
     responses.iter().find(|(_, response)| is_unsettled(response)).map(|(broker, _)| *broker)
 }
 
+/// Whether every broker is still restoring these topics. A finished one may have a part of a transaction.
+pub(super) fn are_restoring(
+    topics: &BTreeSet<TopicId>,
+    responses: &[(BrokerId, ManageCutResponse)],
+) -> bool {
+    responses.iter().all(|(_, response)| {
+        let restoring: BTreeSet<TopicId> = response.restoring_topics.iter().copied().collect();
+        topics.is_subset(&restoring)
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use protocol::api::manage_cut::HeldCoordinator;
+    use protocol::{Uuid, api::manage_cut::HeldCoordinator};
 
     use super::*;
 
@@ -69,6 +82,19 @@ mod tests {
             ..Default::default()
         };
         (BrokerId(broker), response)
+    }
+
+    #[test]
+    fn left_out_topic_must_be_restoring_on_every_broker() {
+        let left_out = BTreeSet::from([Uuid([1; 16])]);
+        let mut responses = [held(1, 0, &[]), held(2, 0, &[])];
+        assert!(are_restoring(&BTreeSet::new(), &responses));
+
+        responses[0].1.restoring_topics.push(Uuid([1; 16]));
+        assert!(!are_restoring(&left_out, &responses));
+
+        responses[1].1.restoring_topics.extend([Uuid([2; 16]), Uuid([1; 16])]);
+        assert!(are_restoring(&left_out, &responses));
     }
 
     #[test]

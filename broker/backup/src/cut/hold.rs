@@ -14,7 +14,7 @@ use protocol::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    coverage::{Coverage, Responses, unsettled},
+    coverage::{Coverage, Responses, are_restoring, unsettled},
     layout::{Layout, OFFSETS_TOPIC, TRANSACTIONS_TOPIC},
     offsets::{self, Led},
     source::{Source, check},
@@ -111,7 +111,11 @@ pub(super) async fn read(source: &Source, survey: &Survey) -> Result<HeldReading
 
     let pause = |failure: NoHold| failure.not_before(length * PAUSE_FACTOR);
     let (coverage, mut reading) = read.map_err(pause)?;
-    released.and_then(|responses| confirm(&coverage, &responses)).map_err(pause)?;
+    let released = released.map_err(pause)?;
+    confirm(&coverage, &released).map_err(pause)?;
+    if !are_restoring(&survey.restoring, &released) {
+        return Err(pause(NoHold::retry("the restore of a topic has ended".to_owned())));
+    }
     (reading.length, reading.read_only) = (length, hold.read_only);
 
     // The release has passed a read barrier, so this metadata is from after the last read.

@@ -5,8 +5,11 @@ use std::{collections::BTreeSet, fmt, ops::RangeInclusive, sync::Arc, time::Dura
 use client::{Cluster, Connection, Error, cluster::Pool};
 use futures_util::future::join_all;
 use protocol::{
-    BrokerId, ErrorCode, Request, Timestamp, TopicPartition, Uuid,
-    api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
+    BrokerId, ErrorCode, Request, Timestamp, TopicId, TopicPartition, Uuid,
+    api::{
+        manage_cut::{LIST_RESTORING, ManageCutRequest},
+        metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
+    },
 };
 use tokio::time::{sleep, timeout};
 
@@ -145,6 +148,17 @@ impl Source {
 
         let denied = ErrorCode::TopicAuthorizationFailed;
         Ok(response.topics.iter().any(|topic| topic.error_code == denied))
+    }
+
+    /// The topics that are being restored, in one broker's metadata.
+    pub(super) async fn restoring_topics(
+        &self,
+        broker: BrokerId,
+    ) -> Result<BTreeSet<TopicId>, Error> {
+        let request = ManageCutRequest { action: LIST_RESTORING, ..ManageCutRequest::default() };
+        let response = self.call(broker, &request).await?;
+        check(response.error_code, "ManageCut", None)?;
+        Ok(response.restoring_topics.into_iter().collect())
     }
 
     async fn metadata(

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use archive::{Note, NoteKind};
 use client::Error;
 use metadata::SCHEMAS_TOPIC;
-use protocol::{ErrorCode, Timestamp, TopicPartition};
+use protocol::{BrokerId, ErrorCode, Timestamp, TopicId, TopicPartition};
 use tokio::time::Instant;
 
 use super::{
@@ -28,7 +28,9 @@ pub(super) enum Scope {
 pub(super) struct Survey {
     taken_at: Timestamp,
     pub(super) layout: Layout,
-    /// An entry for each partition of `layout`. The bounds are from its leader there.
+    /// The topics of `layout` that are being restored, and so are left out.
+    pub(super) restoring: BTreeSet<TopicId>,
+    /// An entry for each partition of the other topics. The bounds are from its leader in `layout`.
     logs: BTreeMap<TopicPartition, Result<LogBounds, Error>>,
     /// They were read after `logs`.
     pub(super) groups: Positions,
@@ -77,9 +79,38 @@ impl Survey {
             self.logs.insert(at, bounds);
         }
 
+        if let Some(broker) = self.refusing_leader() {
+            match Box::pin(source.restoring_topics(broker)).await {
+                Ok(restoring) => self.leave_out(&restoring),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot list the topics that are being restored")
+                }
+            }
+        }
+
         if scope == Scope::LogsAndGroups {
             let coordinators = self.layout.group_coordinators();
             self.groups = groups::read(source, &coordinators, Kinds::All).await;
+        }
+    }
+
+    /// A leader that has responded as it does for a topic that is being restored.
+    fn refusing_leader(&self) -> Option<BrokerId> {
+        let is_refusal = |error: &Error| error.code() == Some(ErrorCode::NotLeaderOrFollower);
+        self.layout.partitions().into_iter().find_map(|(at, leader)| {
+            let is_refused = self.logs.get(&at)?.as_ref().is_err_and(is_refusal);
+            leader.filter(|_| is_refused).map(|leader| leader.id)
+        })
+    }
+
+    fn leave_out(&mut self, restoring: &BTreeSet<TopicId>) {
+        for (name, topic) in &self.layout.topics {
+            if restoring.contains(&topic.topic_id) {
+                self.restoring.insert(topic.topic_id);
+                for (at, _) in topic.partitions(name) {
+                    self.logs.remove(&at);
+                }
+            }
         }
     }
 
@@ -91,6 +122,7 @@ impl Survey {
             bounds.is_ok() && !is_schemas && layout.has_leader_of(&self.layout, at)
         });
         self.layout = layout;
+        self.restoring.clear();
 
         let mut wanted = Vec::new();
         for (at, leader) in self.layout.partitions() {
@@ -138,6 +170,10 @@ impl Survey {
 
         let mut bounds = Bounds::new();
         for (name, topic) in &self.layout.topics {
+            if self.restoring.contains(&topic.topic_id) {
+                continue;
+            }
+
             let partitions = topic.partitions(name).iter().map(|(at, _)| log(at)).collect();
             let (topic_id, replication_factor) = (topic.topic_id, topic.replication_factor);
             bounds.insert(name.clone(), TopicBounds { topic_id, replication_factor, partitions });
@@ -154,8 +190,9 @@ impl Survey {
         self.groups.replace_committed(held.groups);
         let (groups, mut notes) = self.groups.finish(|at| self.logs.contains_key(at));
         notes.extend(offline_notes(&self.layout));
+        notes.extend(restoring_notes(&self.layout, &self.restoring));
 
-        let topics = self.layout.topics.iter();
+        let topics = self.layout.topics.iter().filter(|(name, _)| bounds.contains_key(*name));
         for (name, _) in topics.filter(|(_, topic)| held.read_only.contains(&topic.topic_id)) {
             let detail =
                 "a mirror or a restore writes this topic, so its transactions may return in part";
@@ -179,6 +216,7 @@ impl Survey {
         let (groups, mut notes) =
             groups.finish(|at| is_same_topic(at) && later.logs.contains_key(at));
         notes.extend(offline_notes(&layout));
+        notes.extend(restoring_notes(&later.layout, &later.restoring));
         if !layout.has_group_coordinators_of(&later.layout) {
             let detail = "the group coordinators kept moving, so groups may be missing";
             notes.push(Note::new(NoteKind::Unavailable, OFFSETS_TOPIC, detail));
@@ -191,6 +229,12 @@ fn offline_notes(layout: &Layout) -> Vec<Note> {
     let detail = "this coordinator is offline, so its groups or transactions are unknown";
     let offline = layout.offline_coordinators().into_iter();
     offline.map(|at| Note::new(NoteKind::Unavailable, at.to_string(), detail)).collect()
+}
+
+fn restoring_notes(layout: &Layout, restoring: &BTreeSet<TopicId>) -> Vec<Note> {
+    let detail = "the topic is being restored; finish that restore, or delete the topic";
+    let topics = layout.topics.iter().filter(|(_, topic)| restoring.contains(&topic.topic_id));
+    topics.map(|(name, _)| Note::new(NoteKind::LeftOut, name.as_str(), detail)).collect()
 }
 
 #[cfg(test)]
@@ -259,6 +303,35 @@ mod tests {
         assert_eq!(ranges(&cut, "a"), [Some((3, 12)), None]);
         let expected = [("unavailable", "__consumer_offsets-1"), ("mirror-topic", "mirrored")];
         assert_eq!(notes(&cut), expected);
+    }
+
+    #[test]
+    fn restoring_topic_is_left_out_without_a_wait() {
+        let restoring = BTreeSet::from([Uuid([2; 16])]);
+        let surveyed = || {
+            let mut survey = survey(vec![topic("a", 1, &[(1, 0)]), topic("b", 2, &[(2, 0)])], 3, 9);
+            assert_eq!(survey.refusing_leader(), None);
+
+            let at = TopicPartition { topic: "b".into(), partition: PartitionIndex(0) };
+            survey.logs.insert(at, Err(error(ErrorCode::NotLeaderOrFollower, "b-0", None)));
+            assert_eq!(survey.refusing_leader(), Some(BrokerId(2)));
+
+            survey.leave_out(&restoring);
+            assert!(!survey.may_improve(Scope::Logs, &BTreeSet::new()));
+            survey
+        };
+        let reading = HeldReading {
+            taken_at: Timestamp(1),
+            length: Duration::from_millis(5),
+            groups: Positions::default(),
+            ends: surveyed().available().into_iter().map(|(at, _)| (at, Offset(12))).collect(),
+            read_only: restoring.clone(),
+        };
+
+        for cut in [surveyed().into_held_cut(reading), surveyed().into_unheld_cut(&surveyed())] {
+            assert!(cut.bounds.contains_key("a") && !cut.bounds.contains_key("b"));
+            assert_eq!(notes(&cut), [("left-out", "b")]);
+        }
     }
 
     #[test]

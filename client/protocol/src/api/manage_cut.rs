@@ -13,6 +13,8 @@ pub const CHECK: i8 = 1;
 pub const RELEASE: i8 = 2;
 /// Reports a complete and consistent backup, for the metric of its age. It needs no hold.
 pub const REPORT: i8 = 3;
+/// Only returns `restoring_topics`, from the broker's own metadata. It needs no hold.
+pub const LIST_RESTORING: i8 = 4;
 
 crate::api! {
     key ManageCut, versions 0..=0, flexible 0..;
@@ -44,6 +46,8 @@ crate::api! {
         awaits_markers: bool { 0.. },
         /// The read-only topics of mirrors. No coordinator of this cluster decides their transactions.
         read_only_topics: Vec<TopicId> { 0.. },
+        /// The topics that are being restored. No client can read or write them, and a backup leaves them out.
+        restoring_topics: Vec<TopicId> { 0.. },
     }
 
     struct HeldCoordinator {
