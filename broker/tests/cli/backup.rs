@@ -158,6 +158,12 @@ fn damaged_or_missing_object_is_named() {
 
     fs::remove_file(&path).unwrap();
     assert_named("missing");
+
+    // Both restores are abandoned, and their topics stay closed.
+    let backup = cli.json(&format!("backup create {url}")).unwrap();
+    assert!(backup["complete"] == true && backup["consistent"] == true, "{backup}");
+    let subjects = column(&backup["notes"], "/subject").to_string();
+    assert!(subjects.contains("damaged") && subjects.contains("missing"), "{backup}");
 }
 
 #[test]
@@ -183,6 +189,19 @@ fn later_backup_copies_a_missing_or_damaged_object_again() {
 
     fs::write(pack(), [0; 1000]).unwrap();
     assert_repaired("--repair");
+}
+
+#[test]
+fn cluster_without_holds_only_warns() {
+    let (_bucket, url) = store();
+    let node = Node::start_with(&["ottla.backup.hold.max.ms=0"]);
+    let cli = Cli::new(binary(), node.address());
+    cli.run("topic create orders").unwrap();
+
+    let backup = cli.json(&format!("backup create {url}")).unwrap();
+    assert!(backup["complete"] == true && backup["consistent"] == false, "{backup}");
+    assert!(column(&backup["notes"], "/kind").to_string().contains("no-cut"), "{backup}");
+    cli.run(&format!("backup restore {url} --topic orders=copy")).unwrap();
 }
 
 #[test]
