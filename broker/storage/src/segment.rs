@@ -243,15 +243,55 @@ impl Segment {
         self.offset_index.truncate_unsynced(indexed)?;
         self.time_index.truncate_unsynced(indexed)?;
 
+        self.reset_for_recovery(now)?;
+        if position > 0 {
+            // The scan's first batch had an entry, and the later entries are spaced from it.
+            self.bytes_since_index_entry = u32::MAX;
+        }
+        Ok(Scan::new(&self.log, position, self.size))
+    }
+
+    /// Whether the index files match the CRC from `partition.checksums`. Blocks.
+    pub(crate) fn has_confirmed_indexes(&self) -> Result<bool, Error> {
+        match self.indexes_crc {
+            Some(crc) => Ok(crc == self.read_indexes_crc()?),
+            None => Ok(false),
+        }
+    }
+
+    /// Like [`Segment::begin_recovery`], but keeps all index entries. The caller passes the scanned
+    /// batches to [`Segment::update_timestamps`] instead of indexing them.
+    pub(crate) fn begin_recovery_keeping_indexes(
+        &mut self,
+        recovery_point: Offset,
+        now: Timestamp,
+    ) -> Result<Scan, Error> {
+        let base = self.base_offset;
+        self.forget_indexes_crc();
+        self.log = self.log.reopened(Mode::Write);
+        let index = self.offset_index.file().reopened(Mode::Write);
+        self.offset_index = OffsetIndex::recover(index, base, |_| true)?;
+        let index = self.time_index.file().reopened(Mode::Write);
+        self.time_index = TimeIndex::recover(index, base, |_| true)?;
+        self.reset_for_recovery(now)?;
+
+        // Batches after the last time index entry may have been replaced since the CRC was stored.
+        let known = self.time_index.last().map_or(base, |entry| entry.offset);
+        self.scan_from(known.min(recovery_point.plus(-1)))
+    }
+
+    /// Marks the files as open and unsynced, and loads the timestamps for a recovery's scan.
+    fn reset_for_recovery(&mut self, now: Timestamp) -> Result<(), Error> {
         self.synced_size = None;
         self.indexes_synced = false;
         self.bytes_since_index_entry = 0;
         self.created = now;
         self.has_files = true;
-        let max = self.time_index.last().unwrap_or_else(|| no_timestamp(base));
+
+        let max = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
         self.max_timestamp = OnceLock::from(max);
         self.rolling_timestamp = self.first_timestamp()?;
-        Ok(Scan::new(&self.log, position, self.size))
+        Ok(())
     }
 
     /// The largest timestamp of the first batch.
@@ -335,14 +375,8 @@ impl Segment {
         self.fallback_timestamp = OnceLock::from(self.rolling_timestamp.unwrap_or(now));
     }
 
-    /// Updates the indexes and the largest timestamp for a batch that is already in the file.
-    pub(crate) fn index_batch(
-        &mut self,
-        position: u64,
-        header: &BatchHeader,
-        index_interval_bytes: u32,
-    ) -> Result<(), Error> {
-        self.indexes_synced = false;
+    /// Updates the timestamps for a batch that is already in the file, and returns the largest.
+    pub(crate) fn update_timestamps(&mut self, position: u64, header: &BatchHeader) -> TimeEntry {
         if position == 0 {
             self.rolling_timestamp = timestamp(header.max_timestamp);
         }
@@ -352,6 +386,18 @@ impl Segment {
             max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
             self.max_timestamp = OnceLock::from(max);
         }
+        max
+    }
+
+    /// Updates the indexes and the largest timestamp for a batch that is already in the file.
+    pub(crate) fn index_batch(
+        &mut self,
+        position: u64,
+        header: &BatchHeader,
+        index_interval_bytes: u32,
+    ) -> Result<(), Error> {
+        self.indexes_synced = false;
+        let max = self.update_timestamps(position, header);
         if self.bytes_since_index_entry > index_interval_bytes {
             let position = u32::try_from(position).expect("a segment has at most 2^32 bytes");
             let entry = OffsetEntry { offset: header.last_offset(), position };

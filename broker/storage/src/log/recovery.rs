@@ -628,7 +628,14 @@ impl Log {
         let segment =
             self.segments.get_mut(&base_offset).expect("the base offset comes from `segments`");
 
-        let mut scan = segment.begin_recovery(recovery_point, now)?;
+        // Reindexing can change intact indexes, and a full disk can keep their new CRC from being
+        // stored. The next process would then take them for damaged.
+        let keeps_indexes = segment.has_confirmed_indexes()?;
+        let mut scan = if keeps_indexes {
+            segment.begin_recovery_keeping_indexes(recovery_point, now)?
+        } else {
+            segment.begin_recovery(recovery_point, now)?
+        };
         let first_invalid = loop {
             let position = scan.position();
             let header = match scan.next()? {
@@ -648,7 +655,11 @@ impl Log {
                 break Some(position);
             }
 
-            segment.index_batch(position, &header, self.config.index_interval_bytes)?;
+            if keeps_indexes {
+                segment.update_timestamps(position, &header);
+            } else {
+                segment.index_batch(position, &header, self.config.index_interval_bytes)?;
+            }
             if header.base_offset >= recovery_point {
                 let epoch = header.partition_leader_epoch;
                 let is_epoch_valid = epochs.accepts(&header, || scan.peek_epoch())?;

@@ -9,7 +9,7 @@ use storage::{
 
 use crate::{
     bit_flips::{log_file, write_closed_log},
-    model::{DIR, Model, check_each, config, open_log, read, run_check},
+    model::{DIR, Model, append, check_each, config, open_log, read, run_check, sync},
 };
 
 /// Scrubs the whole log, and returns the number of rebuilt files.
@@ -192,6 +192,42 @@ fn any_flipped_bit_of_a_header_costs_only_its_batch() {
 }
 
 #[test]
+fn recovery_whose_checksums_are_not_stored_is_no_damage() {
+    let path = log_file(Offset(0)).with_file_name("partition.checksums");
+    let intervals = [config().index_interval_bytes, 0];
+    let cases = (0..20).flat_map(|batches| intervals.map(|interval| (batches, interval)));
+    for (checkpointed_batches, index_interval_bytes) in cases {
+        let (disk, mut rng) = (SimDisk::new(1), Rng::new(7));
+        let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
+        let (mut log, _) = open_log(&disk, config()).unwrap();
+        for batch in 0..40 {
+            if batch == checkpointed_batches {
+                sync(&mut log);
+                log.log_dir().checkpoint().unwrap();
+            }
+            append(&mut log, &mut model, &mut rng).unwrap();
+        }
+        sync(&mut log);
+        let checksums = disk.look_at(&path).unwrap();
+
+        // The recovery point moves past the recovered segments.
+        disk.crash(Crash::Process);
+        let disk = disk.reopen();
+        let (log, _) = open_log(&disk, LogConfig { index_interval_bytes, ..config() }).unwrap();
+        log.log_dir().checkpoint().unwrap();
+
+        // A full disk would have left the old file in place.
+        disk.remove_file(&path).unwrap();
+        disk.open(&path, Mode::Write).unwrap().write_all_at(&checksums, 0).unwrap();
+
+        let (_, mut log) = reopened(&disk, Crash::Process);
+        let case = format!("{checkpointed_batches} batches, interval {index_interval_bytes}");
+        assert_eq!(scrub(&mut log).unwrap(), 0, "{case}");
+        model.check(&log, &mut rng);
+    }
+}
+
+#[test]
 fn crash_while_intact_indexes_are_replaced_is_no_damage() {
     let dense = || LogConfig { index_interval_bytes: 0, ..config() };
     for (changes, crash) in (0..40).flat_map(|it| [(it, Crash::Process), (it, Crash::Power)]) {
@@ -214,7 +250,7 @@ fn discarded_original_is_in_the_log_or_in_the_trash_at_every_point() {
     let path = log_file(base_offsets.filter(|base| *base <= hole.offsets.start).last().unwrap());
     let original = disk.look_at(&path);
 
-    crate::model::sync(&mut log);
+    sync(&mut log);
     let Some(RepairPlan::Ready(mut repair)) = log.plan_repair(&hole, Offset(0)) else { panic!() };
     loop {
         match repair.step().unwrap() {
