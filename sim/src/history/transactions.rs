@@ -136,8 +136,11 @@ impl TransactionLog {
             Event::End { transaction, outcome: Outcome::Committed } if index >= earlier_events => {
                 Some(Event::End { transaction, outcome: Outcome::Unknown })
             }
-            // A source counts as a read, but only a restored output needs its input.
-            Event::Send { transaction, key, value, .. } if !present.contains(&value) => {
+            // A source counts as a read, but only a restored output needs its input. The read of a restored
+            // input stays: it names the transaction whose output a late EndTxn has split from its offsets.
+            Event::Send { transaction, key, value, source: Some(source) }
+                if !present.contains(&value) && !present.contains(&source.value) =>
+            {
                 Some(Event::Send { transaction, key, value, source: None })
             }
             Event::FinalRead { key, .. } => {
@@ -174,7 +177,7 @@ pub(crate) fn decode(record: &ConsumerRecord) -> Record {
 
 #[cfg(test)]
 mod tests {
-    use jepsen::transactions::check;
+    use jepsen::transactions::{Anomaly, Group, Source, check};
     use protocol::PartitionIndex;
 
     use super::*;
@@ -213,5 +216,54 @@ mod tests {
     #[test]
     fn transaction_that_commits_before_a_backup_is_whole() {
         assert_eq!([0, 1, 2].map(|count| is_accepted(true, count)), [false, false, true]);
+    }
+
+    /// The errors of a restore without the output of an aborted transaction, which has read one input record.
+    fn errors_without_output(is_consumed: bool, has_late_commit: bool) -> Vec<Anomaly> {
+        let mut log = TransactionLog::default();
+        let [input, output] = ["input", "output"]
+            .map(|topic| TopicPartition { topic: topic.into(), partition: PartitionIndex(0) });
+        let (group, key, value) = (Group(0), log.key(&input), log.new_value());
+        let (output_key, output_value) = (log.key(&output), log.new_value());
+        let records = vec![Record { offset: jepsen::Offset(0), value }];
+        log.events.push(Event::Pipeline { group, key });
+        log.events.push(Event::PlainSend { key, value });
+
+        let meant_for = log.events.begin(Process::Client(0), "copier", Protocol::V1);
+        log.events.push(Event::RequestCommit { transaction: meant_for });
+        log.events.push(Event::End { transaction: meant_for, outcome: Outcome::Committed });
+
+        let transaction = log.events.begin(Process::Client(0), "copier", Protocol::V1);
+        let (source, offset) = (Some(Source::new(group, key, value)), jepsen::Offset(1));
+        log.events.push(Event::Send { transaction, key: output_key, value: output_value, source });
+        log.events.push(Event::SendOffset { transaction, group, key, offset });
+        log.events.push(Event::End { transaction, outcome: Outcome::Aborted });
+        if has_late_commit {
+            log.events.push(Event::LateEnd { transaction, meant_for, committed: true });
+        }
+
+        log.events.push(Event::FinalRead { key, records: records.clone() });
+        log.events.push(Event::FinalRead { key: output_key, records: Vec::new() });
+        log.events.push(Event::FinalOffset { group, key, offset: Some(offset) });
+
+        let mut reads = Reads::from([(input.clone(), Vec::new()), (output, Vec::new())]);
+        let mut offsets = BTreeMap::new();
+        if is_consumed {
+            reads.insert(input.clone(), records);
+            offsets.insert(input, Offset(1));
+        }
+        let restored = log.restored(0, &reads, &offsets);
+        check(&restored.events).errors.into_keys().collect()
+    }
+
+    #[test]
+    fn only_a_late_end_txn_excuses_skipped_input_in_a_backup() {
+        assert_eq!(errors_without_output(true, true), []);
+        assert!(errors_without_output(true, false).contains(&Anomaly::SkippedInput));
+    }
+
+    #[test]
+    fn backup_may_lack_an_input_together_with_its_output() {
+        assert_eq!(errors_without_output(false, false), []);
     }
 }
