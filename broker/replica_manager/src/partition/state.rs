@@ -42,7 +42,7 @@ pub(crate) struct PartitionState {
     /// Set if the topic is tiered, and the broker has an object store.
     pub(super) tier_task: Option<Box<TierTask>>,
     /// The age at which a produce request first waited for a missing producer snapshot.
-    pub(super) start_snapshot_awaited_since: Option<Duration>,
+    pub(super) start_snapshot_awaited_since: Option<Box<Duration>>,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,

@@ -29,7 +29,7 @@ pub(super) struct Damage {
     pub(super) recorded: Vec<SegmentChecksums>,
     /// The segments to check, each with the position of the damage; `None` to check all of it.
     pub(super) suspects: BTreeMap<Offset, Option<u64>>,
-    /// See [`Log::lost_tail`]. The ranges are boxed, because few logs have one.
+    /// See [`Log::lost_tail`]. The offsets and ranges are boxed, because few logs have one.
     pub(super) lost_tail: Option<Box<Range<Offset>>>,
     /// Whether the replay of the producer state has crossed a hole, or lacked the tiered producers.
     pub(super) has_incomplete_producer_state: bool,
@@ -39,7 +39,7 @@ pub(super) struct Damage {
     /// compaction has left.
     pub(super) lacks_checksums: bool,
     /// See [`Log::undecided_from`].
-    pub(super) undecided_from: Option<Offset>,
+    pub(super) undecided_from: Option<Box<Offset>>,
     /// The batch that was the last when the log was opened, if its leader epoch may be damaged.
     pub(super) unconfirmed_batch: Option<Box<Range<Offset>>>,
     /// See [`Log::has_truncated_for_epoch`].
@@ -114,16 +114,14 @@ impl Log {
     /// hole from there on, and then calls [`Log::tail_decided`].
     #[must_use]
     pub fn undecided_from(&self) -> Option<Offset> {
-        self.damage.undecided_from
+        self.damage.undecided_from.as_deref().copied()
     }
 
     /// The offsets of the holes from [`Log::undecided_from`] on.
     pub fn undecided_holes(&self) -> impl Iterator<Item = Range<Offset>> {
         let holes = self.damage.holes.iter().map(|hole| hole.offsets.clone());
         holes.filter(|offsets| {
-            self.damage
-                .undecided_from
-                .is_some_and(|from| offsets.start >= from || offsets.end > from)
+            self.undecided_from().is_some_and(|from| offsets.start >= from || offsets.end > from)
         })
     }
 
@@ -144,10 +142,7 @@ impl Log {
     /// The offset up to which a log that was just opened certainly has the records that it had.
     #[must_use]
     pub fn confirmed_end(&self) -> Offset {
-        self.damage
-            .undecided_from
-            .or_else(|| self.unconfirmed_from())
-            .unwrap_or(self.log_end_offset)
+        self.undecided_from().or_else(|| self.unconfirmed_from()).unwrap_or(self.log_end_offset)
     }
 
     /// Whether the producer state lacks the batches of a hole, or the snapshot of

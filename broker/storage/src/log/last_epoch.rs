@@ -112,7 +112,7 @@ impl Log {
 
         // A hole right before the batch is truncated with it.
         self.forget_damage(|_| false);
-        self.damage.undecided_from.take_if(|from| *from >= end);
+        self.damage.undecided_from.take_if(|from| **from >= end);
         Ok(())
     }
 

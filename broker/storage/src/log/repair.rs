@@ -177,7 +177,7 @@ impl Log {
             end: None,
             new_epochs: LeaderEpochCache::default(),
             has_other_epochs: false,
-            guessed_from: self.damage.undecided_from,
+            guessed_from: self.undecided_from(),
             open: None,
             unended: BTreeSet::new(),
             may_lack_marker: true,

@@ -254,7 +254,7 @@ impl Log {
 
                         sometimes!("recovery keeps the batches after a torn write", is_torn);
                         if is_torn && self.damage.undecided_from.is_none() {
-                            self.damage.undecided_from = Some(end);
+                            self.damage.undecided_from = Some(Box::new(end));
                         }
                     }
 

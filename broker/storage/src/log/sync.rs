@@ -225,7 +225,7 @@ impl Log {
     /// Passes the recovery point to the log directory's checkpoint. It stops at the first undecided
     /// hole, so that the next recovery finds that hole again.
     pub(super) fn checkpoint_recovery_point(&self) {
-        let end = self.damage.undecided_from.unwrap_or(self.recovery_point);
+        let end = self.undecided_from().unwrap_or(self.recovery_point);
         self.dir.set_recovery_point(&self.topic_partition, self.recovery_point.min(end));
     }
 

@@ -43,7 +43,7 @@ impl StateGuard<'_> {
         }
 
         let now = self.age();
-        let since = *self.start_snapshot_awaited_since.get_or_insert(now);
+        let since = **self.start_snapshot_awaited_since.get_or_insert_with(|| Box::new(now));
         if now >= since + PRODUCE_WAIT_MAX {
             sometimes!("a leader accepts records without its tiered producers");
             return Ok(());
