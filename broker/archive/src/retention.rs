@@ -74,17 +74,22 @@ pub fn expired_roots(roots: &[(Root, Manifest)], keep: Keep, now: Timestamp) -> 
     expired
 }
 
-/// The newest backup, the newest complete one, and the newest that is also consistent.
+/// The newest backup, the newest complete one, and the newest that is also consistent: each by id, and by time. The
+/// two differ after overlapping runs, or with a wrong clock.
 fn newest(backups: &BTreeMap<BackupId, &Manifest>) -> Vec<BackupId> {
     let last = |is_wanted: fn(&Manifest) -> bool| {
-        backups.iter().rev().find_map(|(id, manifest)| is_wanted(manifest).then_some(*id))
+        let cuts: Vec<(Timestamp, BackupId)> = backups
+            .iter()
+            .filter_map(|(id, manifest)| is_wanted(manifest).then_some((manifest.taken_at, *id)))
+            .collect();
+        [cuts.last().copied(), cuts.iter().max().copied()]
     };
-    let ids = [
+    let cuts = [
         last(|_| true),
         last(Manifest::is_complete),
         last(|manifest| manifest.is_complete() && manifest.is_consistent()),
     ];
-    ids.into_iter().flatten().collect()
+    cuts.into_iter().flatten().flatten().map(|(_, id)| id).collect()
 }
 
 #[cfg(test)]
@@ -125,6 +130,12 @@ mod tests {
             backup(6, 6, Some(NoteKind::Unavailable)),
         ];
         assert_eq!(expired_roots(&roots, KEEP, NOW), [1, 3, 5].map(id).map(Root::Backup));
+    }
+
+    #[test]
+    fn last_cut_stays_although_another_run_began_later() {
+        let roots = [backup(1, 1, None), backup(2, 9, None), backup(3, 5, None)];
+        assert_eq!(expired_roots(&roots, KEEP, NOW), [Root::Backup(id(1))]);
     }
 
     #[test]

@@ -121,14 +121,12 @@ impl Repository {
     pub async fn select(&self, selector: Selector) -> Result<Backup, Error> {
         let roots = match selector {
             Selector::Id(id) => vec![Root::Backup(id)],
-            Selector::Latest | Selector::At(_) => self.list(BACKUPS, Root::parse).await?,
+            Selector::Latest => self.list(BACKUPS, Root::parse).await?,
+            Selector::At(time) => Box::pin(self.roots_until(time)).await?,
         };
 
         for root in roots.into_iter().rev() {
             let Some(backup) = self.read_root(root).await? else { continue };
-            if matches!(selector, Selector::At(time) if backup.manifest.taken_at > time) {
-                continue;
-            }
 
             if let Some(reason) = self.distrust(&backup) {
                 return Err(Error::refused(
@@ -139,6 +137,22 @@ impl Repository {
             return Ok(backup);
         }
         Err(no_such_backup(selector))
+    }
+
+    /// The backups up to a time, in the order of their cuts. Overlapping runs may have their ids in another order.
+    async fn roots_until(&self, time: Timestamp) -> Result<Vec<Root>, Error> {
+        let roots = self.list(BACKUPS, Root::parse).await?;
+        let (mut cuts, mut bad_objects) =
+            self.read_roots(roots, |root, backup| (backup.manifest.taken_at, root)).await?;
+        cuts.retain(|(taken_at, _)| *taken_at <= time);
+        cuts.sort_unstable();
+
+        // An unreadable manifest has no time, so its id decides whether it might be the choice.
+        let choice = cuts.last().map(|(_, root)| *root);
+        match bad_objects.pop() {
+            Some(bad) if Root::parse(&bad.key) > choice => Err(Error::Object(bad)),
+            _ => Ok(cuts.into_iter().map(|(_, root)| root).collect()),
+        }
     }
 
     /// The topics of a backup, sorted by name.

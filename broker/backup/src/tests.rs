@@ -183,6 +183,19 @@ async fn key_accepts_only_the_manifests_that_it_has_signed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn time_selects_the_last_cut_of_overlapping_runs() {
+    let repository = open(&MemoryStore::default(), None);
+    let (writer, slow) = copy(&repository, 0, 20).await.unwrap();
+    let fast = back_up(&repository, 0, 10).await.unwrap();
+    writer.commit(&slow).await.unwrap();
+    assert!(slow.id() < fast.id());
+
+    let at = |time: i64| repository.select(Selector::At(Timestamp(time)));
+    assert_eq!(at(19).await.unwrap().manifest, fast);
+    assert_eq!(at(20).await.unwrap().manifest, slow);
+}
+
+#[tokio::test(start_paused = true)]
 async fn selection_never_passes_over_a_damaged_manifest() {
     let store = MemoryStore::default();
     let repository = open(&store, None);
