@@ -51,6 +51,8 @@ pub struct RestoreOptions {
     pub restores_acls: bool,
     /// Whether schemas return. If not, clashing ids are not looked for.
     pub restores_schemas: bool,
+    /// Whether users return. If so, the whole restore of a backup with users needs its key.
+    pub restores_users: bool,
     /// Whether a partial backup, or one whose cut has failed, may be restored.
     pub accepts_inconsistent: bool,
     /// Whether batches return although their records are invalid, as the source has stored them.
@@ -69,6 +71,7 @@ impl Default for RestoreOptions {
             restores_groups: true,
             restores_acls: true,
             restores_schemas: true,
+            restores_users: true,
             accepts_inconsistent: false,
             accepts_unreadable: false,
             is_dry_run: false,
@@ -131,6 +134,7 @@ pub async fn restore(
     meter.set_stage(Stage::Planning);
     let manifest = &backup.manifest;
     plan::check_consistency(manifest, options.accepts_inconsistent)?;
+    plan::check_key(manifest, repository.key.is_some(), options)?;
     let Selection { topics: chosen, schemas } =
         plan::select(repository.topics(manifest).await?, options)?;
 
@@ -217,11 +221,11 @@ impl Restore<'_> {
             contents.groups = positions::plan(repository.groups(manifest).await?, plans);
         }
         if is_whole {
-            let users = repository.users(manifest).await?;
+            let users =
+                if options.restores_users { repository.users(manifest).await? } else { None };
             contents.settings = Some(ClusterSettings {
                 configs: stored.configs,
                 quotas: stored.quotas,
-                lacks_key: users.is_none() && !manifest.users.is_none(),
                 credentials: users.unwrap_or_default().credentials,
                 has_other_topics: topics::has_others(target, plans).await?,
             });

@@ -83,6 +83,11 @@ fn destroyed_cluster_returns_from_an_incremental_backup() {
     let (_new, cli) = start();
     let restore = format!("backup restore {url} {key}");
     assert_fails(&cli, &format!("backup restore {url} {other_key}"), 1, &["key"]);
+    assert_fails(&cli, &format!("backup restore {url}"), 1, &["--key-file", "--no-users"]);
+    for flag in ["", &*key] {
+        let plan = cli.json(&format!("backup restore {url} --no-users --dry-run {flag}")).unwrap();
+        assert_eq!(plan["users"], json!([]), "{plan}");
+    }
     let plan = cli.run(&format!("{restore} --dry-run")).unwrap();
     assert!(plan.starts_with("would restore") && plan.contains("User:alice"), "{plan}");
     assert_fails(&cli, "topic describe orders", 3, &["orders"]);

@@ -61,6 +61,22 @@ pub(super) fn check_consistency(
     Ok(())
 }
 
+/// A finished restore is not repeated, so a second run with the key could not add the users.
+pub(super) fn check_key(
+    manifest: &Manifest,
+    has_key: bool,
+    options: &RestoreOptions,
+) -> Result<(), Error> {
+    let wants_users = options.restores_users && options.topics.is_empty();
+    if wants_users && !has_key && !manifest.users.is_none() {
+        return Err(Error::refused(
+            format!("the users of backup {} are encrypted", manifest.id()),
+            "give its key with --key-file, or restore with --no-users",
+        ));
+    }
+    Ok(())
+}
+
 pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Selection, Error> {
     let mut stored: BTreeMap<TopicName, Topic> =
         stored.into_iter().map(|topic| (topic.name.clone(), topic)).collect();

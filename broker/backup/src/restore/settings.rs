@@ -40,8 +40,6 @@ pub(super) struct ClusterSettings {
     pub(super) configs: Vec<ResourceConfigs>,
     pub(super) quotas: Vec<EntryData>,
     pub(super) credentials: Vec<StoredCredential>,
-    /// Whether the backup has users, but no key was given.
-    pub(super) lacks_key: bool,
     /// Whether the cluster has topics of its own, to which the brokers' defaults would apply.
     pub(super) has_other_topics: bool,
 }
@@ -114,10 +112,6 @@ impl ClusterSettings {
         validate_only: bool,
         report: &mut RestoreReport,
     ) -> Result<(), Error> {
-        if self.lacks_key {
-            report.notes.push(left_out("users", "they are encrypted, and need --key-file"));
-        }
-
         // A user's credentials share a request, or the first would count as another one that the user has.
         let mut by_name: BTreeMap<String, Vec<StoredCredential>> = BTreeMap::new();
         for credential in &self.credentials {

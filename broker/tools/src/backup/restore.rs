@@ -49,6 +49,9 @@ pub(super) struct Restore {
     /// Leave out the schemas.
     #[arg(long)]
     no_schemas: bool,
+    /// Leave out the SCRAM users, which need the key.
+    #[arg(long)]
+    no_users: bool,
     /// Restore a backup that is partial, or whose cut has failed.
     #[arg(long)]
     accept_inconsistent: bool,
@@ -77,7 +80,7 @@ impl Restore {
         let backup = BackupView::from(&chosen.manifest);
         context.note(format_args!("using {}", backup.title()));
         if chosen.authenticity == Authenticity::Unchecked {
-            context.warn("without --key-file, the signature is not checked, and no users return");
+            context.warn("without --key-file, the signature is not checked");
         }
 
         let (options, meter) = (self.options(), self.throttle.meter());
@@ -103,6 +106,7 @@ impl Restore {
         options.restores_groups = !self.no_groups;
         options.restores_acls = !self.no_acls;
         options.restores_schemas = !self.no_schemas;
+        options.restores_users = !self.no_users;
         options.accepts_inconsistent = self.accept_inconsistent;
         options.accepts_unreadable = self.accept_unreadable;
         options.is_dry_run = self.dry_run;
