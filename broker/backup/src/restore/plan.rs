@@ -204,15 +204,23 @@ impl TopicPlan {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use archive::ConfigValue;
+
     use super::*;
 
     /// A topic with three replicas, and one partition with the offsets 10 to 20.
     fn topic(name: &str) -> Topic {
         let partition =
             Partition { start_offset: Offset(10), end_offset: Offset(20), ..Default::default() };
+        let retention = ConfigValue {
+            name: "retention.ms".to_owned(),
+            value: "1000".to_owned(),
+            is_inherited: false,
+        };
         Topic {
             name: name.into(),
             replication_factor: 3,
+            configs: vec![retention],
             partitions: vec![partition],
             ..Default::default()
         }

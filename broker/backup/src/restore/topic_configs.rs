@@ -25,6 +25,10 @@ const SOURCE_KEYS: [&str; 4] = [
     "remote.",
 ];
 
+/// The configs under which a topic deletes no record.
+const KEEP_ALL: [(&str, &str); 3] =
+    [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
+
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The values that a topic inherits in the cluster. Empty if they cannot be read: a topic then gets all of its inherited
@@ -62,6 +66,16 @@ pub(super) fn translate(
     defaults: &Overrides,
 ) -> (Vec<RestorableConfig>, Vec<Note>) {
     let (mut configs, mut notes) = (Vec::new(), Vec::new());
+
+    // The backup could not read them. The cluster's default retention would empty a topic that was compacted.
+    if stored.is_empty() {
+        for (name, value) in KEEP_ALL {
+            configs.push(RestorableConfig { name: name.to_owned(), value: value.to_owned() });
+        }
+        let detail = "the backup lacks its configs, so it keeps all records until you set cleanup.policy and retention.ms";
+        notes.push(Note::new(NoteKind::LeftOut, topic.as_str(), detail));
+    }
+
     for ConfigValue { name, value, is_inherited } in stored {
         match normalized(name, value, replication_factor) {
             Ok(normal) if *is_inherited && defaults.get(name) == Some(&normal) => {}
@@ -124,6 +138,13 @@ mod tests {
             ["retention.ms=604800000", "cleanup.policy=delete"]
         );
         assert_eq!(translated(&stored, &Overrides::new()).0.len(), 3);
+    }
+
+    #[test]
+    fn topic_with_unknown_configs_keeps_all_records() {
+        let (configs, note_count) = translated(&[], &inherited_from(&[]));
+        assert_eq!(configs, ["cleanup.policy=delete", "retention.bytes=-1", "retention.ms=-1"]);
+        assert_eq!(note_count, 1);
     }
 
     #[test]
