@@ -242,10 +242,17 @@ impl Copies {
         verdict
     }
 
-    /// Drops the topics that the cut lacks. An unavailable partition keeps its best copy.
+    /// Drops the topics that the cut lacks, with a note. An unavailable partition keeps its best copy.
     pub(super) fn finish(&mut self) {
         self.collect_events();
-        self.topics.retain(|_, topic| topic.is_listed);
+        for (name, topic) in std::mem::take(&mut self.topics) {
+            if topic.is_listed {
+                self.topics.insert(name, topic);
+            } else {
+                let detail = "the topic was deleted, or this user may no longer describe it; older backups may have it";
+                self.add_event(Note::new(NoteKind::LeftOut, name.as_str(), detail));
+            }
+        }
 
         for slot in self.topics.values_mut().flat_map(|topic| &mut topic.slots) {
             if slot.failure.is_some() {

@@ -91,6 +91,7 @@ fn topic_that_is_deleted_after_the_cut_needs_another_one() {
     assert!(copies.check_tails().notes.is_empty());
     copies.finish();
     assert!(copies.to_topics().is_empty());
+    assert_eq!(summary(&copies.events()), ["left-out orders"]);
 }
 
 #[test]
