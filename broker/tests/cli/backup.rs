@@ -114,6 +114,7 @@ fn earlier_topic_returns_under_another_name_and_prune_keeps_the_newest() {
         cli.json(&format!("backup create {url}")).unwrap()
     });
     assert_fails(&cli, &format!("backup restore {url} --topic orders"), 1, &["orders"]);
+    assert_fails(&cli, &format!("backup restore {url} --topic orders=.."), 1, &["another name"]);
 
     let at = text(&first["taken_at"]);
     let line = format!("backup restore {url} --at {at} --topic orders=earlier");
@@ -160,6 +161,7 @@ fn damaged_or_missing_object_is_named() {
     bytes[position] ^= 1;
     fs::write(&path, bytes).unwrap();
     assert_named("damaged");
+    assert_fails(&cli, &format!("backup verify {url}"), 1, &["--repair"]);
 
     fs::remove_file(&path).unwrap();
     assert_named("missing");

@@ -91,9 +91,10 @@ pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Sel
     let mut names_schemas = false;
     for TopicChoice { source, target } in &options.topics {
         let Some(topic) = stored.get(source) else {
+            let names: Vec<&TopicName> = stored.keys().collect();
             return Err(Error::refused(
-                format!("the backup has no topic {source}"),
-                "--dry-run without --topic lists its topics",
+                format!("the backup has no topic {source}; it has [{}]", listed(&names)),
+                "if the topic was deleted, choose an earlier backup with --at or --id",
             ));
         };
 
@@ -269,7 +270,7 @@ pub(super) mod tests {
         let cause = |choices: &[(&str, &str)], restores_schemas| {
             selected(choices, restores_schemas).unwrap_err().to_string()
         };
-        assert!(cause(&[("c", "c")], true).contains("no topic c"));
+        assert!(cause(&[("c", "c")], true).ends_with("no topic c; it has [_schemas, a, b]"));
         assert!(cause(&[("a", "x"), ("b", "x")], true).contains("restored as x"));
         assert!(cause(&[("a", "_schemas")], true).contains("only the backup's schemas"));
         assert!(cause(&[("_schemas", "_schemas")], false).contains("only the backup's schemas"));

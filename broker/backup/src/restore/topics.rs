@@ -62,7 +62,8 @@ pub(super) async fn begin(
     }
     Err(Error::refused(
         format!("a restore overwrites no topic, and the cluster already has {}", listed(&taken)),
-        "choose other topics or names with --topic SOURCE[=TARGET], or delete those if none of their records is needed",
+        "an interrupted restore resumes only with the --id of its backup; otherwise choose other topics or names with \
+         --topic SOURCE[=TARGET], or delete those if none of their records is needed",
     ))
 }
 
@@ -169,6 +170,12 @@ fn refusal(error: client::Error) -> Error {
         (_, Some(ErrorCode::UnsupportedVersion)) => "run `ottla cluster upgrade`",
         (_, Some(ErrorCode::InvalidReplicationFactor)) => {
             "start more brokers, or give a lower --replication-factor"
+        }
+        (_, Some(ErrorCode::InvalidTopicException)) => {
+            "choose another name with --topic SOURCE=TARGET"
+        }
+        (_, Some(ErrorCode::InvalidConfig)) => {
+            "configure the cluster as the topic needs it, or choose the other topics with --topic"
         }
         _ => return error.into(),
     };

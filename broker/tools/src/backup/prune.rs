@@ -58,7 +58,12 @@ impl Prune {
 
         let spinner = Progress::spinner("pruning");
         let pruning = ::backup::prune(&repository, keep, SystemClock.now(), self.dry_run);
-        let report = Box::pin(pruning).await?;
+        let report = Box::pin(pruning).await.map_err(|error| match error {
+            ::backup::Error::Object(_) => Error::from(error).with_tip(
+                "no pack is deleted until you put the object back, or delete the named manifest",
+            ),
+            other => other.into(),
+        })?;
         drop(spinner);
 
         let view = PruneView {

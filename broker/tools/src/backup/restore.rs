@@ -76,7 +76,11 @@ impl Restore {
         let cluster = self.connect.within(self.connect.cluster(false)).await?;
         self.connect.announce(context);
 
-        let chosen = repository.select(selector).await?;
+        let chosen = repository.select(selector).await.map_err(|error| match error {
+            ::backup::Error::Object(_) => Error::from(error)
+                .with_tip("choose another backup with --id; `ottla backup list` shows them"),
+            other => other.into(),
+        })?;
         let backup = BackupView::from(&chosen.manifest);
         context.note(format_args!("using {}", backup.title()));
         if chosen.authenticity == Authenticity::Unchecked {

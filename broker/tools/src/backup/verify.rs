@@ -73,10 +73,14 @@ impl Verify {
             return Ok(());
         }
         let objects = counted(view.bad_objects.len(), "object");
-        Err(Error::Cluster(format!("{objects} cannot be used")).with_tip(
-            "later backups may need a missing or damaged object too: put it back, or take a backup \
-             under a new prefix",
-        ))
+        let tip = if report.bytes == 0 {
+            "if another key has signed them, check --key-file; otherwise put the objects back, or \
+             take a new backup"
+        } else {
+            "later backups may need a damaged object too: put it back, or run `ottla backup create \
+             --repair`"
+        };
+        Err(Error::Cluster(format!("{objects} cannot be used")).with_tip(tip))
     }
 }
 
