@@ -83,6 +83,11 @@ fn destroyed_cluster_returns_from_an_incremental_backup() {
     let (_new, cli) = start();
     let restore = format!("backup restore {url} {key}");
     assert_fails(&cli, &format!("backup restore {url} {other_key}"), 1, &["key"]);
+    assert_fails(&cli, &format!("backup restore {url}"), 1, &["--key-file", "--no-users"]);
+    for flag in ["", &*key] {
+        let plan = cli.json(&format!("backup restore {url} --no-users --dry-run {flag}")).unwrap();
+        assert_eq!(plan["users"], json!([]), "{plan}");
+    }
     let plan = cli.run(&format!("{restore} --dry-run")).unwrap();
     assert!(plan.starts_with("would restore") && plan.contains("User:alice"), "{plan}");
     assert_fails(&cli, "topic describe orders", 3, &["orders"]);
@@ -109,6 +114,7 @@ fn earlier_topic_returns_under_another_name_and_prune_keeps_the_newest() {
         cli.json(&format!("backup create {url}")).unwrap()
     });
     assert_fails(&cli, &format!("backup restore {url} --topic orders"), 1, &["orders"]);
+    assert_fails(&cli, &format!("backup restore {url} --topic orders=.."), 1, &["another name"]);
 
     let at = text(&first["taken_at"]);
     let line = format!("backup restore {url} --at {at} --topic orders=earlier");
@@ -155,6 +161,7 @@ fn damaged_or_missing_object_is_named() {
     bytes[position] ^= 1;
     fs::write(&path, bytes).unwrap();
     assert_named("damaged");
+    assert_fails(&cli, &format!("backup verify {url}"), 1, &["--repair"]);
 
     fs::remove_file(&path).unwrap();
     assert_named("missing");

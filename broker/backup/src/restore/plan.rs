@@ -61,6 +61,22 @@ pub(super) fn check_consistency(
     Ok(())
 }
 
+/// A finished restore is not repeated, so a second run with the key could not add the users.
+pub(super) fn check_key(
+    manifest: &Manifest,
+    has_key: bool,
+    options: &RestoreOptions,
+) -> Result<(), Error> {
+    let wants_users = options.restores_users && options.topics.is_empty();
+    if wants_users && !has_key && !manifest.users.is_none() {
+        return Err(Error::refused(
+            format!("the users of backup {} are encrypted", manifest.id()),
+            "give its key with --key-file, or restore with --no-users",
+        ));
+    }
+    Ok(())
+}
+
 pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Selection, Error> {
     let mut stored: BTreeMap<TopicName, Topic> =
         stored.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
@@ -75,9 +91,10 @@ pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Sel
     let mut names_schemas = false;
     for TopicChoice { source, target } in &options.topics {
         let Some(topic) = stored.get(source) else {
+            let names: Vec<&TopicName> = stored.keys().collect();
             return Err(Error::refused(
-                format!("the backup has no topic {source}"),
-                "--dry-run without --topic lists its topics",
+                format!("the backup has no topic {source}; it has [{}]", listed(&names)),
+                "if the topic was deleted, choose an earlier backup with --at or --id",
             ));
         };
 
@@ -188,15 +205,23 @@ impl TopicPlan {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use archive::ConfigValue;
+
     use super::*;
 
     /// A topic with three replicas, and one partition with the offsets 10 to 20.
     fn topic(name: &str) -> Topic {
         let partition =
             Partition { start_offset: Offset(10), end_offset: Offset(20), ..Default::default() };
+        let retention = ConfigValue {
+            name: "retention.ms".to_owned(),
+            value: "1000".to_owned(),
+            is_inherited: false,
+        };
         Topic {
             name: name.into(),
             replication_factor: 3,
+            configs: vec![retention],
             partitions: vec![partition],
             ..Default::default()
         }
@@ -245,7 +270,7 @@ pub(super) mod tests {
         let cause = |choices: &[(&str, &str)], restores_schemas| {
             selected(choices, restores_schemas).unwrap_err().to_string()
         };
-        assert!(cause(&[("c", "c")], true).contains("no topic c"));
+        assert!(cause(&[("c", "c")], true).ends_with("no topic c; it has [_schemas, a, b]"));
         assert!(cause(&[("a", "x"), ("b", "x")], true).contains("restored as x"));
         assert!(cause(&[("a", "_schemas")], true).contains("only the backup's schemas"));
         assert!(cause(&[("_schemas", "_schemas")], false).contains("only the backup's schemas"));
