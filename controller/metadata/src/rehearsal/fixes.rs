@@ -178,16 +178,26 @@ impl<'a> Planner<'a> {
             return (!behind.is_empty()).then_some(Remedy::CatchUp(behind));
         }
 
-        Some(match self.new_replicas(loss, row, &assigned) {
-            Some(replicas) => Remedy::Reassign { topic, replicas },
-            None if count_left(loss, partition, &partition.isr) > 0 => {
-                Remedy::LowerMinIsr { topic }
-            }
-            None => Remedy::AddBrokers,
-        })
+        if let Some(replicas) = self.new_replicas(loss, row, &assigned) {
+            return Some(Remedy::Reassign { topic, replicas });
+        }
+        if count_left(loss, partition, &partition.isr) > 0 {
+            return Some(Remedy::LowerMinIsr { topic });
+        }
+
+        // The brokers are too few for the minimum ISR, but one replica outside the loss saves the records.
+        let mut spared = assigned.clone();
+        spared.retain(|id| !loss.takes(partition, *id));
+        if !spared.is_empty() {
+            return Some(Remedy::CatchUp(spared));
+        }
+        let relaxed = Row { min_insync_replicas: 1, ..*row };
+        let replicas = self.new_replicas(loss, &relaxed, &assigned);
+        Some(replicas.map_or(Remedy::AddBrokers, |replicas| Remedy::Reassign { topic, replicas }))
     }
 
-    /// The fewest replicas, but no fewer than now, with which the partition survives the loss.
+    /// The fewest replicas, but no fewer than now, with which the partition survives the loss, and
+    /// that of any one node. Replicas that merely avoid the lost nodes would move the finding to others.
     fn new_replicas(
         &self,
         loss: &Loss,
@@ -225,6 +235,8 @@ impl<'a> Planner<'a> {
             let left = chosen.iter().filter(|broker| !loss.takes(partition, broker.id)).count();
             works_with(row, left, chosen.len())
         };
+        let survives_any_node =
+            |chosen: &[Candidate]| works_with(row, chosen.len().saturating_sub(1), chosen.len());
         let survives_any_zone = |chosen: &[Candidate]| {
             let largest = chosen.iter().map(|broker| count_in_zone(chosen, broker.zone)).max();
             works_with(row, chosen.len() - largest.unwrap_or(0), chosen.len())
@@ -235,13 +247,16 @@ impl<'a> Planner<'a> {
         let factors = assigned.len()..=factor_max.min(usable.len());
         let spread = factors
             .clone()
-            .flat_map(|factor| [(factor, Lost::LikeOthers), (factor, Lost::LastInZone)])
-            .filter_map(|(factor, lost)| choose(factor, lost))
-            .find(|chosen| survives_loss(chosen) && survives_any_zone(chosen));
-        let chosen = spread.or_else(|| {
-            factors
-                .filter_map(|factor| choose(factor, Lost::Last))
-                .find(|chosen| survives_loss(chosen))
+            .flat_map(|factor| [(factor, Lost::LikeOthers), (factor, Lost::LastInZone)]);
+        let outside_loss = factors.map(|factor| (factor, Lost::Last));
+
+        let mut choices = spread.clone().filter_map(|(factor, lost)| choose(factor, lost));
+        let best = choices.find(|chosen| survives_loss(chosen) && survives_any_zone(chosen));
+        let chosen = best.or_else(|| {
+            spread
+                .chain(outside_loss)
+                .filter_map(|(factor, lost)| choose(factor, lost))
+                .find(|chosen| survives_loss(chosen) && survives_any_node(chosen))
         })?;
         Some(chosen.iter().map(|broker| broker.id).collect())
     }

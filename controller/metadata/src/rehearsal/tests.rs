@@ -361,6 +361,33 @@ fn advised_replicas_survive_the_loss_of_every_node_and_zone() {
 }
 
 #[test]
+fn advice_for_few_brokers_adds_replicas_and_keeps_the_zones() {
+    for (racks, assigned, targets, advised) in [
+        ("aab", &[1, 3][..], "1", "1,3,2"),
+        ("aab", &[1, 3], "3", "1,3,2"),
+        ("aab", &[1, 2], "zone=a", "1,3"),
+        ("ab", &[1], "1", "1,2"),
+    ] {
+        let mut cluster = cluster_in(racks);
+        cluster.create_with("t", &[assigned], MIN_2);
+
+        let outcome = lose(&inputs_of(&cluster), targets);
+        let expected = format!("ottla topic reassign t --partition 0 --replicas {advised} --wait");
+        assert_eq!(commands(&outcome), [expected.as_str()], "{racks} without {targets}");
+    }
+}
+
+#[test]
+fn lagging_replica_that_could_save_the_records_is_awaited() {
+    let mut cluster = cluster_in("ab");
+    cluster.create_with("t", &[&[1, 2]], MIN_2);
+    cluster.propose_isr("t", &[1]);
+
+    let outcome = lose(&inputs_of(&cluster), "1");
+    assert!(outcome.fixes[0].advice.starts_with("bring broker 2 back in sync"));
+}
+
+#[test]
 fn minimum_isr_is_lowered_only_without_enough_brokers() {
     let mut cluster = cluster_in("ab");
     cluster.create_with("t", &[&[1, 2]], MIN_2);
