@@ -110,7 +110,8 @@ impl Inputs {
             let is_closed = result.is_cordoned || result.is_full;
             let free_bytes =
                 if is_closed { Some(0) } else { u64::try_from(result.usable_bytes).ok() };
-            dirs.push(LogDir { path: result.log_dir.clone(), id, free_bytes });
+            let path = without_trailing_slash(&result.log_dir).to_owned();
+            dirs.push(LogDir { path, id, free_bytes });
         }
         self.log_dirs.insert(broker, dirs);
     }
@@ -190,6 +191,12 @@ impl Inputs {
         let active = self.image.brokers().iter().filter(|broker| broker.is_active());
         active.map(|broker| broker.id).filter(|id| !has_reported(id)).collect()
     }
+}
+
+/// A broker reports a path as `log.dirs` spells it, and a user may spell it the other way.
+pub(super) fn without_trailing_slash(path: &str) -> &str {
+    let trimmed = path.trim_end_matches('/');
+    if trimmed.is_empty() { path } else { trimmed }
 }
 
 /// Whether a rehearsal uses a record. The record comes from the network, so this also checks all

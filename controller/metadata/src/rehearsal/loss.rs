@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use protocol::{BrokerId, DirectoryId};
 
-use super::Inputs;
+use super::{Inputs, inputs::without_trailing_slash};
 use crate::Partition;
 
 /// The losses of one rehearsal.
@@ -121,7 +121,7 @@ impl Loss {
             Target::Disk(id, name) => {
                 let is_named = |dir: &DirectoryId| {
                     dir.to_string() == *name
-                        || inputs.path(*id, *dir) == Some(name.trim_end_matches('/'))
+                        || inputs.path(*id, *dir) == Some(without_trailing_slash(name))
                 };
                 let dirs = brokers.get(*id).map(|broker| broker.log_dirs.as_slice());
                 let Some(dir) = dirs.unwrap_or_default().iter().copied().find(is_named) else {
@@ -178,7 +178,7 @@ fn each_target(inputs: &Inputs) -> Vec<Target> {
         for dir in &broker.log_dirs {
             // `--lose` splits its value at commas.
             let path = inputs.path(broker.id, *dir);
-            let path = path.filter(|path| !path.contains(',') && !path.ends_with('/'));
+            let path = path.filter(|path| !path.contains(','));
             let name = path.map_or_else(|| dir.to_string(), str::to_owned);
             targets.push(Target::Disk(broker.id, name));
         }

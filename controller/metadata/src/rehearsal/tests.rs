@@ -301,7 +301,7 @@ fn disk_takes_only_its_own_replicas_and_all_disks_take_the_node() {
     }
     let mut inputs = inputs_of(&cluster);
     inputs
-        .add_log_dirs(BrokerId(1), &[log_dir("/a", 0, &["first"]), log_dir("/b", 0, &["second"])]);
+        .add_log_dirs(BrokerId(1), &[log_dir("/a/", 0, &["first"]), log_dir("/b", 0, &["second"])]);
 
     let outcome = lose(&inputs, "disk=1:/b/");
     assert_eq!(kinds(&outcome), [RecordsLost, Offline]);
