@@ -179,7 +179,9 @@ fn assumptions(inputs: &Inputs, plan: &Plan, losses: &[Loss]) -> Vec<String> {
     }
     assumptions.push("each log directory has a volume of its own".to_owned());
     if losses.iter().any(|loss| !loss.disks.is_empty()) {
-        assumptions.push("a lost disk does not also hold its node's metadata log".to_owned());
+        let assumption = "a lost disk does not also hold a controller's store, as the first of its \
+                          log.dirs does by default; for such a disk, rehearse the node";
+        assumptions.push(assumption.to_owned());
     }
 
     // Only brokers register a rack.

@@ -74,7 +74,7 @@ pub(super) fn of_loss(
         let QuorumOutcome { voters, left, needed, .. } = *quorum;
         let message = format!(
             "lost: {left} of {voters} voters are left, and it needs {needed}; no leader is elected, \
-             and no ISR shrinks"
+             no ISR shrinks, and a new idempotent producer may be unable to write to any partition"
         );
         let count = needed - left;
         findings.push(Finding { kind: FindingKind::Quorum, count, percent: None, message });

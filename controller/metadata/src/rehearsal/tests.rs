@@ -199,6 +199,7 @@ fn lost_quorum_changes_no_leader_and_no_isr() {
 
     let outcome = lose(&inputs, "zone=a");
     assert_eq!(kinds(&outcome), [Quorum, Offline, NoAcksAll]);
+    assert!(outcome.findings[0].message.contains("a new idempotent producer"));
     let states: Vec<_> =
         outcome.partitions.iter().map(|it| (it.after.leader, it.after.isr.len())).collect();
     assert_eq!(states, [(Some(1), 2), (Some(3), 2), (Some(3), 3)]);
