@@ -380,12 +380,12 @@ fn advice_for_few_brokers_adds_replicas_and_keeps_the_zones() {
 
 #[test]
 fn lagging_replica_that_could_save_the_records_is_awaited() {
-    let mut cluster = cluster_in("ab");
-    cluster.create_with("t", &[&[1, 2]], MIN_2);
-    cluster.propose_isr("t", &[1]);
+    let mut cluster = cluster_in("aab");
+    cluster.create_with("t", &[&[1, 2, 3]], MIN_2);
+    cluster.propose_isr("t", &[1, 2]);
 
-    let outcome = lose(&inputs_of(&cluster), "1");
-    assert!(outcome.fixes[0].advice.starts_with("bring broker 2 back in sync"));
+    let outcome = lose(&inputs_of(&cluster), "zone=a");
+    assert!(outcome.fixes[0].advice.starts_with("bring broker 3 back in sync"));
 }
 
 #[test]
