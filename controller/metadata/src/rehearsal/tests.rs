@@ -199,6 +199,7 @@ fn lost_quorum_changes_no_leader_and_no_isr() {
 
     let outcome = lose(&inputs, "zone=a");
     assert_eq!(kinds(&outcome), [Quorum, Offline, NoAcksAll]);
+    assert!(outcome.findings[0].message.contains("a new idempotent producer"));
     let states: Vec<_> =
         outcome.partitions.iter().map(|it| (it.after.leader, it.after.isr.len())).collect();
     assert_eq!(states, [(Some(1), 2), (Some(3), 2), (Some(3), 3)]);
@@ -301,7 +302,7 @@ fn disk_takes_only_its_own_replicas_and_all_disks_take_the_node() {
     }
     let mut inputs = inputs_of(&cluster);
     inputs
-        .add_log_dirs(BrokerId(1), &[log_dir("/a", 0, &["first"]), log_dir("/b", 0, &["second"])]);
+        .add_log_dirs(BrokerId(1), &[log_dir("/a/", 0, &["first"]), log_dir("/b", 0, &["second"])]);
 
     let outcome = lose(&inputs, "disk=1:/b/");
     assert_eq!(kinds(&outcome), [RecordsLost, Offline]);
@@ -358,6 +359,33 @@ fn advised_replicas_survive_the_loss_of_every_node_and_zone() {
         assert!(lose(&fixed, targets).findings.is_empty(), "{command}");
         assert!(rehearse(&fixed, &Plan::Each).unwrap().survives, "{command}");
     }
+}
+
+#[test]
+fn advice_for_few_brokers_adds_replicas_and_keeps_the_zones() {
+    for (racks, assigned, targets, advised) in [
+        ("aab", &[1, 3][..], "1", "1,3,2"),
+        ("aab", &[1, 3], "3", "1,3,2"),
+        ("aab", &[1, 2], "zone=a", "1,3"),
+        ("ab", &[1], "1", "1,2"),
+    ] {
+        let mut cluster = cluster_in(racks);
+        cluster.create_with("t", &[assigned], MIN_2);
+
+        let outcome = lose(&inputs_of(&cluster), targets);
+        let expected = format!("ottla topic reassign t --partition 0 --replicas {advised} --wait");
+        assert_eq!(commands(&outcome), [expected.as_str()], "{racks} without {targets}");
+    }
+}
+
+#[test]
+fn lagging_replica_that_could_save_the_records_is_awaited() {
+    let mut cluster = cluster_in("aab");
+    cluster.create_with("t", &[&[1, 2, 3]], MIN_2);
+    cluster.propose_isr("t", &[1, 2]);
+
+    let outcome = lose(&inputs_of(&cluster), "zone=a");
+    assert!(outcome.fixes[0].advice.starts_with("bring broker 3 back in sync"));
 }
 
 #[test]
