@@ -18,6 +18,8 @@ protocol::wire_struct! {
 pub enum NoteKind {
     /// A partition or group could not be read. A partition keeps its earlier copy.
     Unavailable,
+    /// ACLs hide topics from the backup's user. A named one keeps its earlier copy.
+    Hidden,
     /// The cluster offers this user no hold of its commits, as Apache Kafka does not.
     NoCut,
     /// The last attempt to hold the commits has failed. Another run may succeed.
@@ -39,8 +41,9 @@ pub enum NoteKind {
 }
 
 impl NoteKind {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Unavailable,
+        Self::Hidden,
         Self::NoCut,
         Self::FailedCut,
         Self::Overtaken,
@@ -57,6 +60,7 @@ impl NoteKind {
     pub fn name(self) -> &'static str {
         match self {
             Self::Unavailable => "unavailable",
+            Self::Hidden => "hidden",
             Self::NoCut => "no-cut",
             Self::FailedCut => "failed-cut",
             Self::Overtaken => "overtaken",
@@ -70,13 +74,18 @@ impl NoteKind {
     }
 
     pub(crate) fn makes_partial(self) -> bool {
-        self == Self::Unavailable
+        matches!(self, Self::Unavailable | Self::Hidden)
     }
 
     pub(crate) fn breaks_consistency(self) -> bool {
         matches!(
             self,
-            Self::Unavailable | Self::NoCut | Self::FailedCut | Self::Overtaken | Self::MirrorTopic
+            Self::Unavailable
+                | Self::Hidden
+                | Self::NoCut
+                | Self::FailedCut
+                | Self::Overtaken
+                | Self::MirrorTopic
         )
     }
 }

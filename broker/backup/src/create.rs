@@ -9,6 +9,7 @@ mod pass;
 mod requests;
 mod settings;
 mod topics;
+mod visibility;
 
 use std::time::Duration;
 
@@ -75,7 +76,7 @@ pub async fn create(
     Box::pin(run.copy()).await?;
 
     // A topic that is deleted after the cut must not lose its ACLs, so they are read before it.
-    let (settings, mut notes) = Box::pin(settings::read(&run.source)).await;
+    let (settings, acls, mut notes) = Box::pin(settings::read(&run.source)).await;
     let users = Box::pin(settings::read_users(&run.source, repository.key.as_ref())).await;
     let users = match users {
         Ok(encrypted) => run.writer.add_record(encrypted),
@@ -89,7 +90,11 @@ pub async fn create(
     let (cut, verdict) = Box::pin(run.cut()).await?;
 
     meter.set_stage(Stage::Finishing);
+    let findings = Box::pin(visibility::check(&run.source, acls, run.copies.listing())).await;
+    notes.extend(findings.notes);
+    run.copies.keep_hidden(&findings.kept);
     run.copies.finish();
+
     let mut manifest = run.manifest().await?;
     manifest.taken_at = cut.taken_at;
     manifest.has_cut = cut.hold.is_some() && verdict.has_all_tails();

@@ -199,6 +199,30 @@ fn later_backup_copies_a_missing_or_damaged_object_again() {
 }
 
 #[test]
+fn backup_is_partial_while_a_topic_is_hidden() {
+    let (_bucket, url) = store();
+    let node =
+        Node::start_with(&[&SETTINGS[..3], &["allow.everyone.if.no.acl.found=true"]].concat());
+    let cli = Cli::new(binary(), node.address());
+    cli.run("topic create orders").unwrap();
+    cli.run("topic create payroll").unwrap();
+    let create = format!("backup create {url}");
+    cli.run(&create).unwrap();
+
+    // The parent of the second run is partial.
+    cli.run("acl add --allow alice --operation Read --topic payroll").unwrap();
+    for _ in 0..2 {
+        let output = cli.output(&create, "").unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        let printed = String::from_utf8(output.stdout).unwrap();
+        assert!(printed.contains("partial") && printed.contains("hidden: payroll:"), "{printed}");
+    }
+
+    cli.run("acl add --allow ANONYMOUS --operation All --topic payroll").unwrap();
+    assert_eq!(cli.json(&create).unwrap()["complete"], true);
+}
+
+#[test]
 fn cluster_without_holds_only_warns() {
     let (_bucket, url) = store();
     let node = Node::start_with(&["ottla.backup.hold.max.ms=0"]);

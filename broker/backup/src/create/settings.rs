@@ -23,7 +23,7 @@ use protocol::{
     },
 };
 
-use super::{Fault, configs};
+use super::{Fault, configs, visibility::AclAccess};
 use crate::cut::Source;
 
 /// In a filter of DescribeAcls, the code that matches every type, pattern, operation and permission.
@@ -41,20 +41,21 @@ const NEVER_COPIED: [(&str, &str); 5] = [
     ),
 ];
 
-/// The settings, and a note for each part that they lack.
-pub(super) async fn read(source: &Source) -> (Settings, Vec<Note>) {
+/// The settings, the access to the ACLs, and a note for each part that the settings lack.
+pub(super) async fn read(source: &Source) -> (Settings, AclAccess, Vec<Note>) {
     let (mut settings, mut notes) = (Settings::default(), Vec::new());
 
-    let acls = read_acls(source).await;
-    if !matches!(acls, Ok(None)) {
-        // A listing leaves them out without an error.
-        let detail = "the cluster does not list those that the backup's user may not describe";
-        notes.push(Note::new(NoteKind::LeftOut, "hidden topics and groups", detail));
-    }
-    match acls {
-        Ok(acls) => settings.acls = acls.unwrap_or_default(),
-        Err(fault) => notes.push(fault.to_note("ACLs")),
-    }
+    let access = match read_acls(source).await {
+        Ok(None) => AclAccess::NoAuthorizer,
+        Ok(Some(acls)) => {
+            settings.acls = acls;
+            AclAccess::Readable
+        }
+        Err(fault) => {
+            notes.push(fault.to_note("ACLs"));
+            AclAccess::Unreadable
+        }
+    };
 
     match read_quotas(source).await {
         Ok(quotas) => settings.quotas = quotas,
@@ -90,7 +91,7 @@ pub(super) async fn read(source: &Source) -> (Settings, Vec<Note>) {
     for (subject, detail) in NEVER_COPIED {
         notes.push(Note::new(NoteKind::LeftOut, subject, detail));
     }
-    (settings, notes)
+    (settings, access, notes)
 }
 
 /// The encrypted SCRAM credentials, or the note that says why the backup lacks them.

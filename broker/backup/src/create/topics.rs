@@ -10,7 +10,7 @@ use client::metadata_cache::Leader;
 use protocol::{PartitionIndex, TopicId, TopicName, TopicPartition, sometimes};
 use tokio::time::Instant;
 
-use super::{Fault, partition::PartitionCopy};
+use super::{Fault, partition::PartitionCopy, visibility::Listing};
 use crate::cut::{Bounds, TopicBounds};
 
 /// Ends the detail of a note that stands for several events.
@@ -242,6 +242,23 @@ impl Copies {
         verdict
     }
 
+    pub(super) fn listing(&self) -> Listing {
+        let unlisted = self.topics.iter().filter(|(_, topic)| !topic.is_listed);
+        let unlisted = unlisted.map(|(name, _)| name.clone()).collect();
+        Listing { is_empty: self.listed().next().is_none(), unlisted }
+    }
+
+    /// Treats unlisted topics as unavailable, so that [`Self::finish`] keeps their copies.
+    pub(super) fn keep_hidden(&mut self, names: &[TopicName]) {
+        for name in names {
+            let Some(topic) = self.topics.get_mut(name) else { continue };
+            topic.is_listed = true;
+            for slot in &mut topic.slots {
+                slot.failure = Some(Fault::Lasting("the topic is hidden".to_owned()));
+            }
+        }
+    }
+
     /// Drops the topics that the cut lacks, with a note. An unavailable partition keeps its best copy.
     pub(super) fn finish(&mut self) {
         self.collect_events();
@@ -249,7 +266,7 @@ impl Copies {
             if topic.is_listed {
                 self.topics.insert(name, topic);
             } else {
-                let detail = "the topic was deleted, or this user may no longer describe it; older backups may have it";
+                let detail = "the cluster no longer lists the topic; older backups may have it";
                 self.add_event(Note::new(NoteKind::LeftOut, name.as_str(), detail));
             }
         }

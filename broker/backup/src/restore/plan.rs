@@ -39,7 +39,12 @@ pub(super) fn check_consistency(
     let is_fault = |note: &Note| {
         matches!(
             note.kind(),
-            None | Some(NoteKind::Unavailable | NoteKind::FailedCut | NoteKind::Overtaken)
+            None | Some(
+                NoteKind::Unavailable
+                    | NoteKind::Hidden
+                    | NoteKind::FailedCut
+                    | NoteKind::Overtaken
+            )
         )
     };
 

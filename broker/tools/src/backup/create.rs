@@ -106,7 +106,9 @@ fn check(manifest: &Manifest) -> Result<(), Error> {
     let has = |kind: NoteKind| manifest.notes.iter().any(|note| note.kind() == Some(kind));
     let has_failed_cut = has(NoteKind::Overtaken) || !(manifest.has_cut || has(NoteKind::NoCut));
 
-    let (problem, tip) = if !manifest.is_complete() {
+    let (problem, tip) = if has(NoteKind::Hidden) {
+        ("partial", "ACLs hide topics from this user; the `hidden` notes name the rights to grant")
+    } else if !manifest.is_complete() {
         ("partial", "`ottla cluster status` shows the unavailable partitions")
     } else if has_failed_cut {
         ("not consistent", "another run takes a new cut, and copies only the new records")

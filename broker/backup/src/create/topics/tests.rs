@@ -95,6 +95,19 @@ fn topic_that_is_deleted_after_the_cut_needs_another_one() {
 }
 
 #[test]
+fn hidden_topic_keeps_its_copy() {
+    let mut copies = continued();
+    copies.aim(&Bounds::new());
+    let listed = copies.listing();
+    assert!(listed.is_empty);
+
+    copies.keep_hidden(&listed.unlisted);
+    copies.finish();
+    assert_eq!(copies.to_topics(), continued().to_topics());
+    assert!(copies.events().is_empty());
+}
+
+#[test]
 fn checkpoint_keeps_one_note_for_repeated_expiries() {
     let mut copies = continued();
     for start in [10, 20, 30] {
