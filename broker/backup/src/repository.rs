@@ -72,7 +72,7 @@ pub struct Catalog {
 /// Chooses a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Selector {
-    /// The one with the highest id.
+    /// The one whose cut was last.
     #[default]
     Latest,
     /// The last one whose cut was at or before this time.
@@ -121,7 +121,7 @@ impl Repository {
     pub async fn select(&self, selector: Selector) -> Result<Backup, Error> {
         let roots = match selector {
             Selector::Id(id) => vec![Root::Backup(id)],
-            Selector::Latest => self.list(BACKUPS, Root::parse).await?,
+            Selector::Latest => Box::pin(self.roots_until(Timestamp(i64::MAX))).await?,
             Selector::At(time) => Box::pin(self.roots_until(time)).await?,
         };
 

@@ -193,6 +193,7 @@ async fn time_selects_the_last_cut_of_overlapping_runs() {
     let at = |time: i64| repository.select(Selector::At(Timestamp(time)));
     assert_eq!(at(19).await.unwrap().manifest, fast);
     assert_eq!(at(20).await.unwrap().manifest, slow);
+    assert_eq!(repository.select(Selector::Latest).await.unwrap().manifest, slow);
 }
 
 #[tokio::test(start_paused = true)]
