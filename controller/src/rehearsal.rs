@@ -121,6 +121,8 @@ pub struct MetadataPages {
     pub records: Vec<MetadataRecord>,
     /// The metadata log index of the first page, and that of the last.
     pub indexes: (i64, i64),
+    /// The topics that the unfinished restore of a backup keeps closed to clients.
+    pub restoring_topics: Vec<TopicName>,
     topic_visibility: i8,
 }
 
@@ -133,7 +135,12 @@ pub async fn read_metadata(
     topics: Option<Vec<TopicName>>,
 ) -> Result<MetadataPages, GatherError> {
     let mut request = DescribeMetadataRequest { topics, first_topic: None, include_life: true };
-    let mut pages = MetadataPages { records: Vec::new(), indexes: (-1, -1), topic_visibility: 0 };
+    let mut pages = MetadataPages {
+        records: Vec::new(),
+        indexes: (-1, -1),
+        restoring_topics: Vec::new(),
+        topic_visibility: 0,
+    };
 
     loop {
         let response = connection.call(&request).await?;
@@ -143,6 +150,7 @@ pub async fn read_metadata(
             pages.topic_visibility = response.topic_visibility;
         }
         pages.indexes.1 = response.index;
+        pages.restoring_topics.extend(response.restoring_topics);
 
         for bytes in response.records {
             pages.records.push(MetadataRecord::read(bytes).map_err(|error| {

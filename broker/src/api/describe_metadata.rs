@@ -74,6 +74,10 @@ pub(super) async fn handle(
             response.next_topic = Some(topic.name.clone());
             break;
         }
+        if image.mirrors().is_restoring(topic.id) {
+            response.restoring_topics.push(topic.name.clone());
+        }
+
         let mut records = image.redacted_topic_records(topic);
         hide_config_values(&broker, &context, &mut records);
         for step in records.chunks(RECORDS_PER_STEP_MAX) {

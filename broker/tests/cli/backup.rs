@@ -167,6 +167,12 @@ fn damaged_or_missing_object_is_named() {
     assert_named("missing");
 
     // Both restores are abandoned, and their topics stay closed.
+    let explained = cli.json("topic explain missing").unwrap();
+    assert_eq!(column(&explained["problems"], "/condition"), json!(["restoring"]), "{explained}");
+    let status = cli.run("cluster status").unwrap();
+    assert!(status.contains("problem: missing is closed to clients"), "{status}");
+    assert!(!status.contains("orders is closed"), "{status}");
+
     let backup = cli.json(&format!("backup create {url}")).unwrap();
     assert!(backup["complete"] == true && backup["consistent"] == true, "{backup}");
     let subjects = column(&backup["notes"], "/subject").to_string();

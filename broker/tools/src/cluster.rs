@@ -35,7 +35,7 @@ pub(crate) use self::{
     current::describe_cluster,
     events::fetch_events,
     forget_store::manage_remote_logs,
-    source::{MetadataSource, describe_metadata},
+    source::{DescribedMetadata, MetadataSource, describe_metadata},
     status::counted,
 };
 use crate::{

@@ -5,7 +5,12 @@ use metadata::record::{DamageKind, ReplicaDamage};
 use protocol::{TopicId, TopicName};
 use serde::Serialize;
 
-use crate::{Error, cluster::describe_metadata, output::Table, printable::printable};
+use crate::{
+    Error,
+    cluster::{DescribedMetadata, describe_metadata},
+    output::Table,
+    printable::printable,
+};
 
 /// A range that one replica has lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -39,7 +44,10 @@ pub(crate) async fn list(
     cluster: &Cluster,
     topics: Option<Vec<TopicName>>,
 ) -> Result<Vec<Damage>, Error> {
-    let described = describe_metadata(cluster, topics).await?;
+    Ok(in_metadata(&describe_metadata(cluster, topics).await?))
+}
+
+pub(crate) fn in_metadata(described: &DescribedMetadata) -> Vec<Damage> {
     let damage = described.partitions().flat_map(|(topic, partition)| {
         partition.damage.iter().map(
             move |&ReplicaDamage { broker, start_offset, end_offset, kind }| Damage {
@@ -60,7 +68,7 @@ pub(crate) async fn list(
             },
         )
     });
-    Ok(damage.collect())
+    damage.collect()
 }
 
 /// The offsets from `start` up to `end`, with both bounds inclusive.

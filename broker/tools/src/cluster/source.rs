@@ -28,6 +28,8 @@ pub(crate) struct DescribedMetadata {
     pub(crate) records: Vec<MetadataRecord>,
     /// The metadata log index of the first page, and that of the last.
     pub(crate) indexes: (i64, i64),
+    /// The topics that the unfinished restore of a backup keeps closed to clients.
+    pub(crate) restoring_topics: Vec<TopicName>,
 }
 
 impl DescribedMetadata {
@@ -77,5 +79,9 @@ pub(crate) async fn describe_metadata(
 ) -> Result<DescribedMetadata, Error> {
     let connection = cluster.any().await?;
     let pages = read_metadata(&connection, topics).await?;
-    Ok(DescribedMetadata { records: pages.records, indexes: pages.indexes })
+    Ok(DescribedMetadata {
+        records: pages.records,
+        indexes: pages.indexes,
+        restoring_topics: pages.restoring_topics,
+    })
 }

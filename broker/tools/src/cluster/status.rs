@@ -45,7 +45,7 @@ use super::{
     },
     FeatureView, api_versions,
     current::{Current, describe_cluster, no_active_controller},
-    features,
+    describe_metadata, features,
     liveness::{Liveness, State},
 };
 
@@ -222,15 +222,17 @@ impl Status {
         let balancer = Box::pin(async {
             if stale { None } else { BalancerView::fetch(&cluster, limit).await }
         });
-        let damage = Box::pin(timeout(limit, damage::list(&cluster, None)));
+        let records = Box::pin(timeout(limit, describe_metadata(&cluster, None)));
         let trash = Box::pin(Survey::of(&cluster, &described.brokers, None, limit));
-        let extensions = join3(balancer, damage, trash);
-        let (probes, min_isr_by_topic, hanging, versions, (balancer, damage, trash)) =
+        let extensions = join3(balancer, records, trash);
+        let (probes, min_isr_by_topic, hanging, versions, (balancer, records, trash)) =
             join5(join_all(probes), min_isr_by_topic, hanging, versions, extensions).await;
         let hanging_transactions = hanging.unwrap_or_else(|cause| {
             context.warn(format!("the search for hanging transactions failed: {cause}"));
             None
         });
+        // Apache Kafka does not describe its metadata.
+        let records = records.ok().and_then(Result::ok);
         let probes = BTreeMap::from_iter(probes);
         let health = Health::of(&topics, &min_isr_by_topic?, &reassignments);
         let mut view = StatusView {
@@ -245,8 +247,7 @@ impl Status {
             reassigning_partitions: NonZeroUsize::new(health.reassigning),
             brokers: brokers(&described.brokers, &probes, &health, &versions),
             worst: health.worst(self.limit),
-            // Apache Kafka does not describe its metadata.
-            damage: damage.ok().and_then(Result::ok).unwrap_or_default(),
+            damage: records.as_ref().map(damage::in_metadata).unwrap_or_default(),
             trash: summary::summarize(&trash.unwrap_or_default().entries),
             hanging_transactions,
             stale,
@@ -255,6 +256,13 @@ impl Status {
             balancer,
         };
         view.problems = view.find_problems(&probes);
+        for name in records.iter().flat_map(|records| &records.restoring_topics) {
+            view.problems.push(format!(
+                "{} is closed to clients until its restore finishes: if that has stopped, run \
+                 `ottla backup restore` again for the same backup, or delete the topic",
+                crate::printable::printable(name.as_str())
+            ));
+        }
         let is_to_grow = |name| view.balancer.iter().any(|it| it.topics_to_grow.contains(name));
         for topic in topics.iter().filter(|it| {
             is_to_grow(&it.name) && it.partitions.values().any(|it| it.replicas.len() == 1)

@@ -38,5 +38,7 @@ crate::api! {
         /// On the first page of a request for all topics: [`TOPICS_ALL_VISIBLE`] or
         /// [`TOPICS_SOME_HIDDEN`]. Otherwise 0, as from release 0.3.0.
         topic_visibility: i8 { 0.., tag 0 },
+        /// The topics of this page that the unfinished restore of a backup keeps closed to clients.
+        restoring_topics: Vec<TopicName> { 0.., tag 1 },
     }
 }

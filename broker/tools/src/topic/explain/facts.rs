@@ -15,6 +15,8 @@ pub(in crate::topic) struct Facts {
     pub(super) is_ottla: bool,
     /// Whether the controller compares logs when no available replica is known to be complete.
     pub(super) compares_logs: bool,
+    /// Whether the unfinished restore of a backup keeps the topic closed to clients.
+    pub(super) is_restoring: bool,
     /// A replica's broker is missing here if it is not registered.
     pub(super) brokers: BTreeMap<BrokerId, Broker>,
     pub(in crate::topic) partitions: BTreeMap<PartitionIndex, Partition>,

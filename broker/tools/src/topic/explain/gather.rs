@@ -209,6 +209,7 @@ async fn from_metadata(
 
     // Only Ottla's own API has the fence reasons, controlled shutdowns, empty replicas and damage.
     let described = source.describe_metadata(Some(Vec::from_iter(topic.name.clone()))).await;
+    facts.is_restoring = described.as_ref().is_ok_and(|found| !found.restoring_topics.is_empty());
     for record in described.map(|described| described.records).unwrap_or_default() {
         if let MetadataRecord::Partition(record) = &record
             && let Some(Partition { state, .. }) = facts.partitions.get_mut(&record.partition)

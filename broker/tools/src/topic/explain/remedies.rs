@@ -94,6 +94,14 @@ pub(super) fn remedies(
         Condition::UnderMinIsr => remedies.extend(lower_min_isr(facts, commands, problem)),
         _ => {}
     }
+
+    if facts.is_restoring {
+        remedies.push(safe(
+            "Let the restore of this topic finish. If it has stopped, run `ottla backup restore` \
+             again for the same backup, and it resumes. To give it up, delete the topic."
+                .to_owned(),
+        ));
+    }
     remedies
 }
 

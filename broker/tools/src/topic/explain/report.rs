@@ -39,6 +39,8 @@ pub(super) enum Condition {
     Unreadable,
     LeaderDiskFull,
     UnderMinIsr,
+    /// The unfinished restore of a backup keeps the topic closed to clients.
+    Restoring,
     /// An ISR member is unreachable, and no controller is active to remove it.
     IsrUnavailable,
     /// A transaction is open, and no coordinator will end it.
@@ -98,6 +100,7 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
         });
         let is_hanging = facts.hanging.contains_key(index);
         let conditions = condition(facts, partition, &causes).into_iter();
+        let conditions = conditions.chain(facts.is_restoring.then_some(Condition::Restoring));
         match conditions.chain(is_hanging.then_some(Condition::HangingTransaction)).min() {
             Some(condition) => {
                 let report = partition_report(facts, *index, partition, &causes);

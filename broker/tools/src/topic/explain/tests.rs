@@ -59,6 +59,7 @@ impl Case {
             has_controller: true,
             is_ottla: true,
             compares_logs: false,
+            is_restoring: false,
             brokers: state.replicas.iter().map(|id| (*id, Broker::default())).collect(),
             partitions: [(PartitionIndex(0), Partition { state, replicas, group_offsets: vec![] })]
                 .into(),
@@ -125,6 +126,14 @@ impl Case {
 
 fn commands() -> Commands {
     Commands { topic: "t".into(), bootstrap: "b:1".into(), ..Commands::default() }
+}
+
+#[test]
+fn unfinished_restore_is_a_problem_with_a_remedy() {
+    let mut case = Case::with_isr(&[1, 2, 3]);
+    case.0.is_restoring = true;
+    assert_eq!(case.problem(), Some((Condition::Restoring, Vec::new())));
+    assert!(case.report().problems[0].remedies[0].description.contains("delete the topic"));
 }
 
 #[test]

@@ -33,6 +33,7 @@ impl Condition {
             Self::Unreadable => "unreadable records",
             Self::LeaderDiskFull => "leader's disk full",
             Self::UnderMinIsr => "under min ISR",
+            Self::Restoring => "being restored",
             Self::IsrUnavailable => "ISR member unavailable",
             Self::HangingTransaction => "hanging transaction",
             Self::UnderReplicated => "under-replicated",
@@ -49,6 +50,9 @@ impl Condition {
             Self::LeaderDiskFull => "Writes fail with KAFKA_STORAGE_ERROR.",
             Self::UnderMinIsr => {
                 "Writes with acks=all fail, and other new records are not committed."
+            }
+            Self::Restoring => {
+                "The restore of a backup is unfinished, so clients can neither write nor read."
             }
             Self::IsrUnavailable => {
                 "Writes with acks=all time out, and other new records are not committed, until the \
