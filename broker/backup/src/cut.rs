@@ -31,7 +31,8 @@ use protocol::{
 
 use crate::Error;
 use hold::NoHold;
-pub(crate) use source::{Source, check, omitted};
+pub(crate) use layout::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+pub(crate) use source::{Source, check, omitted, unavailable};
 use survey::{Scope, Survey};
 
 /// How often a cut without a hold lists the groups, while their coordinators keep moving.

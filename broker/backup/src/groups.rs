@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-use archive::{Group, GroupPosition, Note, NoteKind};
+use archive::{Group, GroupPosition, Note};
 use client::Error;
 use futures_util::future::join_all;
 use protocol::{
@@ -22,7 +22,7 @@ use protocol::{
     variation::Limit,
 };
 
-use crate::cut::{Source, check, omitted};
+use crate::cut::{Source, check, omitted, unavailable};
 
 /// The most groups in one request.
 const GROUPS_MAX: Limit = limit!(500, 2..=8);
@@ -254,9 +254,9 @@ impl Positions {
         let notes = self.failures.into_iter().map(|(subject, error)| {
             let subject = match subject {
                 Subject::Broker(broker) => format!("groups of broker {broker}"),
-                Subject::Group(id) => id.to_string(),
+                Subject::Group(id) => format!("group {id}"),
             };
-            Note::new(NoteKind::Unavailable, subject, error.to_string())
+            unavailable(&subject, &error.to_string())
         });
         (groups, notes.collect())
     }
@@ -340,7 +340,7 @@ mod tests {
 
         let (read, notes) = finish(positions);
         assert_eq!(read, ["read a 1"]);
-        assert_eq!(notes, ["failed", "omitted"]);
+        assert_eq!(notes, ["group failed", "group omitted"]);
     }
 
     #[test]
@@ -357,6 +357,6 @@ mod tests {
         earlier.replace_committed(later);
         let (read, notes) = finish(earlier);
         assert_eq!(read, ["late a 2", "moved a 2", "share a 1"]);
-        assert_eq!(notes, ["denied"]);
+        assert_eq!(notes, ["group denied"]);
     }
 }

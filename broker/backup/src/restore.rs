@@ -133,7 +133,7 @@ pub async fn restore(
 ) -> Result<RestoreReport, Error> {
     meter.set_stage(Stage::Planning);
     let manifest = &backup.manifest;
-    plan::check_consistency(manifest, options.accepts_inconsistent)?;
+    plan::check_consistency(manifest, options)?;
     plan::check_key(manifest, repository.key.is_some(), options)?;
     let Selection { topics: chosen, schemas } =
         plan::select(repository.topics(manifest).await?, options)?;

@@ -174,7 +174,9 @@ async fn key_accepts_only_the_manifests_that_it_has_signed() {
     let unsigned = back_up(&open(&store, None), 0, 2).await.unwrap();
     let foreign = back_up(&open(&store, Some(b'o')), 0, 3).await.unwrap();
     assert!(matches!(repository.select(Selector::Latest).await, Err(Error::Refused { .. })));
-    assert_eq!(verify_all(&repository).await.damaged, [unsigned.id(), foreign.id()]);
+    let verified = verify_all(&repository).await;
+    assert_eq!(verified.unauthenticated, [unsigned.id(), foreign.id()]);
+    assert!(verified.damaged.is_empty() && verified.bad_objects.is_empty());
     assert_eq!(verify_all(&open(&store, None)).await.intact.len(), 3);
     assert_eq!(begin(&repository).await.unwrap().1.unwrap().id(), signed.id());
 

@@ -17,6 +17,8 @@ pub struct VerifyReport {
     pub intact: Vec<BackupId>,
     /// The backups that need one of `bad_objects`.
     pub damaged: Vec<BackupId>,
+    /// The backups that the given key has not signed. Their objects are not read.
+    pub unauthenticated: Vec<BackupId>,
     /// Sorted by key.
     pub bad_objects: Vec<BadObject>,
     /// The number of objects that were read.
@@ -52,16 +54,17 @@ pub async fn verify(
     let (mut report, mut bad_objects) = (VerifyReport::default(), BadObjects::new());
     for root in roots {
         match check(repository, &walk, root).await? {
-            Some(found) if found.is_empty() => report.intact.push(root.id()),
-            Some(found) => {
+            Outcome::Intact => report.intact.push(root.id()),
+            Outcome::Damaged(found) => {
                 report.damaged.push(root.id());
                 bad_objects.extend(found);
             }
-            None => {}
+            Outcome::Unauthenticated => report.unauthenticated.push(root.id()),
+            Outcome::Pruned => {}
         }
     }
 
-    let manifest_count = report.intact.len() + report.damaged.len();
+    let manifest_count = report.intact.len() + report.damaged.len() + report.unauthenticated.len();
     if manifest_count == 0 {
         return Err(no_such_backup(selector.unwrap_or_default()));
     }
@@ -74,23 +77,34 @@ pub async fn verify(
     Ok(report)
 }
 
-/// The bad objects that one backup needs. `None` if a prune has deleted the backup meanwhile.
-async fn check(
-    repository: &Repository,
-    walk: &Walk<'_>,
-    root: Root,
-) -> Result<Option<BadObjects>, Error> {
+/// The result of checking one backup.
+enum Outcome {
+    Intact,
+    /// With the bad objects that it needs.
+    Damaged(BadObjects),
+    Unauthenticated,
+    /// A prune has deleted it meanwhile.
+    Pruned,
+}
+
+async fn check(repository: &Repository, walk: &Walk<'_>, root: Root) -> Result<Outcome, Error> {
     let backup = match repository.read_root(root).await {
         Ok(Some(backup)) => backup,
-        Ok(None) => return Ok(None),
-        Err(Error::Object(bad)) => return Ok(Some(BadObjects::from([(bad.key, bad.reason)]))),
+        Ok(None) => return Ok(Outcome::Pruned),
+        Err(Error::Object(bad)) => {
+            return Ok(Outcome::Damaged(BadObjects::from([(bad.key, bad.reason)])));
+        }
         Err(error) => return Err(error),
     };
-    if let Some(reason) = repository.distrust(&backup) {
-        return Ok(Some(BadObjects::from([(root.key(), reason.to_owned())])));
+    if repository.distrust(&backup).is_some() {
+        return Ok(Outcome::Unauthenticated);
     }
 
     let bad_objects = walk.manifest(&backup.manifest).await?;
-    let is_pruned = !bad_objects.is_empty() && !repository.has_root(root).await?;
-    Ok((!is_pruned).then_some(bad_objects))
+    if bad_objects.is_empty() {
+        return Ok(Outcome::Intact);
+    }
+
+    let exists = repository.has_root(root).await?;
+    Ok(if exists { Outcome::Damaged(bad_objects) } else { Outcome::Pruned })
 }

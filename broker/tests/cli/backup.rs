@@ -79,6 +79,8 @@ fn destroyed_cluster_returns_from_an_incremental_backup() {
     }
     let verified = cli.json(&format!("backup verify {url} {key}")).unwrap();
     assert_eq!(verified["intact"], json!([first["id"], second["id"]]));
+    let verify = format!("backup verify {url} {other_key}");
+    assert_fails(&cli, &verify, 1, &["this key has not signed 2 backups"]);
 
     let (_new, cli) = start();
     let restore = format!("backup restore {url} {key}");

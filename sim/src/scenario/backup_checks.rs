@@ -201,7 +201,9 @@ async fn prune_and_verify<'a>(repository: &Repository, all: &'a [Taken]) -> Resu
 
     let report = Box::pin(backup::verify(repository, None, &Meter::default())).await?;
     ensure!(
-        report.damaged.is_empty() && report.bad_objects.is_empty(),
+        report.damaged.is_empty()
+            && report.unauthenticated.is_empty()
+            && report.bad_objects.is_empty(),
         "no fault has damaged an object, but verify reports {report:?}"
     );
 

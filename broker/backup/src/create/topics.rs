@@ -11,7 +11,7 @@ use protocol::{PartitionIndex, TopicId, TopicName, TopicPartition, sometimes};
 use tokio::time::Instant;
 
 use super::{Fault, partition::PartitionCopy, visibility::Listing};
-use crate::cut::{Bounds, TopicBounds};
+use crate::cut::{Bounds, TopicBounds, unavailable};
 
 /// Ends the detail of a note that stands for several events.
 const REPEATED: &str = "; this has happened again since";
@@ -226,7 +226,7 @@ impl Copies {
             for (slot, index) in topic.slots.iter().zip(0..) {
                 let subject = || named(name, index).to_string();
                 if let Some(fault) = &slot.failure {
-                    verdict.notes.push(Note::new(NoteKind::Unavailable, subject(), fault.reason()));
+                    verdict.notes.push(unavailable(&subject(), fault.reason()));
                     // A partition that stays offline must not make the cluster hold commits again and again.
                     verdict.needs_another_cut |= match fault {
                         Fault::Transient(_) => !slot.has_failed_before,

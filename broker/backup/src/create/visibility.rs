@@ -43,7 +43,8 @@ pub(super) async fn check(source: &Source, acls: AclAccess, listing: Listing) ->
         return Findings::default();
     }
 
-    match Box::pin(examine(source, acls, &listing)).await {
+    let examined = Box::pin(examine(source, acls, &listing)).await;
+    match examined {
         Ok(findings) => findings,
         Err(fault) => {
             let note = Note::new(NoteKind::Unavailable, "list of topics", fault.reason());

@@ -10,8 +10,8 @@ use protocol::{
 
 use super::source::check;
 
-pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-pub(super) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 #[derive(Clone, Debug, Default)]

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
+use archive::{Note, NoteKind};
 use client::{Cluster, Connection, Error, cluster::Pool};
 use futures_util::future::join_all;
 use protocol::{
@@ -190,6 +191,12 @@ pub(super) fn error(code: ErrorCode, subject: impl fmt::Display, message: Option
 /// The error for a partition or a group that a response has left out.
 pub(crate) fn omitted(subject: impl fmt::Display) -> Error {
     error(ErrorCode::UnknownServerError, subject, Some("the response has no result for it"))
+}
+
+/// The note for a partition or a group that could not be read. An error's text may start with the same subject.
+pub(crate) fn unavailable(subject: &str, reason: &str) -> Note {
+    let rest = reason.strip_prefix(subject).and_then(|rest| rest.strip_prefix(": "));
+    Note::new(NoteKind::Unavailable, subject, rest.unwrap_or(reason))
 }
 
 fn timed_out(broker: BrokerId) -> Error {

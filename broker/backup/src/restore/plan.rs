@@ -7,7 +7,10 @@ use metadata::{SCHEMAS_TOPIC, config::Overrides};
 use protocol::{LeaderEpoch, Offset, TopicId, TopicName, api::manage_restore::RestorableTopic};
 
 use super::{RestoreOptions, RestoredTopic, TopicChoice, target::listed, topic_configs};
-use crate::Error;
+use crate::{
+    Error,
+    cut::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC},
+};
 
 /// The topics that the options choose.
 #[derive(Debug)]
@@ -34,7 +37,7 @@ pub(super) struct TopicPlan {
 /// A backup of a cluster that offers no holds, or has mirror topics, passes: no other backup of it is better.
 pub(super) fn check_consistency(
     manifest: &Manifest,
-    accepts_inconsistent: bool,
+    options: &RestoreOptions,
 ) -> Result<(), Error> {
     let is_fault = |note: &Note| {
         matches!(
@@ -52,18 +55,42 @@ pub(super) fn check_consistency(
     let describe = |note: &Note| format!("{} {}", note.name, note.subject).trim_end().to_owned();
 
     let faults = manifest.notes.iter().filter(|note| is_fault(note));
+    let has_faults = faults.clone().next().is_some();
+    let faults = faults.filter(|note| !is_about_other_topics(note, options));
     let mut faults: Vec<_> = faults.map(describe).collect();
     let took_no_cut = manifest.notes.iter().any(|note| note.kind() == Some(NoteKind::NoCut));
-    if faults.is_empty() && !manifest.has_cut && !took_no_cut {
+    if !has_faults && !manifest.has_cut && !took_no_cut {
         faults.push("its cut has failed".to_owned());
     }
-    if !faults.is_empty() && !accepts_inconsistent {
+    if !faults.is_empty() && !options.accepts_inconsistent {
         return Err(Error::refused(
             format!("backup {} is not consistent: {}", manifest.id(), listed(&faults)),
             "choose another with --id or --at, or restore it as it is with --accept-inconsistent",
         ));
     }
     Ok(())
+}
+
+/// Whether a note concerns only topics that a restore of chosen topics does not read.
+fn is_about_other_topics(note: &Note, options: &RestoreOptions) -> bool {
+    let topic = match note.kind() {
+        _ if options.topics.is_empty() => return false,
+        // The subject is empty for topics that the backup lacks.
+        Some(NoteKind::Hidden) => note.subject.as_str(),
+        // Only the subject of a partition has no space, and ends with an index.
+        Some(NoteKind::Unavailable | NoteKind::Overtaken) if !note.subject.contains(' ') => {
+            match note.subject.rsplit_once('-') {
+                Some((topic, index)) if index.parse::<u32>().is_ok() => topic,
+                _ => return false,
+            }
+        }
+        _ => return false,
+    };
+
+    // The coordinators' topics have the groups and transactions of every topic.
+    let is_shared = matches!(topic, OFFSETS_TOPIC | TRANSACTIONS_TOPIC)
+        || (topic == SCHEMAS_TOPIC && options.restores_schemas);
+    !is_shared && options.topics.iter().all(|choice| choice.source.as_str() != topic)
 }
 
 /// A finished restore is not repeated, so a second run with the key could not add the users.
@@ -287,7 +314,8 @@ pub(super) mod tests {
         let passes = |has_cut, kinds: &[NoteKind], accepts| {
             let notes = kinds.iter().map(|kind| Note::new(*kind, "t-0", "")).collect();
             let manifest = Manifest { has_cut, notes, ..Default::default() };
-            check_consistency(&manifest, accepts).is_ok()
+            let options = RestoreOptions { accepts_inconsistent: accepts, ..Default::default() };
+            check_consistency(&manifest, &options).is_ok()
         };
 
         assert!(passes(true, &[Expired], false));
@@ -301,7 +329,24 @@ pub(super) mod tests {
 
         let notes = vec![Note { name: "of-a-later-release".to_owned(), ..Default::default() }];
         let manifest = Manifest { has_cut: true, notes, ..Default::default() };
-        assert!(check_consistency(&manifest, false).is_err());
+        assert!(check_consistency(&manifest, &RestoreOptions::default()).is_err());
+    }
+
+    #[test]
+    fn fault_of_another_topic_does_not_refuse_a_chosen_one() {
+        let topics = vec![TopicChoice { source: "a-1".into(), target: "b".into() }];
+        let options = RestoreOptions { topics, ..Default::default() };
+        let passes = |kind: NoteKind, subject: &str| {
+            let notes = vec![Note::new(kind, subject, "")];
+            check_consistency(&Manifest { notes, ..Default::default() }, &options).is_ok()
+        };
+
+        assert!(passes(NoteKind::Unavailable, "a-1") && passes(NoteKind::Overtaken, "b-0"));
+        assert!(passes(NoteKind::Hidden, "") && passes(NoteKind::Hidden, "a"));
+        assert!(!passes(NoteKind::Hidden, "a-1") && !passes(NoteKind::FailedCut, ""));
+        for subject in ["a-1-0", "_schemas-0", "__transaction_state-3", "group b-0", "ACLs"] {
+            assert!(!passes(NoteKind::Unavailable, subject), "{subject}");
+        }
     }
 
     #[test]

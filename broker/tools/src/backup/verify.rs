@@ -41,6 +41,7 @@ pub(super) struct Verify {
 struct VerifyView {
     intact: Vec<String>,
     damaged: Vec<String>,
+    unauthenticated: Vec<String>,
     bad_objects: Vec<BadObjectView>,
     object_count: u64,
     bytes: u64,
@@ -63,30 +64,38 @@ impl Verify {
         let view = VerifyView {
             intact: id_texts(&report.intact),
             damaged: id_texts(&report.damaged),
+            unauthenticated: id_texts(&report.unauthenticated),
             bad_objects: report.bad_objects.iter().map(BadObjectView::from).collect(),
             object_count: report.object_count,
             bytes: report.bytes,
         };
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &view, text))?;
 
-        if view.damaged.is_empty() && view.bad_objects.is_empty() {
-            return Ok(());
+        if !view.bad_objects.is_empty() {
+            let objects = counted(view.bad_objects.len(), "object");
+            let tip = if report.bytes == 0 {
+                "put the objects back, or take a new backup"
+            } else {
+                "later backups may need a damaged object too: put it back, or run `ottla backup \
+                 create --repair`"
+            };
+            return Err(Error::Cluster(format!("{objects} cannot be used")).with_tip(tip));
         }
-        let objects = counted(view.bad_objects.len(), "object");
-        let tip = if report.bytes == 0 {
-            "if another key has signed them, check --key-file; otherwise put the objects back, or \
-             take a new backup"
-        } else {
-            "later backups may need a damaged object too: put it back, or run `ottla backup create \
-             --repair`"
-        };
-        Err(Error::Cluster(format!("{objects} cannot be used")).with_tip(tip))
+        if !view.unauthenticated.is_empty() {
+            let backups = counted(view.unauthenticated.len(), "backup");
+            let tip = "check --key-file; `ottla backup list` shows each backup's signature";
+            return Err(Error::Cluster(format!("this key has not signed {backups}")).with_tip(tip));
+        }
+        Ok(())
     }
 }
 
 fn text(view: &VerifyView) -> String {
     let mut lines = Vec::from_iter(view.bad_objects.iter().map(BadObjectView::text));
     lines.extend(view.damaged.iter().map(|id| format!("backup {id} is damaged")));
+    for id in &view.unauthenticated {
+        lines.push(format!("backup {id} was not checked: this key has not signed it"));
+    }
 
     lines.push(format!(
         "backups: {} intact, {} damaged; objects read: {} ({})",

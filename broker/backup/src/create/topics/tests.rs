@@ -41,7 +41,7 @@ fn other_id_or_fewer_partitions_mean_a_recreated_topic() {
 #[test]
 fn offline_partition_keeps_its_copy_and_causes_one_more_cut() {
     let mut copies = continued();
-    let offline = listing(1, vec![Ok(bounds(0, 2)), Err("no leader".to_owned())]);
+    let offline = listing(1, vec![Ok(bounds(0, 2)), Err("orders-1: no leader".to_owned())]);
     copies.aim(&offline);
     assert!(copies.check_tails().needs_another_cut);
 
@@ -49,6 +49,7 @@ fn offline_partition_keeps_its_copy_and_causes_one_more_cut() {
     let verdict = copies.check_tails();
     assert!(!verdict.needs_another_cut && !verdict.has_all_tails());
     assert_eq!(summary(&verdict.notes), ["unavailable orders-1"]);
+    assert_eq!(verdict.notes[0].detail, "no leader");
 
     copies.finish();
     assert_eq!(copies.to_topics(), continued().to_topics());
