@@ -79,6 +79,8 @@ fn destroyed_cluster_returns_from_an_incremental_backup() {
     }
     let verified = cli.json(&format!("backup verify {url} {key}")).unwrap();
     assert_eq!(verified["intact"], json!([first["id"], second["id"]]));
+    let verify = format!("backup verify {url} {other_key}");
+    assert_fails(&cli, &verify, 1, &["this key has not signed 2 backups"]);
 
     let (_new, cli) = start();
     let restore = format!("backup restore {url} {key}");
@@ -167,6 +169,12 @@ fn damaged_or_missing_object_is_named() {
     assert_named("missing");
 
     // Both restores are abandoned, and their topics stay closed.
+    let explained = cli.json("topic explain missing").unwrap();
+    assert_eq!(column(&explained["problems"], "/condition"), json!(["restoring"]), "{explained}");
+    let status = cli.run("cluster status").unwrap();
+    assert!(status.contains("problem: missing is closed to clients"), "{status}");
+    assert!(!status.contains("orders is closed"), "{status}");
+
     let backup = cli.json(&format!("backup create {url}")).unwrap();
     assert!(backup["complete"] == true && backup["consistent"] == true, "{backup}");
     let subjects = column(&backup["notes"], "/subject").to_string();
@@ -196,6 +204,30 @@ fn later_backup_copies_a_missing_or_damaged_object_again() {
 
     fs::write(pack(), [0; 1000]).unwrap();
     assert_repaired("--repair");
+}
+
+#[test]
+fn backup_is_partial_while_a_topic_is_hidden() {
+    let (_bucket, url) = store();
+    let node =
+        Node::start_with(&[&SETTINGS[..3], &["allow.everyone.if.no.acl.found=true"]].concat());
+    let cli = Cli::new(binary(), node.address());
+    cli.run("topic create orders").unwrap();
+    cli.run("topic create payroll").unwrap();
+    let create = format!("backup create {url}");
+    cli.run(&create).unwrap();
+
+    // The parent of the second run is partial.
+    cli.run("acl add --allow alice --operation Read --topic payroll").unwrap();
+    for _ in 0..2 {
+        let output = cli.output(&create, "").unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        let printed = String::from_utf8(output.stdout).unwrap();
+        assert!(printed.contains("partial") && printed.contains("hidden: payroll:"), "{printed}");
+    }
+
+    cli.run("acl add --allow ANONYMOUS --operation All --topic payroll").unwrap();
+    assert_eq!(cli.json(&create).unwrap()["complete"], true);
 }
 
 #[test]
