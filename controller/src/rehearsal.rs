@@ -110,6 +110,9 @@ pub async fn gather_metadata(cluster: &Cluster) -> Result<Inputs, GatherError> {
     // a cluster default.
     let defaults = quorum.election_defaults.ok_or(GatherError::TooOld("the active controller"))?;
     inputs.set_quorum(quorum.voters.into_voters(), quorum.observers, defaults);
+    for (controller, directory) in quorum.stores {
+        inputs.add_store(controller, directory);
+    }
     Ok(inputs)
 }
 
@@ -189,6 +192,8 @@ async fn read_whole_image(connection: &Connection) -> Result<MetadataPages, Gath
 struct WatchedQuorum {
     voters: VoterWatch,
     observers: Vec<BrokerId>,
+    /// The directory ids of the voters and of `observers`.
+    stores: Vec<(BrokerId, DirectoryId)>,
     election_defaults: Option<Overrides>,
 }
 
@@ -218,10 +223,17 @@ async fn watch_quorum(connection: &Connection) -> Result<WatchedQuorum, GatherEr
         let waited = first_at.get_or_insert_with(Instant::now).elapsed();
         if voters.is_settled(leader) || waited >= VoterWatch::WAIT_MAX {
             let observers = running_observers(quorum);
+            let running =
+                quorum.observers.iter().filter(|member| observers.contains(&member.replica_id));
+            let controllers = quorum.current_voters.iter().chain(running);
+            let stores: Vec<(BrokerId, DirectoryId)> = controllers
+                .map(|member| (member.replica_id, member.replica_directory_id))
+                .collect();
+
             let election_defaults: Option<Overrides> = response.election_defaults.map(|defaults| {
                 defaults.into_iter().map(|default| (default.name, default.value)).collect()
             });
-            return Ok(WatchedQuorum { voters, observers, election_defaults });
+            return Ok(WatchedQuorum { voters, observers, stores, election_defaults });
         }
         sleep(VoterWatch::POLL_INTERVAL).await;
     }

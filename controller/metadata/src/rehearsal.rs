@@ -178,10 +178,17 @@ fn assumptions(inputs: &Inputs, plan: &Plan, losses: &[Loss]) -> Vec<String> {
         return assumptions;
     }
     assumptions.push("each log directory has a volume of its own".to_owned());
-    if losses.iter().any(|loss| !loss.disks.is_empty()) {
-        let assumption = "a lost disk does not also hold a controller's store, as the first of its \
-                          log.dirs does by default; for such a disk, rehearse the node";
-        assumptions.push(assumption.to_owned());
+
+    let loses_disk =
+        |id: BrokerId| losses.iter().flat_map(|loss| &loss.disks).any(|(broker, _)| *broker == id);
+    let mut unlocated: Vec<BrokerId> = inputs.voters.keys().copied().collect();
+    unlocated.retain(|id| loses_disk(*id) && inputs.store_disk(*id).is_none());
+    if !unlocated.is_empty() {
+        assumptions.push(format!(
+            "a lost disk does not also hold the store of {}, whose disk is unknown; for such a \
+             disk, rehearse the node",
+            named("voter", &unlocated)
+        ));
     }
 
     // Only brokers register a rack.

@@ -45,6 +45,8 @@ pub struct Inputs {
     pub(super) voters: BTreeMap<BrokerId, bool>,
     /// The running controllers that could become voters.
     pub(super) observers: Vec<BrokerId>,
+    /// The directory id of each controller's store.
+    stores: BTreeSet<(BrokerId, DirectoryId)>,
     pub(super) log_dirs: BTreeMap<BrokerId, Vec<LogDir>>,
     /// Only the sizes of the partitions.
     pub(super) usage: DiskUsage,
@@ -70,6 +72,7 @@ impl Inputs {
             settings: Settings::default(),
             voters: BTreeMap::new(),
             observers: Vec::new(),
+            stores: BTreeSet::new(),
             log_dirs: BTreeMap::new(),
             usage: DiskUsage::default(),
             logs: BTreeMap::new(),
@@ -87,6 +90,12 @@ impl Inputs {
         self.voters = voters;
         self.observers = observers;
         self.settings.static_config = election_defaults;
+    }
+
+    /// Takes in a controller's directory id from DescribeQuorum. A log directory with this id also
+    /// holds the controller's store.
+    pub fn add_store(&mut self, controller: BrokerId, directory: DirectoryId) {
+        self.stores.insert((controller, directory));
     }
 
     /// Takes in a broker's response to DescribeLogDirs.
@@ -166,6 +175,13 @@ impl Inputs {
     /// Each voter, and whether it is live.
     pub(super) fn available_voters(&self) -> impl Iterator<Item = (BrokerId, bool)> {
         self.voters.keys().map(|id| (*id, self.is_live(*id)))
+    }
+
+    /// The log directory that is known to hold the store of a broker's controller. A replaced disk
+    /// has another id than its store, so `None` does not prove that the store is elsewhere.
+    pub(super) fn store_disk(&self, id: BrokerId) -> Option<DirectoryId> {
+        let broker = self.image.brokers().get(id)?;
+        broker.log_dirs.iter().copied().find(|dir| self.stores.contains(&(id, *dir)))
     }
 
     pub(super) fn path(&self, broker: BrokerId, directory: DirectoryId) -> Option<&str> {

@@ -71,6 +71,8 @@ pub(super) struct Loss {
     pub(super) nodes: Vec<BrokerId>,
     /// Only on brokers that keep running.
     pub(super) disks: Vec<(BrokerId, DirectoryId)>,
+    /// The other disks of the nodes that stop because they lose their controller's store.
+    pub(super) intact_disks: Vec<(BrokerId, DirectoryId)>,
     pub(super) is_zone: bool,
     /// Whether the node shuts down cleanly, and keeps its disks.
     pub(super) is_restart: bool,
@@ -84,10 +86,17 @@ impl Loss {
             loss.add(inputs, target)?;
         }
 
-        // A broker stops once all its log directories have failed.
+        // A node exits once all its log directories have failed, or its controller's store has.
         for broker in inputs.image.brokers().iter().filter(|broker| !broker.log_dirs.is_empty()) {
-            if broker.log_dirs.iter().all(|dir| loss.disks.contains(&(broker.id, *dir))) {
-                loss.nodes.push(broker.id);
+            let id = broker.id;
+            let mut intact: Vec<_> = broker.log_dirs.iter().map(|dir| (id, *dir)).collect();
+            intact.retain(|disk| !loss.disks.contains(disk));
+            let loses_store =
+                inputs.store_disk(id).is_some_and(|dir| loss.disks.contains(&(id, dir)));
+
+            if (intact.is_empty() || loses_store) && !loss.nodes.contains(&id) {
+                loss.nodes.push(id);
+                loss.intact_disks.extend(intact);
             }
         }
 
@@ -145,6 +154,12 @@ impl Loss {
             id == broker && partition.directory(broker) == Some(dir)
         };
         self.nodes.contains(&broker) || self.disks.iter().any(holds_replica)
+    }
+
+    /// Whether the replica is lost with its records. One on an intact disk returns with its node.
+    pub(super) fn destroys(&self, partition: &Partition, broker: BrokerId) -> bool {
+        let is_intact = |dir: DirectoryId| self.intact_disks.contains(&(broker, dir));
+        self.takes(partition, broker) && !partition.directory(broker).is_some_and(is_intact)
     }
 }
 

@@ -85,7 +85,7 @@ fn complete_replicas(partition: &Partition) -> Vec<BrokerId> {
 fn record_loss(inputs: &Inputs, loss: &Loss, row: &Row<'_>) -> Option<RecordLoss> {
     let partition = row.partition;
     let complete = complete_replicas(partition);
-    if complete.is_empty() || !complete.iter().all(|id| loss.takes(partition, *id)) {
+    if complete.is_empty() || !complete.iter().all(|id| loss.destroys(partition, *id)) {
         return None;
     }
 
@@ -97,7 +97,7 @@ fn record_loss(inputs: &Inputs, loss: &Loss, row: &Row<'_>) -> Option<RecordLoss
 
     // A follower's log may diverge above its high watermark, and a damaged one has holes below it.
     let intact = partition.replicas.iter().filter(|id| !partition.is_damaged(**id));
-    let remaining = intact.filter(|id| !loss.takes(partition, **id)).filter_map(log_of);
+    let remaining = intact.filter(|id| !loss.destroys(partition, **id)).filter_map(log_of);
     let kept_ends = remaining.map(|other| other.high_watermark);
     let kept_end = kept_ends
         .chain(remote.map(|remote| remote.tiered_offset))

@@ -311,6 +311,68 @@ fn disk_takes_only_its_own_replicas_and_all_disks_take_the_node() {
     assert_eq!(rehearse(&inputs, &Plan::Each).unwrap().losses.len(), 5 + 2 + 4);
 }
 
+/// Three brokers with two disks each, which are the voters. Topics `first` and `second` have their
+/// only replica on that disk of node 1.
+fn combined_cluster() -> (TestCluster, Inputs) {
+    let mut cluster = cluster_with_disks("abc", 2);
+    for (name, disk) in [("first", 1), ("second", 2)] {
+        let topic_id = cluster.create_on(name, &[&[1]]);
+        let directories = Some(vec![directory(1, disk)]);
+        cluster.commit(vec![
+            PartitionChangeRecord { topic_id, directories, ..Default::default() }.into(),
+        ]);
+    }
+
+    let mut inputs = inputs_of(&cluster);
+    inputs.set_quorum(voters(&[1, 2, 3]), Vec::new(), Overrides::new());
+    (cluster, inputs)
+}
+
+fn disk_target(broker: i32, number: u8) -> String {
+    format!("disk={broker}:{}", directory(broker, number))
+}
+
+#[test]
+fn disk_with_a_store_stops_its_node_and_spares_the_records_of_other_disks() {
+    let (_, mut inputs) = combined_cluster();
+    let both = format!("{},{}", disk_target(1, 1), disk_target(2, 1));
+    let assumes_store_elsewhere = |inputs: &Inputs| {
+        let assumptions = rehearse(inputs, &Plan::Each).unwrap().assumptions;
+        assumptions.iter().any(|text| text.contains("hold the store of"))
+    };
+    assert!(lose(&inputs, &both).quorum.survives && assumes_store_elsewhere(&inputs));
+
+    for id in 1..=3 {
+        inputs.add_store(BrokerId(id), directory(id, 1));
+    }
+    let outcome = lose(&inputs, &both);
+    assert_eq!(outcome.nodes, [1, 2]);
+    assert_eq!((outcome.quorum.left, outcome.quorum.survives), (1, false));
+    assert!(!assumes_store_elsewhere(&inputs));
+    assert!(lose(&inputs, &disk_target(1, 2)).nodes.is_empty());
+
+    let effects = |targets: &str| -> Vec<(Service, bool)> {
+        let partitions = lose(&inputs, targets).partitions;
+        partitions.iter().map(|lost| (lost.after.service, lost.records_lost.is_some())).collect()
+    };
+    assert_eq!(effects(&disk_target(1, 1)), [(Service::Offline, true), (Service::Offline, false)]);
+    assert_eq!(effects(&format!("{},1", disk_target(1, 1))), [(Service::Offline, true); 2]);
+}
+
+#[test]
+fn only_or_last_log_directory_takes_the_node() {
+    assert_eq!(lose(&inputs_of(&cluster_in("ab")), &disk_target(1, 1)).nodes, [1]);
+
+    let (mut cluster, _) = combined_cluster();
+    let failure = [(BrokerId(1), decisions::Event::DirectoryFailed(directory(1, 1)))];
+    cluster.image = decisions::image_after(&inputs_of(&cluster), &failure, &[]);
+    let mut inputs = inputs_of(&cluster);
+    inputs.set_quorum(voters(&[1, 2, 3]), Vec::new(), Overrides::new());
+
+    let outcome = lose(&inputs, &disk_target(1, 2));
+    assert_eq!((outcome.nodes, outcome.quorum.left), (vec![1], 2));
+}
+
 #[test]
 fn lost_replicas_must_fit_on_a_broker_that_lacks_them() {
     let mut cluster = cluster_in("abc");

@@ -36,6 +36,8 @@ impl<'a> Trial<'a> {
 
         let mut trials = vec![Self::Roll];
         let with_disks = nodes.iter().copied().filter(|node| can_lose_disk(&image, node.id()));
+        // Only a single node has its store in a log directory, and a write error would spare the store.
+        let with_disks = with_disks.filter(|_| !world.spec().is_single());
         trials.extend(with_disks.take(DISK_WEIGHT).map(Self::Disk));
 
         // The clients need one broker.
