@@ -124,8 +124,19 @@ impl<'a> Rehearsal<'a> {
         positions.dedup();
 
         let mut rows: Vec<&Row<'a>> = positions.into_iter().map(|at| &self.rows[at]).collect();
-        rows.retain(|row| row.partition.replicas.iter().any(|id| loss.takes(row.partition, *id)));
+        rows.retain(|row| loss.touches(row.partition));
         rows
+    }
+
+    /// The partitions that lose no replica but stop with the quorum, because their leader's electable
+    /// followers are down already.
+    fn cut_off_by(&self, loss: &Loss) -> Vec<&Row<'a>> {
+        let is_cut_off = |row: &&Row<'a>| {
+            row.partition.leader.is_some()
+                && !loss.touches(row.partition)
+                && prediction::is_cut_off(self.inputs, loss, row.partition)
+        };
+        self.rows.iter().filter(is_cut_off).collect()
     }
 
     fn outcome(&self, loss: &Loss, lists_all_changes: bool) -> Outcome {
@@ -145,6 +156,11 @@ impl<'a> Rehearsal<'a> {
                 for (row, prediction) in &mut predicted {
                     prediction::add_order(prediction, row, &image, number == 0);
                 }
+            }
+        }
+        if !quorum.survives {
+            for row in self.cut_off_by(loss) {
+                predicted.push((row, prediction::without_quorum(inputs, loss, row)));
             }
         }
         predicted.retain(|(_, prediction)| lists_all_changes || prediction.is_problem());

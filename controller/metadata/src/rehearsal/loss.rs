@@ -156,6 +156,11 @@ impl Loss {
         self.nodes.contains(&broker) || self.disks.iter().any(holds_replica)
     }
 
+    /// Whether the partition loses a replica.
+    pub(super) fn touches(&self, partition: &Partition) -> bool {
+        partition.replicas.iter().any(|id| self.takes(partition, *id))
+    }
+
     /// Whether the replica is lost with its records. One on an intact disk returns with its node.
     pub(super) fn destroys(&self, partition: &Partition, broker: BrokerId) -> bool {
         let is_intact = |dir: DirectoryId| self.intact_disks.contains(&(broker, dir));

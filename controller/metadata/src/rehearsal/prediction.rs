@@ -55,18 +55,23 @@ fn state_of(partition: &Partition, service: Service) -> PartitionState {
 /// one has succeeded it, and stops serving.
 fn service_without_quorum(inputs: &Inputs, loss: &Loss, row: &Row<'_>) -> Service {
     let partition = row.partition;
-    let electable = partition.isr.iter().chain(&partition.elr).copied();
-    let mut followers = electable.filter(|id| Some(*id) != partition.leader).peekable();
-    let is_cut_off = followers.peek().is_some()
-        && followers.all(|id| loss.takes(partition, id) || !inputs.image.brokers().is_active(id));
-
-    if is_cut_off || partition.leader.is_none_or(|id| loss.takes(partition, id)) {
+    if is_cut_off(inputs, loss, partition)
+        || partition.leader.is_none_or(|id| loss.takes(partition, id))
+    {
         Service::Offline
     } else if partition.isr.iter().any(|id| loss.takes(partition, *id)) {
         Service::NoAcksAll
     } else {
         row.service(partition)
     }
+}
+
+/// Whether the partition has electable followers, and all of them are lost or down already.
+pub(super) fn is_cut_off(inputs: &Inputs, loss: &Loss, partition: &Partition) -> bool {
+    let electable = partition.isr.iter().chain(&partition.elr).copied();
+    let mut followers = electable.filter(|id| Some(*id) != partition.leader).peekable();
+    followers.peek().is_some()
+        && followers.all(|id| loss.takes(partition, id) || !inputs.image.brokers().is_active(id))
 }
 
 /// The replicas with the best claim to have all committed records.

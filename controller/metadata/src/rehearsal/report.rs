@@ -67,8 +67,8 @@ pub struct Outcome {
     pub fixes: Vec<Fix>,
     /// `None` for a restart.
     pub space: Option<Space>,
-    /// For [`Plan::Lose`](super::Plan::Lose), every partition that loses a replica; all others stay
-    /// as they are. For the other plans, only the partitions that are part of a finding.
+    /// For [`Plan::Lose`](super::Plan::Lose), every partition that loses a replica or stops; all
+    /// others stay as they are. For the other plans, only the partitions that are part of a finding.
     pub partitions: Vec<Prediction>,
 }
 

@@ -214,6 +214,24 @@ fn lost_quorum_changes_no_leader_and_no_isr() {
 }
 
 #[test]
+fn lost_quorum_stops_a_leader_whose_electable_followers_are_down_already() {
+    let mut cluster = cluster_in("abc");
+    cluster.create_with("t", &[&[1, 2], &[1, 3]], MIN_2);
+    cluster.create_on("without-elr", &[&[1, 2]]);
+    cluster.create_on("leaderless", &[&[2]]);
+    cluster.fence(2);
+    let inputs = inputs_of(&cluster);
+    assert!(lose(&inputs, "101").partitions.is_empty());
+
+    let outcome = lose(&inputs, "101,102");
+    assert_eq!(kinds(&outcome), [Quorum, Offline]);
+    assert_eq!(outcome.findings[1].message, "1 partition: t-0");
+    assert_eq!(outcome.partitions.len(), 1);
+    assert_eq!(outcome.partitions[0].before.service, Service::NoAcksAll);
+    assert!(outcome.fixes[1].advice.starts_with("bring broker 2 back in sync"));
+}
+
+#[test]
 fn degraded_cluster_counts_only_its_live_voters_and_isr_members() {
     let mut cluster = cluster_in("abc");
     cluster.create_with("t", &[&[1, 2, 3]], MIN_2);
