@@ -110,11 +110,13 @@ fn of_lost_records(predicted: &[(&Row<'_>, Prediction)]) -> Option<Finding> {
     }
 
     let mut detail = match records {
+        Some(0) => " that would lose only future records, if the disks never return".to_owned(),
+        Some(1) => " with up to 1 record, if the disks never return".to_owned(),
         Some(records) => format!(" with up to {records} records, if the disks never return"),
         None => " with an unknown number of records, if the disks never return".to_owned(),
     };
     if in_bucket > 0 {
-        detail = format!("{detail} (another {in_bucket} are in the bucket)");
+        detail = format!("{detail} (the bucket keeps {in_bucket})");
     }
     (summary.count() > 0).then(|| of_partitions(FindingKind::RecordsLost, &summary, &detail))
 }

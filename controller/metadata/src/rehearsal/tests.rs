@@ -293,6 +293,23 @@ fn records_in_the_bucket_or_on_a_lagging_replica_are_not_lost() {
 }
 
 #[test]
+fn empty_partition_would_lose_only_future_records() {
+    let mut cluster = cluster_in("ab");
+    let id = cluster.create_on("t", &[&[1]]);
+    let mut inputs = inputs_of(&cluster);
+
+    for (end, detail) in [
+        (0, "that would lose only future records"),
+        (1, "with up to 1 record"),
+        (2, "with up to 2 records"),
+    ] {
+        inputs.add_log(BrokerId(1), id, log(0, end));
+        let expected = format!("1 partition {detail}, if the disks never return: t-0");
+        assert_eq!(lose(&inputs, "1").findings[0].message, expected);
+    }
+}
+
+#[test]
 fn static_default_of_the_controller_elects_the_longest_log_uncleanly() {
     let mut cluster = cluster_in("abc");
     let id = cluster.create_on("t", &[&[1, 2, 3]]);
