@@ -124,8 +124,19 @@ impl<'a> Rehearsal<'a> {
         positions.dedup();
 
         let mut rows: Vec<&Row<'a>> = positions.into_iter().map(|at| &self.rows[at]).collect();
-        rows.retain(|row| row.partition.replicas.iter().any(|id| loss.takes(row.partition, *id)));
+        rows.retain(|row| loss.touches(row.partition));
         rows
+    }
+
+    /// The partitions that lose no replica but stop with the quorum, because their leader's electable
+    /// followers are down already.
+    fn cut_off_by(&self, loss: &Loss) -> Vec<&Row<'a>> {
+        let is_cut_off = |row: &&Row<'a>| {
+            row.partition.leader.is_some()
+                && !loss.touches(row.partition)
+                && prediction::is_cut_off(self.inputs, loss, row.partition)
+        };
+        self.rows.iter().filter(is_cut_off).collect()
     }
 
     fn outcome(&self, loss: &Loss, lists_all_changes: bool) -> Outcome {
@@ -145,6 +156,11 @@ impl<'a> Rehearsal<'a> {
                 for (row, prediction) in &mut predicted {
                     prediction::add_order(prediction, row, &image, number == 0);
                 }
+            }
+        }
+        if !quorum.survives {
+            for row in self.cut_off_by(loss) {
+                predicted.push((row, prediction::without_quorum(inputs, loss, row)));
             }
         }
         predicted.retain(|(_, prediction)| lists_all_changes || prediction.is_problem());
@@ -178,10 +194,17 @@ fn assumptions(inputs: &Inputs, plan: &Plan, losses: &[Loss]) -> Vec<String> {
         return assumptions;
     }
     assumptions.push("each log directory has a volume of its own".to_owned());
-    if losses.iter().any(|loss| !loss.disks.is_empty()) {
-        let assumption = "a lost disk does not also hold a controller's store, as the first of its \
-                          log.dirs does by default; for such a disk, rehearse the node";
-        assumptions.push(assumption.to_owned());
+
+    let loses_disk =
+        |id: BrokerId| losses.iter().flat_map(|loss| &loss.disks).any(|(broker, _)| *broker == id);
+    let mut unlocated: Vec<BrokerId> = inputs.voters.keys().copied().collect();
+    unlocated.retain(|id| loses_disk(*id) && inputs.store_disk(*id).is_none());
+    if !unlocated.is_empty() {
+        assumptions.push(format!(
+            "a lost disk does not also hold the store of {}, whose disk is unknown; for such a \
+             disk, rehearse the node",
+            named("voter", &unlocated)
+        ));
     }
 
     // Only brokers register a rack.
