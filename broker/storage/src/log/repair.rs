@@ -13,8 +13,8 @@ use bytes::Bytes;
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, limit,
     records::{
-        Attributes, BatchHeader, Batches, HEADER_SIZE, Retained, set_partition_leader_epoch,
-        validate,
+        Attributes, BatchHeader, Batches, HEADER_SIZE, Retained, crc32c,
+        set_partition_leader_epoch, validate,
     },
     variation::Limit,
 };
@@ -23,10 +23,10 @@ use super::{
     Log, SwapJob, TruncationWatch, check_epoch,
     given_up::{OpenTransactions, corrected_marker},
     remove_cleaned,
-    swap_job::{Part, Repaired},
+    swap_job::{Part, Repaired, RepairedEpochs},
 };
 use crate::{
-    Error, Hole, LogConfig, LogDir,
+    Error, Hole, LogConfig, LogDir, checksums,
     disk::Mode,
     leader_epoch_cache::LeaderEpochCache,
     offset_index::fits_relative_offset,
@@ -224,7 +224,15 @@ impl Log {
             job.snapshots.push(first);
         }
 
-        let epochs = if repair.has_other_epochs { Some(repair.new_epochs.clone()) } else { None };
+        let epochs = repair.has_other_epochs.then(|| RepairedEpochs {
+            batches: repair.new_epochs.clone(),
+            checkpoint: self.epochs_with(&repair.new_epochs, &job.offsets),
+        });
+        if let Some(epochs) = &epochs {
+            let crc = crc32c(epochs.checkpoint.format().as_bytes());
+            job.checksums.epochs_crc = checksums::encode(Some(crc));
+        }
+
         job.repair = Some(Repaired {
             partition: self.topic_partition.clone(),
             epochs,

@@ -8,8 +8,8 @@ use super::{Log, swap};
 use crate::{
     DeletedFiles, Error, LogDir,
     checksums::Checksums,
-    disk::Mode,
-    leader_epoch_cache::LeaderEpochCache,
+    disk::{Mode, replace_file_unsynced},
+    leader_epoch_cache::{self, LeaderEpochCache},
     segment::{SNAPSHOT, Segment, file_name},
     trash::{NewEntry, TrashReason},
     txn_index::{self, Summary},
@@ -62,10 +62,19 @@ pub(super) struct Part {
 #[derive(Debug)]
 pub(super) struct Repaired {
     pub(super) partition: protocol::TopicPartition,
-    /// The epochs of the new batches, if the leader epoch cache has others.
-    pub(super) epochs: Option<LeaderEpochCache>,
+    /// Set if the new batches have other epochs than the leader epoch cache.
+    pub(super) epochs: Option<RepairedEpochs>,
     /// Set if the originals go to the trash, with this time.
     pub(super) discarded_at: Option<Timestamp>,
+}
+
+/// A repair's correction of the leader epochs that recovery has guessed for a hole.
+#[derive(Debug)]
+pub(super) struct RepairedEpochs {
+    /// The epochs of the new batches.
+    pub(super) batches: LeaderEpochCache,
+    /// The corrected cache, as of the start of the job.
+    pub(super) checkpoint: LeaderEpochCache,
 }
 
 impl SwapJob {
@@ -91,6 +100,15 @@ impl SwapJob {
             self.dir.lower_cleaner_offset(&repair.partition, self.offsets.start)?;
             // A snapshot may list a transaction whose marker the other replica has removed.
             self.remove_snapshots()?;
+        }
+
+        // After a crash, the old checkpoint would make the new batches look damaged. The corrected
+        // one also fits the originals, and the swap syncs the directory before it commits.
+        if let Some(epochs) = self.repaired_epochs() {
+            let path = self.path.join(leader_epoch_cache::FILE_NAME);
+            let text = epochs.checkpoint.format();
+            let replaced = replace_file_unsynced(self.dir.disk(), &path, text.as_bytes());
+            self.dir.check(&path, replaced)?;
         }
 
         // The old checksums would contradict the new segments, so a full disk stops the swap.
@@ -125,6 +143,10 @@ impl SwapJob {
         }
 
         self.remove_snapshots()
+    }
+
+    fn repaired_epochs(&self) -> Option<&RepairedEpochs> {
+        self.repair.as_ref()?.epochs.as_ref()
     }
 
     /// The entry for the originals, if a repair has given up some of their records.
@@ -267,6 +289,10 @@ impl Log {
         }
         self.checksum_changes.changed += 1;
         if job.progress != Progress::Swapped {
+            // The job may have replaced the leader epoch checkpoint, so the next sync rewrites it.
+            if job.repaired_epochs().is_some() {
+                self.checkpointed_epochs = None;
+            }
             return;
         }
 
@@ -292,9 +318,21 @@ impl Log {
             self.dir.set_cleaner_offset(&self.topic_partition, clean_end);
         }
 
-        if let Some(epochs) = job.repair.as_ref().and_then(|repair| repair.epochs.as_ref()) {
-            self.epochs = self.epochs.spliced(epochs, &job.offsets);
-            self.epochs.truncate_from_start(self.log_start_offset);
+        // The cache may have gained an epoch while the job ran.
+        if let Some(epochs) = job.repaired_epochs() {
+            self.epochs = self.epochs_with(&epochs.batches, &job.offsets);
+            self.checkpointed_epochs = Some(epochs.checkpoint.clone());
         }
+    }
+
+    /// The leader epoch cache, with the epochs of `offsets` taken from `repaired`.
+    pub(super) fn epochs_with(
+        &self,
+        repaired: &LeaderEpochCache,
+        offsets: &Range<Offset>,
+    ) -> LeaderEpochCache {
+        let mut epochs = self.epochs.spliced(repaired, offsets);
+        epochs.truncate_from_start(self.log_start_offset);
+        epochs
     }
 }

@@ -3,7 +3,7 @@
 use protocol::{LeaderEpoch, Offset};
 use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{
-    Error, Log, LogConfig, RepairPlan, RepairStep,
+    Error, Log, LogConfig, RecoveryConfig, RepairPlan, RepairStep,
     disk::{Disk, Mode},
 };
 
@@ -43,7 +43,15 @@ fn repair(log: &mut Log, model: &Model) -> Result<(), Error> {
                     let header =
                         model.headers().find(|it| it.base_offset == offsets.start).unwrap();
                     let batch = &model.batches[&offsets.start];
-                    assert!(repair.supply(batch, header.next_offset(), LeaderEpoch(-1), false)?);
+
+                    // If the cache has another epoch, only the successor shows the same history.
+                    let cached = log.epoch_for_offset(offsets.start);
+                    let next_epoch = model
+                        .headers()
+                        .find(|next| next.base_offset == offsets.end)
+                        .filter(|_| cached != Some(header.partition_leader_epoch))
+                        .map_or(LeaderEpoch(-1), |next| next.partition_leader_epoch);
+                    assert!(repair.supply(batch, header.next_offset(), next_epoch, false)?);
                 }
                 RepairStep::Done => break,
             }
@@ -144,6 +152,36 @@ fn repair_of_the_only_closed_segment_survives_a_crash_at_every_point() {
         let (disk, log, model) = damaged_log(seed, 20);
         check_every_point(&disk, log, &model);
     }
+}
+
+#[test]
+fn repaired_first_batch_of_an_epoch_survives_a_crash_at_every_point() {
+    let recovery = RecoveryConfig { is_protected: true, leader_epoch: Some(LeaderEpoch(2)) };
+    let protected = LogConfig { recovery, ..config() };
+    let (disk, mut rng) = (SimDisk::new(1), Rng::new(7));
+    let mut model = Model { epoch: LeaderEpoch(1), ..Model::default() };
+    let (mut log, _) = open_log(&disk, protected.clone()).unwrap();
+    for _ in 0..20 {
+        append(&mut log, &mut model, &mut rng).unwrap();
+        model.epoch = LeaderEpoch(2);
+    }
+
+    // The damage is in the last byte of the second batch, whose epoch no checkpoint has.
+    let damaged = *model.batches.keys().nth(1).unwrap();
+    let end: usize = model.batches.range(..=damaged).map(|(_, batch)| batch.len()).sum();
+    disk.flip_bit(&log_file(Offset(0)), 8 * end - 1).unwrap();
+    disk.crash(Crash::Process);
+    let disk = disk.reopen();
+    let (mut log, _) = open_log(&disk, protected).unwrap();
+
+    // Recovery guesses the hole's epoch, and the sync before the repair checkpoints that guess.
+    assert_eq!(log.epoch_for_offset(damaged), Some(LeaderEpoch(1)));
+    sync(&mut log);
+    log.log_dir().checkpoint().unwrap();
+    disk.sync_file_system(DIR.as_ref()).unwrap();
+
+    assert!(log.needs_repair());
+    check_every_point(&disk, log, &model);
 }
 
 /// Only `partition.checksums` tells this gap from one that Kafka's cleaner has left.
