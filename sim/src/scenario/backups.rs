@@ -93,7 +93,9 @@ pub(super) async fn backup_notices_a_purged_tail(world: World) -> Result<()> {
         let mut result = Ok(());
         for _ in 0..4 {
             let taken = slowly(Box::pin(backups.take(&options, &meter))).await;
-            result = result.and(taken.map(drop));
+            if let (Ok(()), Err(error)) = (&result, taken) {
+                result = Err(error);
+            }
         }
         stop.stop();
         result
