@@ -28,7 +28,7 @@ pub(crate) struct Replica {
     /// The role in which any truncation has begun that is not reported as finished.
     pub(crate) truncates_as: Option<Role>,
     /// The offset that such a truncation has announced.
-    truncates_from: Option<Offset>,
+    pub(crate) truncates_from: Option<Offset>,
     /// The earlier offsets that it has moved to the trash too, since a full disk could not split their segment.
     pub(crate) unsplit: Option<Range<Offset>>,
     pub(crate) high_watermark: Offset,

@@ -9,7 +9,8 @@
 //! its own and later leader epochs.
 //!
 //! If a full disk cannot split the segment in which a truncation into the trash starts, a replica outside the
-//! ISR and the ELR may move that whole segment there, and fetch its first records again.
+//! ISR and the ELR may move that whole segment there, and fetch its first records again. On a disk with bit
+//! rot, such a replica may also end below the offset that it has announced, at the start of a hole.
 
 use std::ffi::OsStr;
 
@@ -90,6 +91,10 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     // The records from the announced offset on are still checked.
     let unsplit = replica.unsplit.as_ref().filter(|offsets| offsets.start == end);
     let end = unsplit.map_or(end, |offsets| offsets.end);
+    // Bit rot leaves holes too, but its broker is never marked as under repair.
+    let may_end_at_hole =
+        !context.model.is_disk_intact_or_repaired(*broker) && !partition.may_elect(*broker);
+    let end = replica.truncates_from.filter(|_| may_end_at_hole).map_or(end, |from| from.max(end));
     if is_copied_again(context, &replica.role, end) {
         return Ok(());
     }
@@ -178,6 +183,26 @@ mod tests {
     fn full_disk_excuses_no_truncation_from_a_committed_offset() {
         let mut fixture = diverged_with_isr(&[2, 3]);
         fixture.begin_truncation(1, 3).trash_segment_on_full_disk(1, 0).truncate(1, 0);
+        assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
+    }
+
+    #[test]
+    fn only_a_damaged_replica_outside_the_isr_may_truncate_to_the_start_of_a_hole() {
+        for (isr, violated) in [(&[2, 3][..], None), (&[1, 2, 3][..], Some(SAFE_TRUNCATION))] {
+            let mut fixture = diverged_with_isr(isr);
+            fixture.damage(1).begin_truncation(1, 5).truncate(1, 3);
+            assert_eq!(fixture.violated(), violated, "the ISR is {isr:?}");
+        }
+
+        let mut intact = diverged_with_isr(&[2, 3]);
+        intact.begin_truncation(1, 5).truncate(1, 3);
+        assert_eq!(intact.violated(), Some(SAFE_TRUNCATION));
+    }
+
+    #[test]
+    fn bit_rot_excuses_no_truncation_from_a_committed_offset() {
+        let mut fixture = diverged_with_isr(&[2, 3]);
+        fixture.damage(1).begin_truncation(1, 3).truncate(1, 3);
         assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
     }
 
