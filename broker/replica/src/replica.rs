@@ -250,6 +250,18 @@ impl Replica {
         &mut self.damage
     }
 
+    /// Whether the records from `offset` on are uncommitted, and another leader may truncate them.
+    /// Their damage then needs no copy, and no operator.
+    ///
+    /// A leader needs a successor for that: an ISR member, or a follower that can join the ISR
+    /// without these records.
+    #[must_use]
+    pub fn may_be_truncated_from(&self, offset: Offset) -> bool {
+        let has_successor =
+            |leader: &Leader| leader.isr().len() > 1 || offset >= leader.epoch_start_offset();
+        offset >= self.high_watermark && self.leader().ok().is_none_or(has_successor)
+    }
+
     /// `None` unless the topic is tiered.
     pub fn tier(&self) -> Option<&Tier> {
         self.tier.as_deref()

@@ -140,6 +140,26 @@ fn high_watermark_waits_for_every_isr_member() {
 }
 
 #[test]
+fn uncommitted_records_may_be_truncated_if_another_replica_can_lead() {
+    let truncatable = |replica: &Replica, offsets: [i64; 2]| {
+        offsets.map(|offset| replica.may_be_truncated_from(Offset(offset)))
+    };
+
+    let mut replica = follower(&[1, 2]);
+    assert_eq!(truncatable(&replica, [5, 6]), [false, true]);
+    let _ = replica.assign(&assignment(2, LOCAL, &[1, 2]), NOW);
+    assert_eq!(truncatable(&replica, [5, 6]), [false, true]);
+
+    // Below the minimum ISR nothing is committed, and a follower joins at the epoch's start.
+    let mut alone = leader(2, &[1]);
+    produce(&mut alone, plain(3), Acks::Leader).unwrap();
+    assert_eq!(truncatable(&alone, [0, 2]), [true, true]);
+    let _ = alone.assign(&assignment(2, LOCAL, &[1]), NOW);
+    produce(&mut alone, plain(1), Acks::Leader).unwrap();
+    assert_eq!(truncatable(&alone, [2, 3]), [false, true]);
+}
+
+#[test]
 fn acks_one_does_not_wait_for_followers() {
     let mut replica = leader(1, &[1, 2]);
     let one = produce(&mut replica, plain(1), Acks::Leader).unwrap();

@@ -101,10 +101,11 @@ impl Partition {
     /// Records that all other replicas lack a range too.
     pub(crate) fn set_no_copy(&self, offsets: &Range<Offset>) {
         let mut state = self.state();
-        // A follower's uncommitted records may be its own, which it is about to truncate.
-        let may_diverge =
-            state.replica.leader().is_err() && offsets.start >= state.replica.high_watermark();
-        if may_diverge || !state.replica.damage_mut().set_no_copy(offsets) {
+        // Uncommitted records stay an ordinary hole. The controller moves leadership only for that
+        // kind, and followers cannot fetch past it.
+        if state.replica.may_be_truncated_from(offsets.start)
+            || !state.replica.damage_mut().set_no_copy(offsets)
+        {
             return;
         }
         // The operator needs to know all holes of the segment.
