@@ -7,7 +7,8 @@
 //! - The election of the last known leader (KIP-966), if at least `min.insync.replicas` replicas
 //!   have shut down uncleanly since they were last in the ISR, and one of them may really have lost
 //!   data. Process kills alone must lose nothing. An election that stops waiting for a replica's log
-//!   counts as this kind.
+//!   counts as this kind. So does one whose leader lacks committed records because it took the log of a
+//!   former ELR member as complete, although that broker's disks were rolled back.
 //! - The election of the most complete log of all replicas, under the same condition. It loses only
 //!   records that no replica has any more, which `best-copy-leads` checks. The election of a disaster
 //!   recovery that has all reports is of this kind, if its leader lacks committed records.
@@ -43,6 +44,8 @@ pub(crate) struct Losses {
     /// The brokers that shut down uncleanly since they were last in the ISR. The value is whether
     /// they may have lost data, through a power loss or a disk failure.
     stopped_uncleanly: BTreeMap<BrokerId, bool>,
+    /// The brokers whose disks were rolled back since they last joined the ISR.
+    rolled_back: BTreeSet<BrokerId>,
     /// The unsafe election whose leader has not taken over yet.
     unsafe_election: Option<(LeaderEpoch, Election)>,
     /// The largest ISR size since the last unsafe election, if there was one.
@@ -60,10 +63,25 @@ impl Losses {
         }
     }
 
+    pub(crate) fn rolled_back(&mut self, broker: BrokerId) {
+        self.rolled_back.insert(broker);
+    }
+
+    /// Whether one of these brokers may have lost synced records without a sign of damage.
+    pub(crate) fn is_any_rolled_back(&self, brokers: &[BrokerId]) -> bool {
+        brokers.iter().any(|broker| self.rolled_back.contains(broker))
+    }
+
     /// Records that a broker has joined the ISR, which now has `isr_size` members.
     pub(crate) fn rejoined_isr(&mut self, broker: BrokerId, isr_size: usize) {
         self.stopped_uncleanly.remove(&broker);
+        self.rolled_back.remove(&broker);
         self.isr_size_max = self.isr_size_max.map(|most| most.max(isr_size));
+    }
+
+    /// Records that a broker was elected. Its log is the reference from now on.
+    pub(crate) fn leads(&mut self, broker: BrokerId) {
+        self.rolled_back.remove(&broker);
     }
 
     pub(crate) fn elected(&mut self, leader_epoch: LeaderEpoch, election: Election) {
@@ -125,5 +143,27 @@ impl Losses {
             self.stopped_uncleanly.clear();
             self.isr_size_max = Some(1);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rollback_counts_until_the_broker_rejoins_the_isr_or_leads() {
+        let [first, second, third] = [1, 2, 3].map(BrokerId);
+        let mut losses = Losses::default();
+        losses.stopped_uncleanly(third, true);
+        losses.rolled_back(first);
+        losses.rolled_back(second);
+        assert!(!losses.is_any_rolled_back(&[third]), "a power loss keeps synced records");
+
+        losses.leads(first);
+        assert!(!losses.is_any_rolled_back(&[first]));
+        assert!(losses.is_any_rolled_back(&[first, second]));
+
+        losses.rejoined_isr(second, 2);
+        assert!(!losses.is_any_rolled_back(&[first, second]));
     }
 }

@@ -706,8 +706,20 @@ impl Model {
                 Some(leader) if step.ends_recovery && partition.lacks_committed(leader) => {
                     election.max(Election::MostComplete)
                 }
+                // A synced former ELR member proves that the best log is complete. The controller
+                // cannot tell that its disks were rolled back.
+                Some(leader)
+                    if election == Election::Eligible
+                        && partition.losses.is_any_rolled_back(&before.former_elr)
+                        && partition.lacks_committed(leader) =>
+                {
+                    Election::LastKnown
+                }
                 _ => election,
             };
+            if let Some(leader) = after.leader {
+                partition.losses.leads(leader);
+            }
             partition.losses.elected(after.leader_epoch, election);
             match election {
                 Election::InSync => {}

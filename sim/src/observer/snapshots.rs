@@ -38,6 +38,10 @@ impl Observer {
     /// Records that the emptied log directories of a stopped broker have the files of a snapshot again.
     pub(crate) fn restore_replicas(&self, broker: BrokerId, saved: SavedReplicas) {
         let mut model = self.model();
+        for partition in model.partitions.values_mut() {
+            partition.losses.rolled_back(broker);
+        }
+
         for (id, SavedReplica { replica, may_be_erased }) in saved.0 {
             let partition = model.partitions.entry(id).or_default();
             partition.replicas.insert(broker, replica);
