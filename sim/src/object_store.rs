@@ -43,7 +43,8 @@ const PAGE_KEYS: usize = 1_000;
 const PACKET_BYTES: usize = 100;
 const PACKET_TIME: Duration = Duration::from_millis(200);
 
-/// An operator corrects a foreign store only after a broker has missed the store's id this often.
+/// An operator corrects a foreign store only after a broker has missed the store's id, or one partition's
+/// manifests, this often.
 const FOREIGN_CHECKS_MIN: u32 = 3;
 
 /// The objects of others in the bucket, which sort before, directly after and far after the cluster's.
@@ -176,10 +177,44 @@ struct State {
     traffic: BTreeMap<String, (u64, u64)>,
     /// The time at which the narrow link has carried its queue.
     link_free_at: Duration,
-    /// The brokers that have a foreign store, each with the checks that remain.
-    misdirected: BTreeMap<BrokerId, u32>,
+    /// The brokers that have a foreign store, each with its progress towards the correction.
+    misdirected: BTreeMap<BrokerId, Misdirection>,
     /// Gets a message when a change lands.
     watcher: Option<mpsc::Sender<()>>,
+}
+
+/// One broker's use of a foreign store, which outlasts the fault until the broker has reported it.
+#[derive(Default)]
+struct Misdirection {
+    /// The requests for the store's id that remain.
+    checks: u32,
+    /// The listings of each partition's manifests since the last check, or write of a partition's object.
+    listings: BTreeMap<String, u32>,
+}
+
+impl Misdirection {
+    /// Counts a request, and returns whether it goes to the foreign store.
+    fn takes(&mut self, verb: Verb, key: &str) -> bool {
+        if self.checks == 0 {
+            return false;
+        }
+
+        let is_check = StoreIdentity::parse(key).is_some_and(|identity| identity.key() == key);
+        if is_check || (verb == Verb::Put && ObjectKey::parse(key).is_some()) {
+            self.checks -= u32::from(is_check);
+            self.listings.clear();
+        } else if verb == Verb::List && key.ends_with("/manifest/") {
+            // Before the store has an id, a leader can only report a missing manifest. The correction precedes
+            // a retry's first listing, so that the retry sees one store.
+            let listings = self.listings.entry(key.to_owned()).or_default();
+            *listings += 1;
+            if *listings > FOREIGN_CHECKS_MIN {
+                *self = Self::default();
+                return false;
+            }
+        }
+        true
+    }
 }
 
 /// A change of the bucket.
@@ -348,17 +383,16 @@ struct Client {
 
 impl Client {
     /// Whether a request goes to a foreign store.
-    fn is_misdirected(&self, key: &str) -> bool {
+    fn is_misdirected(&self, verb: Verb, key: &str) -> bool {
         let State { faults, misdirected, .. } = &mut *self.bucket.state.lock();
         let is_hit = faults
             .values()
             .any(|it| it.effect == Effect::Foreign && it.broker.is_none_or(|it| it == self.broker));
-        let checks = misdirected.entry(self.broker).or_default();
+        let misdirection = misdirected.entry(self.broker).or_default();
         if is_hit {
-            *checks = FOREIGN_CHECKS_MIN;
+            *misdirection = Misdirection { checks: FOREIGN_CHECKS_MIN, ..Misdirection::default() };
         }
-        let is_check = StoreIdentity::parse(key).is_some_and(|it| it.key() == key);
-        std::mem::replace(checks, checks.saturating_sub(is_check.into())) > 0
+        misdirection.takes(verb, key)
     }
 
     /// Carries a body over the narrow link, as long as that fault lasts.
@@ -391,7 +425,7 @@ impl Client {
         );
 
         bucket.state.lock().requests += 1;
-        if self.is_misdirected(key) {
+        if self.is_misdirected(verb, key) {
             sleep(bucket.delay()).await;
             return Ok(Some(Effect::Foreign));
         }
