@@ -190,7 +190,10 @@ mod tests {
     #[test]
     fn request_has_the_topics_that_fit_and_at_least_one() {
         let plans = ["a", "b", "c"].map(|name| planned(name, name));
-        assert_eq!([1, 5, 6, 9].map(|records_max| request_len(&plans, records_max)), [1, 1, 2, 3]);
+
+        // Each takes four records, since its unknown configs are replaced by unlimited retention.
+        let lengths = [1, 7, 8, 12].map(|records_max| request_len(&plans, records_max));
+        assert_eq!(lengths, [1, 1, 2, 3]);
         assert_eq!(request_len(&[], 1), 0);
     }
 }
