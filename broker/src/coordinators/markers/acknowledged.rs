@@ -8,10 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{PartitionIndex, ProducerId, TopicId, limit, variation::Limit};
+use protocol::{PartitionIndex, ProducerId, TopicId};
 
 /// The most recent entries that are always kept. At most twice as many are in memory.
-const ENTRIES_MAX: Limit = limit!(50_000, 1..=8);
+///
+/// Not a `limit!`, which must be correct at every value: the duplicate of a forgotten marker is appended.
+const ENTRIES_MAX: usize = 50_000;
 
 pub(super) type ProducerPartition = (TopicId, PartitionIndex, ProducerId);
 
@@ -56,7 +58,7 @@ impl AcknowledgedMarkers {
     pub(super) fn finish(&mut self, key: ProducerPartition, acknowledged: Option<MarkerNumber>) {
         self.in_progress.remove(&key);
         if let Some(number) = acknowledged {
-            if self.recent.len() >= ENTRIES_MAX.get() {
+            if self.recent.len() >= ENTRIES_MAX {
                 self.older = std::mem::take(&mut self.recent);
             }
             self.recent.insert(key, number);
@@ -93,10 +95,10 @@ mod tests {
     #[test]
     fn only_the_oldest_entries_are_forgotten() {
         let mut markers = AcknowledgedMarkers::default();
-        for producer in 0..=2 * ENTRIES_MAX.get() {
+        for producer in 0..=2 * ENTRIES_MAX {
             markers.finish(key(producer), Some(number(0, 0)));
         }
-        assert_eq!(markers.begin(key(ENTRIES_MAX.get()), number(0, 0)), Admission::Duplicate);
-        assert_eq!(markers.begin(key(ENTRIES_MAX.get() - 1), number(0, 0)), Admission::Append);
+        assert_eq!(markers.begin(key(ENTRIES_MAX), number(0, 0)), Admission::Duplicate);
+        assert_eq!(markers.begin(key(ENTRIES_MAX - 1), number(0, 0)), Admission::Append);
     }
 }
