@@ -191,7 +191,7 @@ mod tests {
     fn request_has_the_topics_that_fit_and_at_least_one() {
         let plans = ["a", "b", "c"].map(|name| planned(name, name));
 
-        // Each takes four records, since its unknown configs are replaced by unlimited retention.
+        // Each takes four records: two for the topic, one for its partition and one for its config.
         let lengths = [1, 7, 8, 12].map(|records_max| request_len(&plans, records_max));
         assert_eq!(lengths, [1, 1, 2, 3]);
         assert_eq!(request_len(&[], 1), 0);
