@@ -13,10 +13,11 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use client::{
-    Acks, Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset, OffsetSpec,
-    Producer, ProducerOptions, ProducerRecord,
+    Acks, Admin, Cluster, ConfigResource, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset,
+    OffsetSpec, Producer, ProducerOptions, ProducerRecord, admin::ConfigChange,
 };
 use futures_util::future::try_join_all;
+use metadata::CORDONED_LOG_DIRS;
 use protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
 use tokio::time::sleep;
 
@@ -168,10 +169,27 @@ impl Reader {
     }
 }
 
+/// The topics need every broker, but an operator's abandoned request may have cordoned one after healing.
+async fn remove_late_cordons(world: &World, cluster: &Cluster) -> Result<()> {
+    let image = world.cast.image();
+    let cordoned = world.brokers().map(Machine::id).filter(|id| image.is_cordoned(*id));
+    let removal = |id| (ConfigResource::Broker(id), vec![ConfigChange::delete(CORDONED_LOG_DIRS)]);
+    let changes: BTreeMap<_, _> = cordoned.map(removal).collect();
+    if changes.is_empty() {
+        return Ok(());
+    }
+
+    let results = Admin::new(cluster.clone()).incremental_alter_configs(&changes, false).await?;
+    ensure!(results.values().all(Result::is_ok), "removing cordons failed: {results:?}");
+    Ok(())
+}
+
 impl Turns {
     async fn start(world: World, flush: Flush, may_lose: bool) -> Result<Self> {
         let replicas = i16::try_from(world.spec().brokers())?;
         let cluster = world.client().await?;
+        remove_late_cordons(&world, &cluster).await?;
+
         let topic = |name| {
             let segment_bytes = ["200", "1000", "6000"][task_rng().gen_range(0..3)];
             small_topic(name, PARTITIONS, flush)
