@@ -48,12 +48,16 @@ use crate::{
     format::{OTHER_CLUSTER_ID, format},
     journal::{self, Change, ProcessState},
     latency::{Delayed, Latency},
+    markers,
     net::{DELAY_MAX, Network},
     object_store::SimBucket,
     observer::{DiskFiles, ExitKind, Observer, WatchedDisk, trash::EntryName},
     store::SimStores,
     trace::{Trace, now},
 };
+
+/// The marker of a replica that a failed change has taken offline until the next start.
+const OFFLINE_REPLICA: &str = "a replica is offline until its recovery";
 
 #[allow(deprecated)]
 pub use crate::deprecated::machine::*;
@@ -138,6 +142,8 @@ struct Process {
     stop_requested: AtomicBool,
     stop: Notify,
     lacks_log_dir: bool,
+    /// While its disk is full: the count of [`OFFLINE_REPLICA`] when that began.
+    offline_before_full_disk: Mutex<Option<u64>>,
 }
 
 /// Loads a node's configuration from the settings of the spec.
@@ -482,9 +488,24 @@ impl Machine {
         disk.clear_faults();
         self.stores().cancel_failures();
         let lacks_log_dir = self.state().process.as_ref().is_some_and(|it| it.lacks_log_dir);
-        if has_failed || disk.is_down() || lacks_log_dir {
+        let has_offline_replica = self.end_full_disk();
+        if has_failed || disk.is_down() || lacks_log_dir || has_offline_replica {
             self.kill();
         }
+    }
+
+    /// Records that the running node's disk is about to be full.
+    pub(crate) fn begin_full_disk(&self) {
+        if let Some(process) = &self.state().process {
+            *process.offline_before_full_disk.lock() = Some(markers::count(OFFLINE_REPLICA));
+        }
+    }
+
+    /// Whether a replica went offline since [`Self::begin_full_disk`], so that the node needs a restart.
+    pub(crate) fn end_full_disk(&self) -> bool {
+        let process = self.state().process.clone();
+        let before = process.and_then(|process| process.offline_before_full_disk.lock().take());
+        before.is_some_and(|before| markers::count(OFFLINE_REPLICA) > before)
     }
 
     /// Crashes the machine in the middle of a disk change, after `changes` complete ones, or as

@@ -7,7 +7,6 @@ use super::{kill::start_later, random_duration};
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
-    markers,
 };
 
 /// Leaves so little free space that the node rejects produce requests or a write fails, and
@@ -17,8 +16,8 @@ pub(super) async fn inject(target: &Machine) {
     if !target.is_running() {
         return;
     }
-    let offline_replicas = || markers::count("a replica is offline until its recovery");
-    let offline_before = offline_replicas();
+
+    target.begin_full_disk();
     match [Call::Write, Call::Name].get(task_rng().gen_range(0..4)) {
         // The space runs out within any step of a longer change.
         Some(&call) => disk.lack_space_after(call, task_rng().gen_range(0..20)),
@@ -27,8 +26,10 @@ pub(super) async fn inject(target: &Machine) {
     // Some last so long that the health must show them.
     sleep(random_duration() * if task_rng().gen_bool(0.2) { 60 } else { 1 }).await;
     disk.clear_faults();
-    // Such a replica is reported as lost, and needs the recovery of the next start.
-    if !target.is_running() || offline_replicas() > offline_before || task_rng().gen_bool(0.5) {
+
+    // An offline replica is reported as lost, and needs the recovery of the next start.
+    let has_offline_replica = target.end_full_disk();
+    if !target.is_running() || has_offline_replica || task_rng().gen_bool(0.5) {
         target.kill();
         start_later(target).await;
     }
