@@ -126,12 +126,14 @@ impl StopCheck {
         if !isr.contains(&node) && !is_catching_up {
             return;
         }
+
         let remains = |id: &BrokerId| *id != node && isr.contains(id) && is_live(id);
         let left = assigned.iter().filter(|id| remains(id)).count();
         let replication_factor = assigned.len().saturating_sub(adding_count);
         let min_isr = effective_min_insync_replicas(min_insync_replicas, replication_factor);
         let service = Service::of(left > 0, left, replication_factor, min_insync_replicas);
         let verdict = verdict(service == Service::Works, left, assigned.len());
+
         match verdict {
             Verdict::Safe => return,
             Verdict::NeverSafe => {}
@@ -141,6 +143,7 @@ impl StopCheck {
         }
         let summary = self.summaries.entry((verdict, service == Service::Offline)).or_default();
         summary.add(format_args!("{topic}-{}", index.0));
+
         // Partitions that waiting can unblock come first, and displace the others.
         let position = self.listed.partition_point(|listed| listed.verdict <= verdict);
         if position < PARTITIONS_LISTED_MAX {

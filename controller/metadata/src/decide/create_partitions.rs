@@ -82,6 +82,7 @@ impl ClusterImage {
                 "This server does not host this topic-partition.",
             ));
         };
+
         self.check_unused_by_registry(topic)?;
         if self.mirrors().is_restoring(topic.id) && !is_by_mirror {
             let message = format!(
@@ -98,6 +99,7 @@ impl ClusterImage {
             );
             return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
         }
+
         let current =
             i32::try_from(topic.partition_count()).expect("the partition count fits in an i32");
         let additional = usize::try_from(i64::from(request.count) - i64::from(current));
@@ -106,6 +108,7 @@ impl ClusterImage {
         };
         self.check_no_kept_logs(&topic.name)?;
         reserve_partitions(budget, additional)?;
+
         let indexes = (current..request.count).map(PartitionIndex);
         let Some(assignments) = &request.assignments else {
             return self.place_additional(topic, placer, indexes);
@@ -121,6 +124,7 @@ impl ClusterImage {
                 ),
             ));
         }
+
         indexes
             .zip(assignments)
             .map(|(index, assignment)| {

@@ -21,6 +21,7 @@ impl Partition {
         must_be_complete: bool,
     ) {
         let (mut state, partition) = (self.state(), &self.name);
+
         // A broker that stops before it has applied a topic's creation can enter the ELR without a log.
         // A log that was lost with its checkpoints looks the same, so the replica still leaves the ELR.
         let may_be_new =
@@ -31,12 +32,14 @@ impl Partition {
             state.log.log_end_offset(),
         );
         let lost_tail = lost_tail.or_else(|| is_unconfirmed.then_some(end..end));
+
         if state.log.has_truncated_for_epoch() {
             warn!(%partition, log_end_offset = %end, "recovery truncated the last batch: its leader epoch is damaged, or a power loss has undone the record of that epoch");
         }
         if let Some(from) = state.log.undecided_from() {
             warn!(%partition, %from, to = %end, "the log has intact batches after a torn write; asking the other replicas");
         }
+
         state.replica.damage_mut().opened(lost_tail.clone(), committed_end);
         if let Some(Range { start, end }) =
             lost_tail.filter(|_| state.replica.damage().is_unreported())
@@ -56,6 +59,7 @@ impl Partition {
             self.log_dir.signals().set_unreported(self.key(), true);
             self.report_damage();
         }
+
         state.report_holes(&[]);
     }
 

@@ -165,15 +165,18 @@ impl Update {
             Some(state) if state.mirror_id == mirror.id => return Err(stopped(name)),
             _ => return exists(format!("Topic '{name}' exists here, and is not this mirror's.")),
         };
+
         let ids = [state.source_topic_id, source.source_topic_id];
         let has_other_id = !ids.contains(&TopicId::ZERO) && ids[0] != ids[1];
         if has_other_id || source.partition_count < partition_count(topic) {
             return exists(format!("Topic '{name}' is the copy of an earlier topic of that name."));
         }
+
         let mut changed = MirrorTopicRecord::clone(state);
         if changed.source_topic_id == TopicId::ZERO {
             changed.source_topic_id = source.source_topic_id;
         }
+
         let mut records = Vec::new();
         if source.source_leader_epoch.0 >= state.first_local_epoch.0 - EPOCH_DISTANCE_MIN {
             if self.records.len() >= RAISED_PER_REQUEST_MAX {
@@ -191,6 +194,7 @@ impl Update {
                 })
             }));
         }
+
         records.extend((changed != **state).then(|| changed.into()));
         Ok(records)
     }
@@ -244,6 +248,7 @@ impl Update {
         let config = mirror.config();
         let stopped_topics = mirror.stopped_patterns();
         let existing = self.image.mirrors().topics_of(mirror.id).count();
+
         let (mut request, mut sources) = (CreateTopicsRequest::default(), BTreeMap::new());
         for (source, epoch) in new {
             let name = &source.name;
@@ -260,6 +265,7 @@ impl Update {
             };
             self.report(name, refusal.error, Some(refusal.message));
         }
+
         let Decision { records, response } = self.image.create_topics(&request, context);
         let mut states = BTreeMap::new();
         for result in response.topics {
@@ -278,6 +284,7 @@ impl Update {
             }
             self.report(&result.name, result.error_code, result.error_message);
         }
+
         self.add(as_mirror_topics(records, states));
     }
 
