@@ -218,16 +218,12 @@ impl Segment {
         now: Timestamp,
     ) -> Result<Scan, Error> {
         let base = self.base_offset;
-        self.forget_indexes_crc();
-        self.log = self.log.reopened(Mode::Write);
-        let index = self.offset_index.file().reopened(Mode::Write);
         let (size, durable) = (self.size, |offset: Offset| offset < recovery_point);
-        self.offset_index = OffsetIndex::recover(index, base, |entry| {
+        self.reopen_for_recovery(
             // No entry has position 0. A lost first entry reads as zeros, and the others ascend from it.
-            durable(entry.offset) && (1..size).contains(&u64::from(entry.position))
-        })?;
-        let index = self.time_index.file().reopened(Mode::Write);
-        self.time_index = TimeIndex::recover(index, base, |entry| durable(entry.offset))?;
+            |entry| durable(entry.offset) && (1..size).contains(&u64::from(entry.position)),
+            |entry| durable(entry.offset),
+        )?;
 
         // The time index can be assumed complete only up to its last entry.
         let known = self.time_index.last().map(|entry| entry.offset);
@@ -267,17 +263,28 @@ impl Segment {
         now: Timestamp,
     ) -> Result<Scan, Error> {
         let base = self.base_offset;
-        self.forget_indexes_crc();
-        self.log = self.log.reopened(Mode::Write);
-        let index = self.offset_index.file().reopened(Mode::Write);
-        self.offset_index = OffsetIndex::recover(index, base, |_| true)?;
-        let index = self.time_index.file().reopened(Mode::Write);
-        self.time_index = TimeIndex::recover(index, base, |_| true)?;
+        self.reopen_for_recovery(|_| true, |_| true)?;
         self.reset_for_recovery(now)?;
 
         // Batches after the last time index entry may have been replaced since the CRC was stored.
         let known = self.time_index.last().map_or(base, |entry| entry.offset);
         self.scan_from(known.min(recovery_point.plus(-1)))
+    }
+
+    /// Reopens the files for writing, and keeps the index entries that the predicates accept.
+    fn reopen_for_recovery(
+        &mut self,
+        keep_offset_entry: impl Fn(&OffsetEntry) -> bool,
+        keep_time_entry: impl Fn(&TimeEntry) -> bool,
+    ) -> Result<(), Error> {
+        self.forget_indexes_crc();
+        self.log = self.log.reopened(Mode::Write);
+
+        let index = self.offset_index.file().reopened(Mode::Write);
+        self.offset_index = OffsetIndex::recover(index, self.base_offset, keep_offset_entry)?;
+        let index = self.time_index.file().reopened(Mode::Write);
+        self.time_index = TimeIndex::recover(index, self.base_offset, keep_time_entry)?;
+        Ok(())
     }
 
     /// Marks the files as open and unsynced, and loads the timestamps for a recovery's scan.
