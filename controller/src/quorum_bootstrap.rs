@@ -250,6 +250,7 @@ fn next_step(
         }
     }
     responses.values().try_for_each(|response| check_voters(own, response))?;
+
     let others = || responses.iter().filter(|(id, _)| **id != own.node_id).map(|(_, other)| other);
     if others().any(|other| other.founded) {
         return Ok(Step::Wait("the leader of the existing quorum".to_owned()));
@@ -257,6 +258,7 @@ fn next_step(
     if !unreachable.is_empty() {
         return Ok(Step::Wait(format!("controller {}", join_ids(unreachable))));
     }
+
     let all: BTreeSet<_> = others().map(|other| other.key).chain([own]).collect();
     // A pinned set is permanent, so this node must not pin one that differs from another voter's.
     let pinned_by_other = others().find(|other| !other.voters.is_empty());
@@ -268,6 +270,7 @@ fn next_step(
             other.node_id
         )));
     }
+
     let newcomers: BTreeSet<_> =
         others().filter(|other| other.is_newcomer).map(|other| other.key).collect();
     // A newcomer has its key from an earlier voter set, which may have elected a leader.
@@ -278,6 +281,7 @@ fn next_step(
             join_ids(newcomers.iter().map(|key| key.node_id))
         )));
     }
+
     if pinned.is_none() {
         return Ok(Step::PinVoters(all));
     }
@@ -289,6 +293,7 @@ fn next_step(
             other.key.node_id
         )));
     }
+
     let first = *all.difference(&newcomers).next().expect("the set includes this voter");
     if first == own {
         return Ok(Step::Initialize(all));

@@ -231,12 +231,14 @@ impl Repairer {
         let uncleaned: Vec<_> =
             sources.iter().copied().filter(|it| start >= cleaned_end(it)).collect();
         let spliced = spliceable(hole, own, sources);
+
         let mut attempts = vec![(uncleaned.clone(), Offset(0))];
         let cleaned = sources.iter().filter(|source| start < cleaned_end(source));
         attempts.extend(cleaned.map(|source| (vec![*source], cleaned_end(source))));
         if spliced.len() > uncleaned.len() {
             attempts.push((spliced.clone(), Offset(0)));
         }
+
         let mut failure = if have_all_responded {
             Failure::NoCopy(hole.offsets.clone())
         } else {
@@ -249,6 +251,7 @@ impl Repairer {
             {
                 continue;
             }
+
             match self.attempt(partition, hole, &sources, cleaned_end, Discard::Nothing).await {
                 Ok(()) => {
                     let from: Vec<_> = sources
@@ -269,12 +272,14 @@ impl Repairer {
                 Err(Failure::NoCopy(_)) => {}
             }
         }
+
         if hole.has_flipped_epoch() && failure != Failure::Transient {
             self.attempt(partition, hole, &spliced, Offset(0), Discard::Allowed(None)).await?;
             info!(partition = %partition.name(), from = %hole.offsets.start, to = %hole.offsets.end, "corrected the leader epoch of a batch that no other replica has");
             self.metrics.repairs.increment();
             return Ok(());
         }
+
         let is_no_damage = !hole.is_certain
             && !partition.is_undecided(hole)
             && failure != Failure::Transient
@@ -282,6 +287,7 @@ impl Repairer {
         if !is_no_damage && !partition.is_discarded(&hole.offsets) {
             return Err(failure);
         }
+
         let is_start =
             hole.is_before_first_segment() && spliced.iter().all(|source| !source.has_part);
         let reason = if is_no_damage { StartReason::Missing } else { StartReason::DeleteRecords };
@@ -289,6 +295,7 @@ impl Repairer {
             let discard = Discard::Allowed(is_no_damage.then_some(hole));
             self.attempt(partition, hole, &spliced, Offset(0), discard).await?;
         }
+
         warn!(
             partition = %partition.name(),
             from = %hole.offsets.start,

@@ -52,6 +52,7 @@ async fn try_alter(
     let coordinator =
         broker.groups.shard_for(&broker.image(), &request.group_id).map_err(failure)?;
     share_access::create_state_topic(broker).await?;
+
     let (mut responses, mut offsets) = (Vec::new(), Vec::new());
     for requested in request.topics {
         let topic = find_topic(broker, context, &requested.topic_name);
@@ -59,6 +60,7 @@ async fn try_alter(
         let keys: Vec<_> =
             requested.partitions.iter().map(|it| (topic_id, it.partition_index)).collect();
         let bounds = broker.shares.log_bounds(&keys).await;
+
         let mut partitions = Vec::new();
         for partition in requested.partitions {
             let (partition_index, offset) = (partition.partition_index, partition.start_offset);
@@ -91,13 +93,16 @@ async fn try_alter(
                 error_message,
             });
         }
+
         let topic_name = requested.topic_name;
         responses.push(AlterShareGroupOffsetsResponseTopic { topic_name, topic_id, partitions });
     }
+
     // A request whose partitions are all refused must not create the group.
     if offsets.is_empty() {
         return Ok(responses);
     }
+
     let step = ShareStateStep::AlterOffsets(offsets);
     broker
         .groups

@@ -31,6 +31,7 @@ pub(super) async fn handle(
     if let Err(error_code) = check(&broker, &context, &request) {
         return ApiVersionsResponse { error_code, ..ApiVersionsResponse::default() };
     }
+
     if context.api_version >= 3 {
         // Both are ASCII.
         let kept = |text: &str| text[..text.len().min(SOFTWARE_BYTES_MAX)].to_owned();
@@ -38,6 +39,7 @@ pub(super) async fn handle(
             || (kept(&request.client_software_name), kept(&request.client_software_version));
         context.connection_state.client_software.get_or_init(software);
     }
+
     let image = broker.image();
     // Clients up to version 3 cannot parse a minimum feature level of 0 (KAFKA-17011).
     let is_advertised = |feature: &Feature| context.api_version > 3 || feature.min_level > 0;
@@ -60,6 +62,7 @@ pub(super) async fn handle(
     if request.client_software_name == JAVA_CLIENT {
         alias_metadata_version(&mut supported_features, &mut finalized_features);
     }
+
     // Kafka advertises telemetry only if a plugin receives it. Here the admin port does. Without
     // that port, clients send no telemetry requests until someone subscribes.
     let wants_telemetry =
@@ -69,6 +72,7 @@ pub(super) async fn handle(
         ApiKey::Envelope => super::envelope::is_served(&broker, &context),
         _ => true,
     };
+
     // Other clients get no extra tagged fields: one that fails to skip them could not connect.
     let (version, commit) = match request.client_software_name.as_str() {
         OWN_CLIENT => (build_info::VERSION, build_info::commit()),

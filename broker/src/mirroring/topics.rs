@@ -227,6 +227,7 @@ async fn copy_topics(
     Copied { problems, configs: counts, .. }: &mut Copied,
 ) -> Result<(), Problem> {
     let described = describe_configs(mirror, topics.iter().map(|(name, _)| *name)).await?;
+
     let mut changes = Vec::new();
     for &(name, topic) in topics {
         let local = image.topics().get(name.as_str());
@@ -250,6 +251,7 @@ async fn copy_topics(
                 Vec::new()
             }
         };
+
         let epochs = topic.partitions.iter().map(|partition| partition.leader_epoch);
         let change = SourceTopic {
             name: name.clone(),
@@ -263,9 +265,11 @@ async fn copy_topics(
             None => Some(change),
         });
     }
+
     if changes.is_empty() {
         return Ok(());
     }
+
     let request = UpdateMirrorRequest { topics: changes, ..UpdateMirrorRequest::default() };
     for refused in mirror.update(request).await?.refused {
         let cause =

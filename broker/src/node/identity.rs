@@ -385,6 +385,7 @@ fn format_store(
             return Err(Error::ForeignDirectory { path: other.clone(), reason });
         }
     }
+
     if let Some(found) = format::formatted(&*env.stores, &path)?
         && found.format.cluster_id == cluster_id
         && found.format.key.node_id == config.node_id
@@ -403,6 +404,7 @@ fn format_store(
         }
         return Ok(directory_id);
     }
+
     let (host, port) = config.own_controller_address().ok_or_else(|| Error::ForeignDirectory {
         path: path.clone(),
         reason: "a controller needs a listener that is named in controller.listener.names"
@@ -410,6 +412,7 @@ fn format_store(
     })?;
     let directory_id = initial.directory_of(config.node_id).unwrap_or_else(|| env.entropy.uuid());
     let key = VoterKey { node_id: config.node_id, directory_id };
+
     // A store that lists its voters is bootstrapped as soon as it is opened.
     let awaits_brokers =
         !config.quorum_bootstrap_brokers.is_empty() && !config.listed_voters().is_empty();
@@ -424,6 +427,7 @@ fn format_store(
         InitialControllers::Others | InitialControllers::Replaced(_) => BTreeMap::new(),
     };
     let format = Format { cluster_id: cluster_id.to_owned(), key, voters };
+
     match initial.may_be_initial_voter() {
         true => {
             let mut records = ClusterImage::bootstrap_records();

@@ -218,6 +218,7 @@ impl Walk {
             }
             Err(error) => return Err(error),
         };
+
         let batch_bytes = self.size_of_single_batch(position, resume.map(|(at, _)| at))?;
         let origin = |it: BatchHeader| {
             (
@@ -230,6 +231,7 @@ impl Walk {
             before.base_sequence.0.min(after.base_sequence.0) >= 0
                 && origin(before) == origin(after)
         });
+
         let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
         let offsets = std::mem::replace(&mut self.next_offset, end)..end;
         let with_flipped_epoch = with_other_epoch.filter(|it| {
@@ -237,6 +239,7 @@ impl Walk {
             offsets == (it.base_offset..it.next_offset())
                 && cached.is_some_and(|epoch| differ_in_one_bit(epoch, it.partition_leader_epoch))
         });
+
         self.scan.seek(resume.map_or(u64::MAX, |(position, _)| position));
         let resume = resume.and_then(|(position, header)| {
             Some(OffsetEntry { offset: header.last_offset(), position: position.try_into().ok()? })

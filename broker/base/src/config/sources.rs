@@ -273,9 +273,11 @@ impl Settings {
                         return Ok(());
                     }
                 };
+
                 let setting = Setting::parse(def, assignment.clone(), resolved)?;
                 let differs_from_default = def.default_value().as_ref() != Some(&setting.value);
                 self.settings.insert(def.name, setting);
+
                 match def.effect {
                     Effect::Ignored(reason) if differs_from_default => reason.to_owned(),
                     Effect::Plugin if differs_from_default && !text.trim().is_empty() => {
@@ -335,16 +337,19 @@ impl Settings {
                     }
                     _ => assigned.contains(meant) || key.starts_with("listener.name."),
                 };
+
                 let meant = meant_key(key)
                     .filter(|meant| !is_assigned(meant) || is_restriction(meant, text));
                 if meant.is_some() || self.strict {
                     let (key, origin) = (key.clone(), origin.clone());
                     return Err(ConfigError::UnknownKey { key, origin, meant });
                 }
+
                 self.warnings.push(format!("unknown key {key} is ignored ({origin})"));
                 return Ok(());
             }
         };
+
         self.warnings.push(format!("{key} has no effect: {reason} ({origin})"));
         Ok(())
     }

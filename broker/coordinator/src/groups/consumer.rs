@@ -61,6 +61,7 @@ impl Groups {
         effects: &mut EffectsBuilder,
     ) -> Result<ConsumerGroupHeartbeatResponse, Rejection> {
         check_heartbeat(context.api_version, request, &effects.config)?;
+
         let mut new = ConsumerGroup::new(request.group_id.clone());
         let is_joining = request.member_epoch == MemberEpoch(0);
         let mut records = Vec::new();
@@ -93,6 +94,7 @@ impl Groups {
                 return Err(Rejection::new(ErrorCode::UnknownMemberId, message));
             }
         };
+
         let (changes, response) = group.heartbeat(
             context,
             request,
@@ -102,6 +104,7 @@ impl Groups {
             &mut effects.events,
         )?;
         records.extend(changes);
+
         // Pending requests of the classic group fail, so that their members rejoin the upgraded
         // group.
         if let Some(Group::Classic(before)) = self.groups.get_mut(&request.group_id) {

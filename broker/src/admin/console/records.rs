@@ -69,9 +69,11 @@ pub(super) async fn read(
     let topic = source.topic(query.required("topic")?, Operation::Read)?;
     let selection =
         Selection::parse(query, topic.name.as_str(), topic.partition_count(), source.registry())?;
+
     let mut worker = throttle.start_worker().await?;
     let readers = open_readers(source, topic, &selection).await;
     let is_missing_partition = readers.len() < selection.partitions.len();
+
     let search_throttle = Some(throttle).filter(|_| !selection.wanted.filter.is_empty());
     // At a low rate, smaller fetches keep the pauses short.
     let rate = search_throttle.and_then(|it| usize::try_from(it.bytes_per_second / 8).ok());
@@ -80,6 +82,7 @@ pub(super) async fn read(
     if let Some(throttle) = search_throttle {
         throttle.wait(Instant::now() + SCAN_TIME_MAX).await;
     }
+
     let started_at = Instant::now();
     let deadline = started_at + SCAN_TIME_MAX;
     let stop = loop {
@@ -90,6 +93,7 @@ pub(super) async fn read(
         if let Some(throttle) = search_throttle {
             throttle.record(fetched_bytes);
         }
+
         let stop;
         (stop, scan) =
             worker.run(move || (scan.advance(&|| Instant::now() >= deadline), scan)).await?;
@@ -106,6 +110,7 @@ pub(super) async fn read(
             }
         }
     };
+
     if scan.wanted.direction == Direction::Backwards {
         scan.rows.reverse();
     }

@@ -26,6 +26,7 @@ pub(super) fn format_empty_directories(
 ) -> Result<(), Error> {
     let ClusterId { id, origin, .. } = cluster_id;
     let known = directories.cluster_id(config)?;
+
     let mut empty = BTreeSet::new();
     for (path, dir) in &directories.opened {
         match dir.meta_properties() {
@@ -40,6 +41,7 @@ pub(super) fn format_empty_directories(
             }
         }
     }
+
     // A controller that knows only bootstrap servers cannot be an initial voter, but it can join.
     let joins = config.quorum_auto_join && InitialControllers::Configured.check(config).is_err();
     let initial = if joins { InitialControllers::Others } else { InitialControllers::Configured };
@@ -51,6 +53,7 @@ pub(super) fn format_empty_directories(
                  controller.quorum.auto.join.enable to join an existing quorum; with `ottla format`, {reason}"
             ))
         })?;
+
         // A sole voter has no peer to restore its store from: a new store would orphan every log of
         // the node.
         let store = store_path(config);
@@ -62,9 +65,11 @@ pub(super) fn format_empty_directories(
         }
         format_voter_automatically(config, env, id)?;
     }
+
     drop(directories);
     // Keeps the store that was just formatted, and writes `meta.properties`.
     format_node(config, env, id, &initial, FormatMode::MissingOnly)?;
+
     for path in empty {
         let path = path.display();
         match known {

@@ -399,6 +399,7 @@ impl StatusView {
                 state => problems.push(format!("controller {id} is {state}")),
             }
         }
+
         for BrokerStatus { id, state, .. } in &self.brokers {
             if !matches!(*state, "up" | "unreachable") {
                 problems.push(format!("broker {id} is {state}"));
@@ -406,6 +407,7 @@ impl StatusView {
             let found = probes.get(&BrokerId(*id)).map(Probe::problems).unwrap_or_default();
             problems.extend(found.iter().map(|problem| format!("broker {id} {problem}")));
         }
+
         for (count, state) in [
             (self.offline_partitions, "offline"),
             (self.under_min_isr_partitions, "under min.insync.replicas"),
@@ -415,6 +417,7 @@ impl StatusView {
                 problems.push(format!("{} {state}", counted(count, "partition")));
             }
         }
+
         let in_state = |states: &'static [damage::State]| {
             self.damage.iter().filter(|it| states.contains(&it.state))
         };
@@ -434,17 +437,20 @@ impl StatusView {
                 problems.push(format!("{} {text}", counted(count, "replica")));
             }
         }
+
         let lost = BTreeSet::from_iter(lost.map(|it| (&it.topic, it.partition)));
         if !lost.is_empty() {
             let partitions = counted(lost.len(), "partition");
             problems
                 .push(format!("{partitions} with unreadable records: see `ottla topic explain`"));
         }
+
         let repairable =
             BTreeSet::from_iter(repairable.map(|it| (&it.topic, it.partition, it.broker)));
         if !repairable.is_empty() {
             problems.push(format!("{} under repair", counted(repairable.len(), "damaged replica")));
         }
+
         if let Some(count @ 1..) = self.hanging_transactions.as_ref().map(Vec::len) {
             let hanging = counted(count, "hanging transaction");
             problems.push(format!("{hanging}: see `ottla txn find-hanging`"));

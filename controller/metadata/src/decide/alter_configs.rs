@@ -188,6 +188,7 @@ impl ClusterImage {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let resource = self.resolve_resource(request)?;
         let current = self.configs().of(&resource);
+
         let mut desired = current.clone();
         let mut named = BTreeSet::new();
         for change in &request.configs {
@@ -199,6 +200,7 @@ impl ClusterImage {
             }
             apply(change, &resource, &mut desired, settings)?;
         }
+
         let mut remote_log = None;
         match resource.kind {
             ResourceType::Topic => {
@@ -209,6 +211,7 @@ impl ClusterImage {
                     topic_key(key).is_some() || current.get(key) != Some(&*value)
                 });
                 validate_topic(&Layers { topic: &checked, ..layers })?;
+
                 let topic = self.topics().get(&resource.name).expect("the resource was resolved");
                 if !is_mirror {
                     self.check_unmirrored_configs(topic, current, &desired)?;
@@ -226,17 +229,20 @@ impl ClusterImage {
                     );
                     return Err(Refusal::new(ErrorCode::InvalidConfig, message));
                 }
+
                 let changed =
                     desired.iter().filter(|(key, value)| current.get(*key) != Some(value));
                 for (key, value) in changed {
                     check_broker_key(key, value, &resource, settings)?;
                 }
+
                 let unknown = desired.keys().filter(|key| (settings.broker_key)(key).is_none());
                 if unknown.count() > UNKNOWN_KEYS_MAX {
                     let message =
                         format!("A broker can have at most {UNKNOWN_KEYS_MAX} unknown configs.");
                     return Err(Refusal::new(ErrorCode::InvalidConfig, message));
                 }
+
                 self.check_broker_limits(&resource, &desired, settings)?;
                 after.check_remote_defaults(&resource, &desired, settings)?;
             }
@@ -244,6 +250,7 @@ impl ClusterImage {
                 self.check_group_or_subscription(&resource, &desired, counts, settings)?;
             }
         }
+
         let changes = diff_records(&resource, current, &desired).into_iter();
         Ok(changes.map(MetadataRecord::from).chain(remote_log.map(MetadataRecord::from)).collect())
     }
