@@ -11,8 +11,7 @@ metadata::config_keys! {
     "listeners": List = "PLAINTEXT://:9092", high;
     /// The addresses advertised to clients and other nodes, if they differ from `listeners`.
     "advertised.listeners": List = null, high;
-    /// The security protocol of each listener, as `NAME:PROTOCOL` pairs. Only `PLAINTEXT` listeners
-    /// are supported.
+    /// The security protocol of each listener, as `NAME:PROTOCOL` pairs.
     "listener.security.protocol.map": String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         low;
     /// The unsent bytes that the kernel holds for a client, unless its throughput needs more. Bytes in
