@@ -1,5 +1,5 @@
 //! Tests of stream processing applications against a three-node cluster. Each application turns an
-//! input topic into an output topic while it and the nodes are killed with SIGKILL. The
+//! input topic, file or table into an output topic while it and the nodes are killed with SIGKILL. The
 //! `read_committed` output must then hold each input record exactly once, in the order of its key.
 //!
 //! The Java programs are in `clients/applications`.
@@ -7,6 +7,7 @@
 mod application;
 mod flink;
 mod flink_job;
+mod input;
 mod java;
 mod output;
 mod pipeline;
@@ -20,6 +21,7 @@ pub(crate) use self::output::check_copy;
 pub(crate) use self::shop::Shop;
 
 use self::application::Application;
+use self::input::Input;
 use self::pipeline::Pipeline;
 use crate::clients;
 use crate::cluster::NODES;
@@ -59,6 +61,18 @@ pub(crate) fn spark(context: &mut StepContext<'_>) -> Result<Outcome> {
     run(context, Application::Spark, kill_each_node)
 }
 
+pub(crate) fn connect(context: &mut StepContext<'_>) -> Result<Outcome> {
+    run(context, Application::FileSource, kill_each_node)
+}
+
+pub(crate) fn connect_exactly_once(context: &mut StepContext<'_>) -> Result<Outcome> {
+    run(context, Application::ExactlyOnceFileSource, kill_in_transactions)
+}
+
+pub(crate) fn debezium(context: &mut StepContext<'_>) -> Result<Outcome> {
+    run(context, Application::Debezium, kill_in_transactions)
+}
+
 fn run(
     context: &mut StepContext<'_>,
     application: Application,
@@ -73,15 +87,29 @@ fn run(
         libraries => Java::prepare(context, libraries)?,
     };
     let ottla = clients::ottla(context)?;
+
     let directory = context.project.target.join("applications/runs").join(application.name());
-    let summary =
-        Pipeline::start(application, java, &probe_java, &ottla, &directory, &mut context.log)
-            .and_then(|mut pipeline| {
-                pipeline.await_progress()?;
-                inject_faults(&mut pipeline)?;
-                pipeline.finish()
-            })
-            .with_context(|| format!("data and logs are in {}", directory.display()))?;
+    testkit::recreate_dir(&directory)?;
+    let input = match Input::create(context, application.input(), &directory) {
+        Ok(input) => input,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
+
+    let summary = Pipeline::start(
+        application,
+        java,
+        &probe_java,
+        input,
+        &ottla,
+        &directory,
+        &mut context.log,
+    )
+    .and_then(|mut pipeline| {
+        pipeline.await_progress()?;
+        inject_faults(&mut pipeline)?;
+        pipeline.finish()
+    })
+    .with_context(|| format!("data and logs are in {}", directory.display()))?;
     Ok(Outcome::Passed(summary))
 }
 

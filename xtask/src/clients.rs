@@ -32,7 +32,7 @@ pub(crate) use metadata_quorum::metadata_quorum;
 pub(crate) use mirror_maker::{class_path as mirror_maker_class_path, mirror_maker};
 pub(crate) use reassign_partitions::reassign_partitions;
 pub(crate) use recovery::recovery;
-pub(crate) use schemas::{built_in_registry, schemas};
+pub(crate) use schemas::{built_in_registry, confluent_java, schemas};
 pub(crate) use shipped_config::shipped_config;
 pub(crate) use tour::tour;
 

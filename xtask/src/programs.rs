@@ -102,6 +102,10 @@ pub(crate) fn minio(context: &mut StepContext<'_>) -> Result<PathBuf> {
 
 /// Whether this is a CI machine on which the tests run as root.
 fn may_change_system() -> bool {
+    std::env::var_os("CI").is_some() && is_root()
+}
+
+pub(crate) fn is_root() -> bool {
     let user = Command::new("id").arg("-u").output();
-    std::env::var_os("CI").is_some() && user.is_ok_and(|user| user.stdout.trim_ascii() == b"0")
+    user.is_ok_and(|user| user.stdout.trim_ascii() == b"0")
 }

@@ -1,8 +1,8 @@
 """Serializers on the registry of three nodes, while the leader of `_schemas` is killed.
 
 OTTLA names the binary. Each argument is the JSON command of a further client, which gets the
-registry's URLs. For each name on its input it registers a schema of that name, reads it back
-through another client, and prints its id.
+registry's URLs, and the brokers in OTTLA_BOOTSTRAP. For each name on its input it registers a
+schema of that name, reads it back through another client, and prints its id.
 """
 
 import json
@@ -65,6 +65,7 @@ def keep_registering(register, prefix, stop):
 def main(stack):
     os.environ |= {"OTTLA_BINARY": binary(), "no_proxy": "127.0.0.1"}
     cluster = stack.enter_context(ottla.Cluster(nodes=3))
+    os.environ["OTTLA_BOOTSTRAP"] = cluster.bootstrap
     cli, stop = Client(cluster.bootstrap), Event()
     validation = [f"--config=confluent.{it}.schema.validation=true" for it in ["key", "value"]]
     cli.run("topic", "create", "avro", "protobuf", "json-schema", "--partitions=1", *validation)

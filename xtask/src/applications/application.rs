@@ -1,7 +1,8 @@
 //! The applications under test: how each is started, and what it writes.
 
+use super::input::{Input, InputKind};
 use super::java::Java;
-use super::{INPUT_TOPIC, KEYS, OUTPUT_TOPIC};
+use super::{KEYS, OUTPUT_TOPIC};
 use std::path::Path;
 use std::process::Command;
 
@@ -28,6 +29,12 @@ pub(super) enum Application {
     Flink,
     /// A Spark Structured Streaming job, which uses no transactions.
     Spark,
+    /// Two workers of Kafka Connect with a file source, which uses no transactions.
+    FileSource,
+    /// The same with `exactly.once.source.support` (KIP-618).
+    ExactlyOnceFileSource,
+    /// Such workers with Debezium's connector for PostgreSQL.
+    Debezium,
 }
 
 impl Application {
@@ -38,6 +45,9 @@ impl Application {
             Self::StreamsGroup => "streams-group",
             Self::Flink => "flink",
             Self::Spark => "spark",
+            Self::FileSource => "file-source",
+            Self::ExactlyOnceFileSource => "exactly-once-file-source",
+            Self::Debezium => "debezium",
         }
     }
 
@@ -47,6 +57,15 @@ impl Application {
             Self::MessageCopier | Self::Streams | Self::StreamsGroup => "kafka",
             Self::Flink => "flink",
             Self::Spark => "spark",
+            Self::FileSource | Self::ExactlyOnceFileSource | Self::Debezium => "connect",
+        }
+    }
+
+    pub(super) fn input(self) -> InputKind {
+        match self {
+            Self::FileSource | Self::ExactlyOnceFileSource => InputKind::File,
+            Self::Debezium => InputKind::Table,
+            _ => InputKind::Topic,
         }
     }
 
@@ -59,18 +78,25 @@ impl Application {
     pub(super) fn output_value(self, number: u64) -> String {
         match self {
             Self::Streams | Self::StreamsGroup => format!("{number}:{}", number / KEYS + 1),
-            Self::MessageCopier | Self::Flink | Self::Spark => number.to_string(),
+            _ => number.to_string(),
         }
     }
 
     /// The command that runs the application, with its files in `directory`.
-    pub(super) fn command(self, java: &Java, bootstrap: &str, directory: &Path) -> Command {
+    pub(super) fn command(
+        self,
+        java: &Java,
+        bootstrap: &str,
+        input: &Input,
+        directory: &Path,
+    ) -> Command {
+        let input = &input.argument();
         let mut command = java.command(directory);
         let main_class = match self {
             Self::MessageCopier => {
                 command.arg("org.apache.kafka.tools.TransactionalMessageCopier");
                 command.args(["--broker-list", bootstrap]);
-                command.args(["--input-topic", INPUT_TOPIC, "--output-topic", OUTPUT_TOPIC]);
+                command.args(["--input-topic", input, "--output-topic", OUTPUT_TOPIC]);
                 // The partition is required, although group mode ignores it.
                 command.args(["--group-mode", "--input-partition", "0"]);
                 command.args(["--consumer-group", "copier", "--use-group-metadata"]);
@@ -88,8 +114,13 @@ impl Application {
                 command.args(SPARK_OPENED_PACKAGES.map(open)).env("SPARK_LOCAL_IP", "127.0.0.1");
                 "SparkCopier"
             }
+            Self::FileSource => "ConnectWorkers",
+            Self::ExactlyOnceFileSource | Self::Debezium => {
+                command.arg("-Dexactly.once=true");
+                "ConnectWorkers"
+            }
         };
-        command.args([main_class, bootstrap, INPUT_TOPIC, OUTPUT_TOPIC]).arg(directory);
+        command.args([main_class, bootstrap, input, OUTPUT_TOPIC]).arg(directory);
         command
     }
 }

@@ -1,6 +1,7 @@
 //! A running application with its cluster and its probe: the faults, and the waits between them.
 
 use super::application::Application;
+use super::input::Input;
 use super::java::{Java, open_log};
 use super::probe::{OpenTransaction, Probe, Progress};
 use super::{INPUT_TOPIC, OUTPUT_TOPIC, PARTITIONS, output};
@@ -43,6 +44,7 @@ pub(super) struct Pipeline<'a> {
     // The clients are dropped before the cluster.
     jvm: Process,
     probe: Probe,
+    input: Input,
     cluster: Cluster,
     directory: &'a Path,
     log: &'a mut StepLog,
@@ -55,29 +57,32 @@ pub(super) struct Pipeline<'a> {
 }
 
 impl<'a> Pipeline<'a> {
-    /// Empties `directory`, and starts the cluster, the input and the application in it.
+    /// Starts the cluster, the probe and the application, with their files in `directory`.
     pub(super) fn start(
         application: Application,
         java: Java,
         probe_java: &Java,
+        input: Input,
         ottla: &Path,
         directory: &'a Path,
         log: &'a mut StepLog,
     ) -> Result<Self> {
         let started_at = Instant::now();
-        testkit::recreate_dir(directory)?;
         let layout = Layout::new(ottla, &directory.join("cluster"), NODES);
         let cluster = Cluster::launch(layout.with(FAST_GROUP_SETTINGS).with(SETTINGS))?;
         for topic in [INPUT_TOPIC, OUTPUT_TOPIC] {
             cluster.cli().run(&format!("topic create {topic} --partitions {PARTITIONS}"))?;
         }
-        let probe = Probe::start(probe_java, &cluster.bootstrap(), directory)?;
-        let jvm = spawn(application.command(&java, &cluster.bootstrap(), directory), directory)?;
+
+        let bootstrap = cluster.bootstrap();
+        let probe = Probe::start(probe_java, &bootstrap, &input, directory)?;
+        let jvm = spawn(application.command(&java, &bootstrap, &input, directory), directory)?;
         Ok(Self {
             application,
             java,
             jvm,
             probe,
+            input,
             cluster,
             directory,
             log,
@@ -236,8 +241,12 @@ impl<'a> Pipeline<'a> {
     }
 
     fn restart_application(&mut self, checkpoint: Option<&Path>) -> Result<()> {
-        let mut command =
-            self.application.command(&self.java, &self.cluster.bootstrap(), self.directory);
+        let mut command = self.application.command(
+            &self.java,
+            &self.cluster.bootstrap(),
+            &self.input,
+            self.directory,
+        );
         command.args(checkpoint);
         self.jvm = spawn(command, self.directory)?;
         Ok(())

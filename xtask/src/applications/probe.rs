@@ -1,8 +1,9 @@
 //! Drives `Probe.java`, which writes the input and observes the output with Kafka's Java client.
 
+use super::input::Input;
 use super::java::{Java, open_log};
 use super::output::Record;
-use super::{INPUT_TOPIC, KEYS, OUTPUT_TOPIC, PARTITIONS};
+use super::{KEYS, OUTPUT_TOPIC, PARTITIONS};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -45,9 +46,14 @@ pub(super) struct Output {
 
 impl Probe {
     /// Starts the probe, and with it the input.
-    pub(super) fn start(java: &Java, bootstrap: &str, directory: &Path) -> Result<Self> {
+    pub(super) fn start(
+        java: &Java,
+        bootstrap: &str,
+        input: &Input,
+        directory: &Path,
+    ) -> Result<Self> {
         let mut command = java.command(directory);
-        command.args(["Probe", bootstrap, INPUT_TOPIC, OUTPUT_TOPIC]);
+        command.args(["Probe", bootstrap, &input.argument(), OUTPUT_TOPIC]);
         command.args([PARTITIONS.to_string(), KEYS.to_string()]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         command.stderr(open_log(&directory.join("probe.log"))?);

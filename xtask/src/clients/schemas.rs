@@ -2,14 +2,18 @@
 //! built-in registry. The programs in `clients/schemas` start their own nodes.
 
 use super::{CLIENT_TIMEOUT, checks_step, ottla};
-use crate::project::require;
+use crate::applications::Java;
+use crate::maven::{self, FAST_START_OPTIONS};
+use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
 use crate::{go, npm, python};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use serde_json::json;
 use std::process::Command;
 
 const REQUIREMENTS: &str = include_str!("../../clients/schemas/requirements.txt");
+
+const QUIET_JAVA_LOG: &str = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn";
 
 pub(crate) fn schemas(context: &mut StepContext<'_>) -> Result<Outcome> {
     checks_step(context, |context| {
@@ -39,6 +43,23 @@ pub(crate) fn built_in_registry(context: &mut StepContext<'_>) -> Result<Outcome
             program.args(others.map(|it| it.to_string())).env("NODE_PATH", modules),
             CLIENT_TIMEOUT,
         )
+    })
+}
+
+pub(crate) fn confluent_java(context: &mut StepContext<'_>) -> Result<Outcome> {
+    checks_step(context, |context| {
+        let sources = context.project.clients().join("applications/confluent");
+        let jars = context.project.target.join("applications/confluent/jars");
+        if let Err(error) = maven::class_path(context, &sources.join("pom.xml"), &jars) {
+            bail!(Missing(format!("{error}: add Confluent's repository to Maven's settings")));
+        }
+
+        let Java { class_path } = Java::prepare(context, "confluent")?;
+        let options = FAST_START_OPTIONS.into_iter().chain([QUIET_JAVA_LOG, "-cp", &class_path]);
+        let java = Vec::from_iter(["java"].into_iter().chain(options).chain(["Serializers"]));
+
+        let mut program = program(context, "schemas/built_in_registry.py")?;
+        context.log.run(program.arg(json!(java).to_string()), CLIENT_TIMEOUT)
     })
 }
 

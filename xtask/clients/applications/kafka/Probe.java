@@ -1,6 +1,11 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.BufferedReader;
+import java.io.FileOutputStream;
 import java.io.InputStreamReader;
+import java.net.URI;
+import java.sql.DriverManager;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -25,9 +30,10 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /**
  * Writes the input of an application and observes its output, with Kafka's Java client.
  *
- * <p>Usage: Probe BOOTSTRAP INPUT OUTPUT PARTITIONS KEYS. Input record n has the key n % KEYS and
- * the value n. Each line of standard input is a command, and gets one line of JSON in response. The
- * probe exits at the end of its standard input, and on any failure.
+ * <p>Usage: Probe BOOTSTRAP INPUT OUTPUT PARTITIONS KEYS. INPUT is a topic, or a {@code file:} or
+ * {@code jdbc:} URL. Input record n has the key n % KEYS and the value n. Each line of standard input
+ * is a command, and gets one line of JSON in response. The probe exits at the end of its standard
+ * input, and on any failure.
  */
 public final class Probe {
     /** The pause between two input records. */
@@ -49,11 +55,11 @@ public final class Probe {
     /** The key and value of every record that the continuous read_committed consumer has seen. */
     private final List<List<String>> observed = new ArrayList<>();
 
-    private Probe(String bootstrap, String inputTopic, String outputTopic, int partitions, int keys) {
+    private Probe(String bootstrap, String inputName, String outputTopic, int partitions, int keys) {
         this.bootstrap = bootstrap;
         output = IntStream.range(0, partitions).mapToObj(i -> new TopicPartition(outputTopic, i)).toList();
         admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
-        input = new FutureTask<>(() -> writeInput(inputTopic, partitions, keys));
+        input = new FutureTask<>(() -> writeInput(inputName, partitions, keys));
     }
 
     public static void main(String[] args) throws Exception {
@@ -89,22 +95,48 @@ public final class Probe {
         };
     }
 
-    private int writeInput(String topic, int partitions, int keys) throws InterruptedException {
+    private int writeInput(String name, int partitions, int keys) throws Exception {
+        if (name.startsWith("file:")) {
+            try (var file = new FileOutputStream(URI.create(name).getPath(), true)) {
+                return writeRecords(keys, (key, value) -> file.write((key + " " + value + "\n").getBytes(UTF_8)));
+            }
+        }
+
+        if (name.startsWith("jdbc:")) {
+            try (var database = DriverManager.getConnection(name);
+                    var insert = database.prepareStatement("INSERT INTO input (key, value) VALUES (?, ?)")) {
+                return writeRecords(keys, (key, value) -> {
+                    insert.setInt(1, key);
+                    insert.setInt(2, value);
+                    insert.execute();
+                });
+            }
+        }
+
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "linger.ms", 50);
         try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
-            while (!isInputStopped) {
-                if (produced.get() - observedCount() < LAG_MAX) {
-                    int number = produced.getAndIncrement();
-                    int key = number % keys;
-                    var record = new ProducerRecord<>(topic, key % partitions, "" + key, "" + number);
-                    producer.send(record, (metadata, error) -> {
-                        if (error != null) {
-                            fail(error);
-                        }
-                    });
-                }
-                Thread.sleep(INPUT_INTERVAL.toMillis());
+            return writeRecords(keys, (key, value) -> {
+                var record = new ProducerRecord<>(name, key % partitions, "" + key, "" + value);
+                producer.send(record, (metadata, error) -> {
+                    if (error != null) {
+                        fail(error);
+                    }
+                });
+            });
+        }
+    }
+
+    private interface RecordWriter {
+        void write(int key, int value) throws Exception;
+    }
+
+    private int writeRecords(int keys, RecordWriter writer) throws Exception {
+        while (!isInputStopped) {
+            if (produced.get() - observedCount() < LAG_MAX) {
+                int number = produced.getAndIncrement();
+                writer.write(number % keys, number);
             }
+            Thread.sleep(INPUT_INTERVAL.toMillis());
         }
         return produced.get();
     }
