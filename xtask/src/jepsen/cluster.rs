@@ -73,7 +73,7 @@ const TIERED_SETTINGS: [&str; 2] =
 pub(super) const MEMORY_BYTES: u64 = 256 << 20;
 
 /// State expires within a soak, but not within a clock jump.
-pub(super) const EXPIRY_SETTINGS: [&str; 8] = [
+pub(super) const EXPIRY_SETTINGS: [&str; 9] = [
     "producer.id.expiration.ms=2400000",
     "transactional.id.expiration.ms=2400000",
     "transaction.remove.expired.transaction.cleanup.interval.ms=60000",
@@ -82,16 +82,19 @@ pub(super) const EXPIRY_SETTINGS: [&str; 8] = [
     "log.roll.ms=120000",
     "log.segment.delete.delay.ms=1000",
     "ottla.set.aside.retention.ms=600000",
+    "ottla.deleted.topic.retention.ms=2400000",
 ];
 
 /// These replace `TIERED_SETTINGS`, since a soak writes more.
-const SOAK_SETTINGS: [&str; 6] = [
+const SOAK_SETTINGS: [&str; 7] = [
     "ottla.remote.chunk.bytes=65536",
     "ottla.remote.cache.bytes=4194304",
     "ottla.remote.offsets.interval.ms=10000",
     "remote.log.manager.task.interval.ms=1000",
     "ottla.log.journal.bytes=1000000",
     "ottla.scrub.interval.ms=300000",
+    // The machine's volume may be fuller than the default allows.
+    "ottla.trash.volume.percent.max=100",
 ];
 
 /// The port of the object store in the clients' network namespace.

@@ -20,7 +20,7 @@ pub(crate) struct Record {
 }
 
 /// Offsets by topic and partition.
-pub(super) type Offsets = BTreeMap<(String, u64), u64>;
+pub(crate) type Offsets = BTreeMap<(String, u64), u64>;
 
 pub(super) fn list(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
@@ -85,7 +85,7 @@ pub(super) fn await_progress(
 }
 
 /// The committed offsets of each group that has any.
-pub(super) fn group_offsets(cli: &Cli) -> Result<BTreeMap<String, Offsets>> {
+pub(crate) fn group_offsets(cli: &Cli) -> Result<BTreeMap<String, Offsets>> {
     let mut groups = BTreeMap::new();
     for group in list(&cli.json("group describe")?) {
         let committed = list(&group["partitions"]).filter(|it| !it["offset"].is_null());

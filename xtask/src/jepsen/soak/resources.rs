@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Each measure's name, and the growth that is noise. The first four are sums over the nodes, between which
 /// replicas and leaders move.
-const MEASURES: [(&str, u64); 10] = [
+const MEASURES: [(&str, u64); 11] = [
     ("memory KiB", 5 << 10),
     ("files", 50),
     ("threads", 25),
@@ -20,6 +20,7 @@ const MEASURES: [(&str, u64); 10] = [
     ("standby disk KiB", 3 << 10),
     ("bucket KiB", 2 << 10),
     ("objects", 50),
+    ("backups KiB", 10 << 10),
 ];
 
 /// The run is divided into this many windows, and the medians of the last two are compared.
@@ -48,6 +49,7 @@ impl Resources {
         elapsed: Duration,
         cluster: &mut Cluster,
         standby: &testkit::Node,
+        backups: &Path,
     ) -> Result<String> {
         let mut values = vec![0; 4];
         for id in cluster.ids() {
@@ -55,9 +57,12 @@ impl Resources {
                 .with_context(|| format!("node {id}"))?;
             values.iter_mut().zip(node).for_each(|(sum, value)| *sum += value);
         }
+
         values.extend(measure(standby.pid(), standby.data_dir()).context("the standby")?);
         let store = cluster.store.as_ref().context("no object store")?;
         values.extend([bytes_below(store.objects_dir()) >> 10, store.object_keys()?.len() as u64]);
+        values.push(bytes_below(backups) >> 10);
+
         writeln!(
             self.file,
             "{},{}",

@@ -1,0 +1,70 @@
+//! A tiered topic that is deleted and undeleted in each period. It must keep every record, and the
+//! offset of its group.
+
+use crate::mirroring::views;
+use anyhow::{Context, Result, ensure};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use testkit::Cli;
+
+/// The name is outside the mirror's pattern.
+const TOPIC: &str = "undeleted";
+const GROUP: &str = "undeleted-reader";
+const TOPIC_FLAGS: &str =
+    "--partitions 3 --config remote.storage.enable=true --config local.retention.bytes=1";
+
+const RECORDS_PER_PERIOD: u64 = 30;
+
+#[derive(Debug)]
+pub(super) struct Undeletes {
+    /// The topic has the numbers below this one.
+    records: u64,
+}
+
+impl Undeletes {
+    pub(super) fn create(admin: &Cli) -> Result<Self> {
+        admin.run(&format!("topic create {TOPIC} {TOPIC_FLAGS}"))?;
+        Ok(Self { records: 0 })
+    }
+
+    /// Writes and consumes new records. Then deletes and undeletes the topic within `time`, as far as
+    /// the faults allow.
+    pub(super) fn start(&mut self, admin: &Cli, time: Duration) -> Result<JoinHandle<Result<()>>> {
+        let numbers = self.records..self.records + RECORDS_PER_PERIOD;
+        self.records = numbers.end;
+        let input = String::from_iter(numbers.map(|number| format!("{number}:{number}\n")));
+        admin.run_with_input(&format!("produce {TOPIC} -K :"), &input)?;
+        admin.run(&format!(
+            "consume {TOPIC} --group {GROUP} --from-beginning --count {RECORDS_PER_PERIOD}"
+        ))?;
+
+        let admin = admin.clone();
+        Ok(thread::spawn(move || {
+            for action in ["delete", "undelete"] {
+                thread::sleep(time / 3);
+                super::run_during_faults(&admin, &format!("topic {action} {TOPIC} --timeout 20"))?;
+            }
+            Ok(())
+        }))
+    }
+
+    /// Undeletes the topic if the faults have prevented that.
+    pub(super) fn finish_undelete(admin: &Cli) -> Result<()> {
+        if admin.run(&format!("topic describe {TOPIC}")).is_err() {
+            admin.run(&format!("topic undelete {TOPIC}"))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn check(&self, cli: &Cli) -> Result<()> {
+        let records = views::committed(cli, TOPIC)?.into_iter();
+        let mut numbers: Vec<u64> =
+            records.map(|record| record.value.parse()).collect::<Result<_, _>>()?;
+        numbers.sort_unstable();
+        ensure!(numbers.iter().copied().eq(0..self.records), "{TOPIC} has {numbers:?}");
+
+        let offsets = views::group_offsets(cli)?.remove(GROUP).context("the offsets are gone")?;
+        ensure!(offsets.values().sum::<u64>() == self.records, "{GROUP} is at {offsets:?}");
+        Ok(())
+    }
+}
