@@ -8,6 +8,7 @@ mod metadata_version;
 mod rollback;
 mod share_groups;
 mod transactions;
+mod trash;
 
 use crate::{
     clients,
@@ -61,11 +62,14 @@ fn upgrade(
     directory: &Path,
 ) -> Result<Outcome> {
     let (ottla, client) = (clients::ottla(context)?, verify::third_party_client(context)?);
-    let mut nodes = Cluster::launch(Layout::new(released, directory, NODES))?;
-    let cli = Cli::new(&ottla, nodes.bootstrap());
     // Transactions came with level 3.
     let is_first_release = release.metadata_version < 3;
     let has_every_feature = release.metadata_version >= 5;
+
+    let layout = Layout::new(released, directory, NODES);
+    let mut nodes = Cluster::launch(layout.with(has_every_feature.then_some(trash::SETTING)))?;
+    let cli = Cli::new(&ottla, nodes.bootstrap());
+
     let transactions = if is_first_release { "" } else { ",transactions" };
     let flags = format!("--workload assign,subscribe,offsets,configs{transactions} --rate 400");
     let files = directory.join("verify");
@@ -107,23 +111,32 @@ fn upgrade(
         let acknowledged = load.acknowledged();
         context.log.note(&format!("node {id} upgraded: {acknowledged} records acknowledged"))?;
     }
+
     if is_first_release {
         transactions::enable(&cli).context("enabling transactions")?;
     }
     transactions::check(&cli).context("after the upgrade")?;
     context.log.note("one transaction committed, and one aborted")?;
     load.await_progress(RECORDS_PER_PHASE).context("after the transactions")?;
+
     if let Some(source) = source {
         cli.run("cluster upgrade")?;
+        trash::fill(&cli, nodes.node(1), &source)?;
         (1..=NODES).try_for_each(|id| restart_with(&mut nodes, id, &ottla, &mut load))?;
         metadata_version::check_no_damage(&nodes, &cli, &topic).context("at the latest level")?;
         share_groups::start(&cli)?;
+
+        rollback::check_refused(context, &nodes, release)?;
+        trash::undelete(&cli)?;
         let missing =
             rollback::run(context, &mut nodes, release, [released, &ottla], &cli, &mut load)?;
+
+        trash::check_records(&cli).context("after the rollback")?;
         level_5_features::check_bucket(&nodes, &cli)?;
         level_5_features::promote_mirror(&cli, &source)?;
         return check_history(load, missing);
     }
+
     if is_first_release {
         metadata_version::raise_to_3(&cli, &topic).context("raising metadata.version to 3")?;
     }

@@ -211,10 +211,13 @@ impl<'a> Soak<'a> {
         self.check_copy(&restored).context("the restored backup")?;
         self.undeletes.check(&restored_cli).context("the restored backup")?;
 
+        let undeletes = self.undeletes.count();
+        ensure!(undeletes > 0, "no undelete has succeeded during the faults");
+
         let (resources, errors) = self.resources.judge(time);
         let report = format!(
             "the standby is promoted, and the last backup is restored; \
-             Streams exited {restarts} times\n{resources}"
+             {undeletes} undeletes during the faults; Streams exited {restarts} times\n{resources}"
         );
         Ok((report, errors))
     }
@@ -252,13 +255,14 @@ fn rehearse(admin: &Cli, time: Duration) -> JoinHandle<Result<()>> {
     thread::spawn(move || {
         (0..REHEARSALS_PER_PERIOD).try_for_each(|_| {
             thread::sleep(time / (REHEARSALS_PER_PERIOD + 2));
-            run_during_faults(&admin, "cluster rehearse --timeout 5")
+            run_during_faults(&admin, "cluster rehearse --timeout 5").map(drop)
         })
     })
 }
 
-/// Runs a command that a fault may make fail. It must neither hang nor crash.
-fn run_during_faults(cli: &Cli, line: &str) -> Result<()> {
+/// Runs a command that a fault may make fail. It must neither hang nor crash. Returns whether it
+/// has succeeded.
+fn run_during_faults(cli: &Cli, line: &str) -> Result<bool> {
     let output = cli.output(line, "")?;
 
     let has_crashed = matches!(output.status.code(), None | Some(PANIC_EXIT_CODE));
@@ -267,7 +271,7 @@ fn run_during_faults(cli: &Cli, line: &str) -> Result<()> {
         "`ottla {line}` has crashed: {}",
         String::from_utf8_lossy(&output.stderr)
     );
-    Ok(())
+    Ok(output.status.success())
 }
 
 fn write_client_config(plan: &Plan, user: &str) -> Result<PathBuf> {

@@ -2,7 +2,7 @@
 
 use super::{RECORDS_PER_PHASE, WAIT_MAX};
 use crate::{cluster::NODES, verify::Verify};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use testkit::{Cli, Cluster, Node, wait};
 
@@ -62,8 +62,12 @@ pub(super) fn check_bucket(nodes: &Cluster, cli: &Cli) -> Result<()> {
         "restore --dry-run --config {}",
         nodes.node(1).properties_file().display()
     ))?;
-    let topic = &plan["topics"][0];
-    ensure!(topic["losses"][0].is_null() && topic["partitions"][0]["start_offset"] == 0, "{plan}");
+
+    let topics = plan["topics"].as_array().filter(|topics| !topics.is_empty());
+    for topic in topics.with_context(|| format!("the bucket has no topic: {plan}"))? {
+        let is_whole = topic["losses"][0].is_null() && topic["partitions"][0]["start_offset"] == 0;
+        ensure!(is_whole, "{plan}");
+    }
     Ok(())
 }
 

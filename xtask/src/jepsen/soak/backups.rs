@@ -38,7 +38,7 @@ impl Backups {
         let (admin, line) = (admin.clone(), self.line("create", "--timeout 10"));
         thread::spawn(move || {
             thread::sleep(time / 2);
-            super::run_during_faults(&admin, &line)
+            super::run_during_faults(&admin, &line).map(drop)
         })
     }
 

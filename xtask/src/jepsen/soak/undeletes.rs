@@ -3,6 +3,8 @@
 
 use crate::mirroring::views;
 use anyhow::{Context, Result, ensure};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use testkit::Cli;
@@ -19,12 +21,13 @@ const RECORDS_PER_PERIOD: u64 = 30;
 pub(super) struct Undeletes {
     /// The topic has the numbers below this one.
     records: u64,
+    count: Arc<AtomicU32>,
 }
 
 impl Undeletes {
     pub(super) fn create(admin: &Cli) -> Result<Self> {
         admin.run(&format!("topic create {TOPIC} {TOPIC_FLAGS}"))?;
-        Ok(Self { records: 0 })
+        Ok(Self { records: 0, count: Arc::default() })
     }
 
     /// Writes and consumes new records. Then deletes and undeletes the topic within `time`, as far as
@@ -38,14 +41,24 @@ impl Undeletes {
             "consume {TOPIC} --group {GROUP} --from-beginning --count {RECORDS_PER_PERIOD}"
         ))?;
 
-        let admin = admin.clone();
+        let (admin, count) = (admin.clone(), Arc::clone(&self.count));
         Ok(thread::spawn(move || {
-            for action in ["delete", "undelete"] {
+            let run_later = |action: &str| {
                 thread::sleep(time / 3);
-                super::run_during_faults(&admin, &format!("topic {action} {TOPIC} --timeout 20"))?;
+                super::run_during_faults(&admin, &format!("topic {action} {TOPIC} --timeout 20"))
+            };
+
+            run_later("delete")?;
+            if run_later("undelete")? {
+                count.fetch_add(1, Ordering::Relaxed);
             }
             Ok(())
         }))
+    }
+
+    /// The undeletes that have succeeded during faults.
+    pub(super) fn count(&self) -> u32 {
+        self.count.load(Ordering::Relaxed)
     }
 
     /// Undeletes the topic if the faults have prevented that.
