@@ -10,8 +10,9 @@ use std::{
 };
 
 use client::env::Entropy;
+use metadata::ClusterImage;
 use protocol::{
-    LeaderEpoch, Offset, TopicPartition, Uuid,
+    LeaderEpoch, Offset, TopicId, TopicPartition, Uuid,
     api::report_manifests::{ManifestReport, ReportManifestsRequest},
     limit,
     sync::Mutex,
@@ -34,12 +35,29 @@ type PendingReports = Mutex<BTreeMap<Key, ManifestReport>>;
 pub(super) struct Registrar {
     entropy: Arc<dyn Entropy>,
     pending: PendingReports,
-    /// The id that this broker proposes for a store without one. It is locked during a request.
-    proposed_id: tokio::sync::Mutex<Option<Uuid>>,
+    /// It is locked during a request.
+    proposal: tokio::sync::Mutex<Option<Proposal>>,
     /// The reports of leaders that serve without a comparison. They cannot queue behind the others, which wait for the store.
     uncompared: PendingReports,
     /// Locked during a request with those.
     uncompared_turn: tokio::sync::Mutex<()>,
+}
+
+/// The id that this broker proposes for a store without one, and the remote log whose report first needed it.
+#[derive(Clone, Copy, Debug)]
+struct Proposal {
+    store_id: Uuid,
+    topic_id: TopicId,
+    generation: i32,
+}
+
+impl Proposal {
+    /// Whether a retry may repeat the id. The controller may have recorded it although the request has failed,
+    /// and the successor of a forgotten store must get another.
+    fn is_open(&self, image: &ClusterImage) -> bool {
+        let log = image.remote_logs().active(self.topic_id);
+        log.is_some_and(|log| log.generation == self.generation && log.store_id == Uuid::ZERO)
+    }
 }
 
 impl Registrar {
@@ -47,7 +65,7 @@ impl Registrar {
         Self {
             entropy,
             pending: Mutex::default(),
-            proposed_id: tokio::sync::Mutex::default(),
+            proposal: tokio::sync::Mutex::default(),
             uncompared: Mutex::default(),
             uncompared_turn: tokio::sync::Mutex::default(),
         }
@@ -63,7 +81,7 @@ fn take_reports(pending: &PendingReports, key: Key) -> Option<Vec<ManifestReport
 }
 
 impl Context {
-    /// See [`metadata::ClusterImage::recorded_log_start`].
+    /// See [`ClusterImage::recorded_log_start`].
     pub(super) fn recorded_start(&self) -> Option<Offset> {
         self.manager.cluster.metadata.image().recorded_log_start(self.partition.key())
     }
@@ -104,7 +122,7 @@ impl Context {
         self.manager.cluster.metadata.image().has_other_history(self.partition.key())
     }
 
-    /// See [`metadata::ClusterImage::uncompared_from`].
+    /// See [`ClusterImage::uncompared_from`].
     pub(super) fn recorded_uncompared_from(&self) -> Option<LeaderEpoch> {
         self.manager.cluster.metadata.image().uncompared_from(self.partition.key())
     }
@@ -202,15 +220,23 @@ impl RemoteLogManager {
     /// Sends a partition's report with the other pending ones, unless an earlier caller has.
     async fn send_reports(&self, key: Key) -> Result<(), Failure> {
         let Self { cluster, storage, registrar, .. } = self;
-        let mut proposed_id = registrar.proposed_id.lock().await;
+        let mut proposal = registrar.proposal.lock().await;
         let Some(partitions) = take_reports(&registrar.pending, key) else { return Ok(()) };
 
         let recorded = cluster.store_identity();
+        proposal.take_if(|earlier| !earlier.is_open(&cluster.metadata.image()));
+
         // Each broker proposes its own id, so that one with another URL does not mark that store as the cluster's.
+        let propose = || Proposal {
+            store_id: registrar.entropy.uuid(),
+            topic_id: partitions[0].topic_id,
+            generation: partitions[0].generation,
+        };
         let identity = recorded.unwrap_or_else(|| StoreIdentity {
             cluster_id: &cluster.cluster_id,
-            store_id: *proposed_id.get_or_insert_with(|| registrar.entropy.uuid()),
+            store_id: proposal.get_or_insert_with(propose).store_id,
         });
+
         let may_write = cluster.metadata.image().may_write_store();
         let mut identity = (recorded.is_some() || may_write).then_some(identity);
         if let (None, Some(proposed)) = (recorded, identity) {
@@ -230,9 +256,7 @@ impl RemoteLogManager {
         }
 
         storage.check_store(identity).await?;
-        self.call_controller(identity.map_or(Uuid::ZERO, |it| it.store_id), partitions).await?;
-        proposed_id.take_if(|_| cluster.store_identity().is_some());
-        Ok(())
+        self.call_controller(identity.map_or(Uuid::ZERO, |it| it.store_id), partitions).await
     }
 
     /// Like [`Self::send_reports`], for the leaders that cannot reach the store.
