@@ -79,7 +79,7 @@ impl Losses {
         self.isr_size_max = self.isr_size_max.map(|most| most.max(isr_size));
     }
 
-    /// Records that a broker was elected. Its log is the reference from now on.
+    /// Records that a running broker was elected. Its log is the reference from now on.
     pub(crate) fn leads(&mut self, broker: BrokerId) {
         self.rolled_back.remove(&broker);
     }

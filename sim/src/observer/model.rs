@@ -672,6 +672,12 @@ impl Model {
     /// Applies a committed change of a partition.
     fn decided(&mut self, step: &PartitionTransition) {
         let PartitionTransition { partition_id, before, after, .. } = step;
+        // The controller may elect a process that has died, whose log then never leads.
+        let running_leader = after
+            .as_ref()
+            .and_then(|after| after.leader)
+            .filter(|leader| self.is_registered_process(*leader));
+
         let partition = self.partitions.entry(*partition_id).or_default();
         partition.decided.clone_from(after);
 
@@ -717,7 +723,7 @@ impl Model {
                 }
                 _ => election,
             };
-            if let Some(leader) = after.leader {
+            if let Some(leader) = running_leader {
                 partition.losses.leads(leader);
             }
             partition.losses.elected(after.leader_epoch, election);
