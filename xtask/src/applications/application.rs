@@ -92,11 +92,13 @@ impl Application {
     ) -> Command {
         let input = &input.argument();
         let mut command = java.command(directory);
+
         let main_class = match self {
             Self::MessageCopier => {
                 command.arg("org.apache.kafka.tools.TransactionalMessageCopier");
                 command.args(["--broker-list", bootstrap]);
                 command.args(["--input-topic", input, "--output-topic", OUTPUT_TOPIC]);
+
                 // The partition is required, although group mode ignores it.
                 command.args(["--group-mode", "--input-partition", "0"]);
                 command.args(["--consumer-group", "copier", "--use-group-metadata"]);
@@ -120,6 +122,7 @@ impl Application {
                 "ConnectWorkers"
             }
         };
+
         command.args([main_class, bootstrap, input, OUTPUT_TOPIC]).arg(directory);
         command
     }
