@@ -53,8 +53,8 @@ pub struct Damage {
     is_verified: Option<bool>,
     /// See [`Partition::protected_from`].
     protected_from: LeaderEpoch,
-    /// See [`Partition::lossy_epoch`].
-    lossy_epoch: LeaderEpoch,
+    /// See [`Partition::set_aside_before`].
+    set_aside_before: LeaderEpoch,
 }
 
 impl Damage {
@@ -79,7 +79,7 @@ impl Damage {
             listed.replicas.iter().copied().filter(|id| listed.is_barred_from_isr(*id)).collect();
         self.isr_size = if self.damaged_replicas.is_empty() { 0 } else { listed.isr.len() };
 
-        self.lossy_epoch = listed.lossy_epoch;
+        self.set_aside_before = listed.set_aside_before();
         self.protected_from = listed.protected_from;
         // Without protection, the refusal of a leader cannot be reported to the controller.
         if !listed.is_protected() {
@@ -192,7 +192,7 @@ impl Damage {
 
     /// Whether a leader that may lack records was elected after this epoch.
     pub(crate) fn precedes_lossy_election(&self, epoch: LeaderEpoch) -> bool {
-        epoch < self.lossy_epoch
+        epoch < self.set_aside_before
     }
 
     /// The highest offset that is known to be committed. It may exceed the high watermark, which

@@ -16,7 +16,8 @@
 //!
 //! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only
 //! because it crashed then proves that the best reported log is complete, and no other replica is
-//! awaited.
+//! awaited. Its disk may have been rolled back, so the missing replica later sets aside the records
+//! that it truncates; see [`Partition::early_election_epoch`].
 //!
 //! After an undelete, an empty log may be one that its broker has erased from the trash. It then
 //! proves nothing, and no time limit runs while only a missing report can show a complete log.
@@ -538,10 +539,13 @@ impl ClusterImage {
         complete: BrokerId,
     ) -> Vec<PartitionChangeRecord> {
         let elr = BTreeSet::from_iter(partition.elr.iter().copied().chain([complete]));
+        let next_epoch = LeaderEpoch(partition.leader_epoch.0 + 1);
+        let has_trash = self.metadata_version() >= MetadataVersion::TRASH;
         let record = PartitionChangeRecord {
             topic_id,
             partition: index,
             elr: Some(Vec::from_iter(elr)),
+            early_election_epoch: has_trash.then_some(next_epoch),
             ..Default::default()
         };
         let mut after = partition.clone();

@@ -242,6 +242,7 @@ pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> 
     after.damage = record.damage.clone().unwrap_or(after.damage);
     after.damage.retain(|damage| after.replicas.contains(&damage.broker));
     after.lossy_epoch = record.lossy_epoch.unwrap_or(after.lossy_epoch);
+    after.early_election_epoch = record.early_election_epoch.unwrap_or(after.early_election_epoch);
     after.manifest = record.manifest.map(Box::new).or_else(|| after.manifest.take());
     after.leader_recovery_state =
         record.leader_recovery_state.unwrap_or(after.leader_recovery_state);

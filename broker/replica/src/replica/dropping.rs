@@ -69,7 +69,7 @@ impl From<&Partition> for RemainingReplicas {
         Self {
             has_intact_leader: partition.leader.is_some_and(is_intact),
             // Below `metadata.version` 7, some lossy elections move only `protected_from`.
-            complete_from: partition.lossy_epoch.max(partition.protected_from),
+            complete_from: partition.set_aside_before().max(partition.protected_from),
         }
     }
 }

@@ -18,6 +18,7 @@ fn partition(isr: &[i32], elr: &[i32], last_known: &[i32], leader: Option<i32>) 
         former_elr: Vec::new(),
         damage: Vec::new(),
         protected_from: Default::default(),
+        early_election_epoch: Default::default(),
         manifest: None,
         lossy_epoch: LeaderEpoch(-1),
         leader: leader.map(BrokerId),

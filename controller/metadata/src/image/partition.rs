@@ -51,6 +51,10 @@ pub struct Partition {
     /// The leader epoch of the last lossy election, disaster recovery or upgrade to `metadata.version` 6;
     /// -1 below that level. No committed record of this or a later epoch may be truncated.
     pub protected_from: LeaderEpoch,
+    /// The epoch of the last leader that was elected without a missing replica's report, because a
+    /// synced log proved it complete; -1 if none, and below `metadata.version` 7. A disk that was rolled
+    /// back voids that proof unnoticed, so a replica that truncates older records sets them aside.
+    pub early_election_epoch: LeaderEpoch,
     /// Set before any replica relies on a manifest of tiered storage.
     pub manifest: Option<Box<RecordedManifest>>,
     /// The leader, or `None` if the partition is offline.
@@ -175,6 +179,13 @@ impl Partition {
             && record.comparison != LogComparison::Complete
     }
 
+    /// The leader has all committed records of this and later epochs. A replica must set aside older
+    /// records that the leader lacks, since they may have been acknowledged.
+    #[must_use]
+    pub fn set_aside_before(&self) -> LeaderEpoch {
+        self.lossy_epoch.max(self.early_election_epoch)
+    }
+
     /// Whether a reassignment is in progress.
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
@@ -251,6 +262,8 @@ impl Partition {
         self.damage.retain(|damage| self.replicas.contains(&damage.broker));
         self.manifest = record.manifest.map(Box::new).or_else(|| self.manifest.take());
         self.lossy_epoch = record.lossy_epoch.unwrap_or(self.lossy_epoch);
+        self.early_election_epoch =
+            record.early_election_epoch.unwrap_or(self.early_election_epoch);
 
         if let Some(leader) = record.leader {
             self.leader = some_broker(leader);
@@ -284,6 +297,9 @@ impl Partition {
         {
             manifest.has_other_history = false;
             manifest.uncompared_from = LeaderEpoch::default();
+        }
+        if level < MetadataVersion::TRASH {
+            partition.early_election_epoch = LeaderEpoch::default();
         }
         if level < MetadataVersion::REPLICA_REPAIR {
             partition.former_elr.clear();
@@ -356,6 +372,7 @@ impl Partition {
             damage: self.damage.clone(),
             lossy_epoch: self.lossy_epoch,
             protected_from: self.protected_from,
+            early_election_epoch: self.early_election_epoch,
             manifest: self.manifest.as_deref().copied(),
         }
     }
@@ -377,6 +394,7 @@ impl From<&PartitionRecord> for Partition {
             damage: record.damage.clone(),
             lossy_epoch: record.lossy_epoch,
             protected_from: record.protected_from,
+            early_election_epoch: record.early_election_epoch,
             manifest: record.manifest.map(Box::new),
             leader: some_broker(record.leader),
             leader_epoch: record.leader_epoch,

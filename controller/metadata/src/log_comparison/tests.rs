@@ -443,6 +443,11 @@ fn only_synced_replicas_elect_without_the_last_leader() {
         case.cluster.join(3);
         case.report(3, &[(0, 0)], 8, 5);
         assert_eq!(case.elect(false), is_synced.then_some((2, ElectionKind::Eligible)));
+
+        // The election is not lossy, but the last leader sets aside the records that it truncates.
+        let partition = case.partition();
+        assert_eq!(partition.lossy_epoch, LeaderEpoch(-1));
+        assert_eq!(partition.set_aside_before() == partition.leader_epoch, is_synced);
     }
 }
 

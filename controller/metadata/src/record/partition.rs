@@ -43,6 +43,9 @@ protocol::stored! {
         /// From `metadata.version` 6. A new partition leaves it at -1, which stands for `leader_epoch`.
         protected_from: LeaderEpoch { 2.., tag 9 },
         manifest: Option<RecordedManifest> { 2.., tag 10 },
+        /// From `metadata.version` 7: the epoch of the last leader that was elected without a missing
+        /// replica's report, on the proof of a synced log; -1 if none.
+        early_election_epoch: LeaderEpoch { 2.., tag 11 },
     }
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition
@@ -77,6 +80,7 @@ protocol::stored! {
         /// From `metadata.version` 7: a complete comparison is known to have lost nothing, and so
         /// raises no loss notice. It is not part of the image.
         is_lossless: bool { 2.., tag 17 },
+        early_election_epoch: Option<LeaderEpoch> { 2.., tag 18 },
     }
 }
 

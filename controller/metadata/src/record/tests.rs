@@ -28,6 +28,7 @@ fn samples() -> Vec<MetadataRecord> {
         former_elr: vec![BrokerId(2)],
         damage: vec![damage],
         lossy_epoch: protocol::LeaderEpoch(4),
+        early_election_epoch: protocol::LeaderEpoch(3),
         leader_recovery_state: LeaderRecoveryState::Recovering,
         ..PartitionRecord::default()
     };
@@ -51,6 +52,7 @@ fn samples() -> Vec<MetadataRecord> {
         lossy_epoch: Some(protocol::LeaderEpoch(4)),
         comparison: LogComparison::Incomplete,
         is_lossless: true,
+        early_election_epoch: Some(protocol::LeaderEpoch(3)),
         leader_epoch_min: Some(protocol::LeaderEpoch(9)),
     };
     let broker = RegisterBrokerRecord {

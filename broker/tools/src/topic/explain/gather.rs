@@ -264,6 +264,7 @@ fn partition(described: &DescribeTopicPartitionsResponsePartition) -> Partition 
         damage: Vec::new(),
         lossy_epoch: Default::default(),
         protected_from: Default::default(),
+        early_election_epoch: Default::default(),
         leader: Some(described.leader_id).filter(|id| id.0 >= 0),
         leader_epoch: described.leader_epoch,
         partition_epoch: Default::default(),

@@ -46,6 +46,7 @@ impl Case {
             former_elr: Vec::new(),
             damage: Vec::new(),
             protected_from: Default::default(),
+            early_election_epoch: Default::default(),
             lossy_epoch: LeaderEpoch(-1),
             leader: isr.first().copied().map(BrokerId),
             leader_epoch: LeaderEpoch(5),
