@@ -3,7 +3,7 @@
 
 use super::{CLIENT_TIMEOUT, checks_step, ottla};
 use crate::applications::Java;
-use crate::maven::{self, FAST_START_OPTIONS};
+use crate::maven::FAST_START_OPTIONS;
 use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
 use crate::{go, npm, python};
@@ -14,6 +14,9 @@ use std::process::Command;
 const REQUIREMENTS: &str = include_str!("../../clients/schemas/requirements.txt");
 
 const QUIET_JAVA_LOG: &str = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn";
+
+/// Maven's warning about a library that none of its repositories has.
+const UNRESOLVED_CONFLUENT_JAR: &str = "The POM for io.confluent:";
 
 pub(crate) fn schemas(context: &mut StepContext<'_>) -> Result<Outcome> {
     checks_step(context, |context| {
@@ -48,13 +51,12 @@ pub(crate) fn built_in_registry(context: &mut StepContext<'_>) -> Result<Outcome
 
 pub(crate) fn confluent_java(context: &mut StepContext<'_>) -> Result<Outcome> {
     checks_step(context, |context| {
-        let sources = context.project.clients().join("applications/confluent");
-        let jars = context.project.target.join("applications/confluent/jars");
-        if let Err(error) = maven::class_path(context, &sources.join("pom.xml"), &jars) {
-            bail!(Missing(format!("{error}: add Confluent's repository to Maven's settings")));
+        let prepared = Java::prepare(context, "confluent");
+        if prepared.is_err() && context.log.text()?.contains(UNRESOLVED_CONFLUENT_JAR) {
+            bail!(Missing("add Confluent's repository to Maven's settings".to_owned()));
         }
 
-        let Java { class_path } = Java::prepare(context, "confluent")?;
+        let Java { class_path } = prepared?;
         let options = FAST_START_OPTIONS.into_iter().chain([QUIET_JAVA_LOG, "-cp", &class_path]);
         let java = Vec::from_iter(["java"].into_iter().chain(options).chain(["Serializers"]));
 
