@@ -286,12 +286,12 @@ impl<'a> Reports<'a> {
             && !self.reverts_lossy_election(partition, log)
     }
 
-    /// Whether `log` has records that a lossy election gave up, where the replicas that were
-    /// complete since have others. Both may have been committed, so either choice is lossy.
+    /// Whether `log` has records that a lossy or an early election gave up, where the replicas that
+    /// were complete since have others. Both may have been committed, so either choice is lossy.
     fn reverts_lossy_election(&self, partition: &Partition, log: &ReplicaLog<'_>) -> bool {
         let mut complete_logs = partition.formerly_complete().filter_map(|id| self.of_replica(id));
 
-        log.position.last_epoch < partition.lossy_epoch
+        log.position.last_epoch < partition.set_aside_before()
             && partition.formerly_complete().all(|id| id != log.broker)
             && complete_logs.any(|complete| log.diverges_from(complete))
     }

@@ -299,6 +299,8 @@ impl Partition {
             manifest.uncompared_from = LeaderEpoch::default();
         }
         if level < MetadataVersion::TRASH {
+            // The replica that an early election left out may still be down.
+            partition.lossy_epoch = self.set_aside_before();
             partition.early_election_epoch = LeaderEpoch::default();
         }
         if level < MetadataVersion::REPLICA_REPAIR {

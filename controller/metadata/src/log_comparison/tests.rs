@@ -61,6 +61,19 @@ impl Case {
         case
     }
 
+    /// Broker 2 is elected at offset 10 on the proof of its synced log, while broker 1 is down.
+    fn after_early_election() -> Self {
+        let mut case = Self { is_synced: true, ..Self::new("false") };
+        [3, 2, 1].into_iter().for_each(|id| case.cluster.fence(id));
+        for id in [2, 3] {
+            case.cluster.join(id);
+            case.report(id, &[(0, 0)], 10, 10);
+        }
+
+        assert_eq!(case.elect(false), Some((2, ElectionKind::Eligible)));
+        case
+    }
+
     fn at_level_5() -> Self {
         let mut case = Self::new("false");
         case.cluster.set_level(MetadataVersion::REPLICA_REPAIR);
@@ -449,6 +462,30 @@ fn only_synced_replicas_elect_without_the_last_leader() {
         assert_eq!(partition.lossy_epoch, LeaderEpoch(-1));
         assert_eq!(partition.set_aside_before() == partition.leader_epoch, is_synced);
     }
+}
+
+#[test]
+fn return_to_the_log_that_an_early_election_left_out_is_lossy() {
+    // Broker 1's records from offset 10 on are committed only if broker 2's disk was rolled back.
+    for (high_watermark, winner, is_lossy) in [(10, 2, false), (20, 1, true)] {
+        let mut case = Case::after_early_election();
+        let epoch = case.partition().leader_epoch.0;
+        case.cluster.propose_isr("t", &[2, 3]);
+        [3, 2].into_iter().for_each(|id| case.cluster.fence(id));
+        (1..=3).for_each(|id| case.cluster.join(id));
+
+        case.report(1, &[(0, 0)], 20, high_watermark);
+        (2..=3).for_each(|id| case.report(id, &[(0, 0), (epoch, 10)], 13, 10));
+        assert_eq!(case.elect(false).map(|(leader, _)| leader), Some(winner));
+        assert_eq!(case.partition().lossy_epoch == case.partition().leader_epoch, is_lossy);
+    }
+}
+
+#[test]
+fn downgrade_keeps_the_epoch_of_an_early_election() {
+    let mut case = Case::after_early_election();
+    case.cluster.set_level(MetadataVersion::PROTECTED_RECORDS);
+    assert_eq!(case.partition().lossy_epoch, case.partition().leader_epoch);
 }
 
 #[test]
