@@ -230,7 +230,11 @@ impl LogDir {
         let identity = self.meta_properties().map_or_else(String::new, |meta| {
             format!("{}/{}", meta.node_id, meta.directory_id.unwrap_or_default())
         });
-        Uuid(SipHasher13::new().hash(format!("{identity}/{seed}").as_bytes()).as_bytes())
+        let mut bytes = SipHasher13::new().hash(format!("{identity}/{seed}").as_bytes()).as_bytes();
+
+        // Its text then starts with a letter. A command line would take a dash for an option.
+        bytes[0] &= 0x7f;
+        Uuid(bytes)
     }
 
     /// Reads the entry in the directory `path`. `is_inherited` if another process has added it. Blocks.

@@ -294,6 +294,19 @@ fn directories_of_earlier_releases_are_entries_with_stable_ids() {
 }
 
 #[test]
+fn no_entry_id_looks_like_an_option() {
+    let disk = SimDisk::new(1);
+    let dir = open_dir(&disk).unwrap();
+    for number in 0..500 {
+        disk.create_dir_all(&Path::new(DIR).join(format!("trash/other{number}"))).unwrap();
+    }
+
+    let entries = dir.list_trash().unwrap();
+    assert_eq!(entries.len(), 500);
+    assert!(entries.iter().all(|entry| !entry.id.to_string().starts_with('-')));
+}
+
+#[test]
 fn scan_finds_the_extent_of_a_log_that_was_not_open() {
     let disk = SimDisk::new(1);
     let (log, _) = filled_log(&disk, 3000);
