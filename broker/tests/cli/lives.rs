@@ -275,6 +275,19 @@ fn new_store_gets_every_upload() {
 }
 
 #[test]
+fn forgetting_a_store_names_its_deleted_topics() {
+    let site = Site::new();
+    let (_node, cli) = site.start("node");
+    site.fill(&cli, "orders", 2);
+    cli.run("topic delete orders").unwrap();
+
+    site.without_bucket(|| {
+        let plan = cli.json("cluster forget-store").unwrap();
+        assert_eq!(plan["deleted_topics"], json!(["orders"]));
+    });
+}
+
+#[test]
 fn recovered_copy_takes_the_store_over_only_from_a_stopped_original() {
     let site = Site::new();
     let (original, cli) = site.start("original");

@@ -18,7 +18,9 @@ use crate::{
     best_effort::BestEffort,
     connect::Connect,
     output::{Output, ignore_broken_pipe},
+    printable::printable,
     record_count::{Limits, RecordCount, count_beyond},
+    trash,
 };
 
 const EXAMPLES: &str = "\
@@ -47,6 +49,8 @@ struct Forgotten {
     topics: Vec<String>,
     /// The records of each topic that only the store had.
     records: BTreeMap<String, RecordCount>,
+    /// The tiered topics in the trash, whose records are not counted.
+    deleted_topics: Vec<String>,
 }
 
 impl ForgetStore {
@@ -81,10 +85,12 @@ impl ForgetStore {
         try_join_all(checks).await?;
 
         let records = Box::pin(self.count(&cluster, &topics)).await?;
+        let deleted_topics = deleted_tiered_topics(&cluster).await?;
         if self.execute {
             manage_remote_logs(&cluster.any().await?, &request(false)).await?;
         }
-        let forgotten = Forgotten { executed: self.execute, topics, records };
+
+        let forgotten = Forgotten { executed: self.execute, topics, records, deleted_topics };
         ignore_broken_pipe(self.output.print_text(
             &mut *context.output,
             &forgotten,
@@ -125,8 +131,23 @@ impl Forgotten {
             let records = records.unwrap_or_else(|| RecordCount::unknown(1));
             format!("topic {name} {verb} the records below its local start: {records}\n")
         });
-        lines.chain([format!("{last}\n")]).collect()
+        let deleted = self.deleted_topics.iter().map(|name| {
+            format!(
+                "topic {}, in the trash, {verb} the records below its local start\n",
+                printable(name)
+            )
+        });
+        lines.chain(deleted).chain([format!("{last}\n")]).collect()
     }
+}
+
+async fn deleted_tiered_topics(cluster: &Cluster) -> Result<Vec<String>, Error> {
+    if trash::Support::of(cluster).await? == trash::Support::Nothing {
+        return Ok(Vec::new());
+    }
+
+    let topics = trash::deleted_topics(cluster).await?;
+    Ok(topics.iter().filter(|topic| topic.is_tiered).map(|topic| topic.name.to_string()).collect())
 }
 
 pub(crate) async fn manage_remote_logs(

@@ -55,7 +55,8 @@ impl Report {
             text += &format!("configuration: {}\n", printable(&configs.join(" ")));
         }
         if self.tiered {
-            text += "Its tiered records return too, and are not compared below.\n";
+            text += "The records in the object store return too, unless `cluster forget-store` has given them up. \
+                     They are not compared below.\n";
         }
         if let Some(mirror) = &self.mirror {
             text += &format!("It leaves the mirror {}, and is writable.\n", printable(mirror));
