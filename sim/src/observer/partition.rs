@@ -230,32 +230,38 @@ pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> 
     after.isr = record.isr.clone().unwrap_or(after.isr);
     after.elr = record.elr.clone().unwrap_or(after.elr);
     after.last_known_elr = record.last_known_elr.clone().unwrap_or(after.last_known_elr);
+
     after.replicas = record.replicas.clone().unwrap_or(after.replicas);
     after.directories = record.directories.clone().unwrap_or(after.directories);
     after.adding_replicas = record.adding_replicas.clone().unwrap_or(after.adding_replicas);
     after.removing_replicas = record.removing_replicas.clone().unwrap_or(after.removing_replicas);
     after.previous_replicas = record.previous_replicas.clone().unwrap_or(after.previous_replicas);
+
     after.empty_replicas = record.empty_replicas.clone().unwrap_or(after.empty_replicas);
     after.empty_replicas.retain(|broker| !after.isr.contains(broker));
     after.former_elr = record.former_elr.clone().unwrap_or(after.former_elr);
     after.former_elr.retain(|broker| after.replicas.contains(broker));
     after.damage = record.damage.clone().unwrap_or(after.damage);
     after.damage.retain(|damage| after.replicas.contains(&damage.broker));
+
     after.lossy_epoch = record.lossy_epoch.unwrap_or(after.lossy_epoch);
     after.early_election_epoch = record.early_election_epoch.unwrap_or(after.early_election_epoch);
     after.manifest = record.manifest.map(Box::new).or_else(|| after.manifest.take());
     after.leader_recovery_state =
         record.leader_recovery_state.unwrap_or(after.leader_recovery_state);
+
     if let Some(leader) = record.leader {
         after.leader = (leader.0 >= 0).then_some(leader);
         after.leader_epoch = LeaderEpoch(after.leader_epoch.0 + 1);
     }
     after.leader_epoch = after.leader_epoch.max(record.leader_epoch_min.unwrap_or_default());
+
     let may_lack_records = after.leader.is_some_and(|it| !before.is_electable(it))
         && record.comparison != metadata::record::LogComparison::Complete;
     if may_lack_records && before.is_protected() {
         after.protected_from = after.leader_epoch;
     }
+
     after.partition_epoch = PartitionEpoch(after.partition_epoch.0 + 1);
     after
 }
