@@ -4,6 +4,7 @@
 //! memory is better left to the page cache for the partitions.
 
 mod integrity;
+mod periodic_flush;
 
 use std::{
     fs,
@@ -11,14 +12,16 @@ use std::{
     os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, ErrorKind, InfoLogger,
-    IteratorMode, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, ErrorKind, FlushOptions,
+    InfoLogger, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
 use self::integrity::{Marker, RESERVED};
+use self::periodic_flush::FlushTimer;
 use crate::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
 /// The size of the read cache of uncompressed blocks. All stores share it, because each log directory has several.
@@ -27,6 +30,12 @@ static BLOCK_CACHE: std::sync::LazyLock<Cache> =
     std::sync::LazyLock::new(|| Cache::new_lru_cache(BLOCK_CACHE_BYTES));
 /// A memtable's size; there are at most two, one being filled and one being flushed.
 const MEMTABLE_BYTES: usize = 2 << 20;
+/// A memtable keeps every overwritten value. A store with few writes would take hours to fill it, and
+/// would then hold megabytes for a few kilobytes of data.
+const MEMTABLE_AGE_MAX: Duration = Duration::from_secs(5 * 60);
+/// Removes the blocks of a compacted file from the cache, which otherwise keeps them until it is
+/// full. The bindings have no setter for this option.
+const UNCACHE_OBSOLETE_FILES: &str = "uncache_aggressiveness=10000";
 /// Above this total size of write-ahead logs, RocksDB flushes, which keeps the replay at startup
 /// short.
 const WAL_BYTES_MAX: u64 = 16 << 20;
@@ -37,9 +46,18 @@ const BACKGROUND_JOBS: i32 = 2;
 const MANIFEST_BYTES: usize = 64 << 10;
 
 /// Opens RocksDB databases.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct RocksStores {
     strict_recovery: bool,
+    /// The age at which a write flushes the memtable. A simulation has none, so that a store's
+    /// files depend only on its writes.
+    memtable_age_max: Option<Duration>,
+}
+
+impl Default for RocksStores {
+    fn default() -> Self {
+        Self { strict_recovery: false, memtable_age_max: Some(MEMTABLE_AGE_MAX) }
+    }
 }
 
 impl RocksStores {
@@ -51,14 +69,16 @@ impl RocksStores {
     /// above this store, so there a torn tail is a bug, which this mode detects.
     #[must_use]
     pub fn strict() -> Self {
-        Self { strict_recovery: true }
+        Self { strict_recovery: true, memtable_age_max: None }
     }
 
     fn options(self) -> Options {
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&BLOCK_CACHE);
 
-        let mut options = Options::default();
+        let mut options = Options::default()
+            .get_options_from_string(UNCACHE_OBSOLETE_FILES)
+            .expect("the bindings' version of RocksDB has this option");
         options.create_if_missing(true);
         options.set_block_based_table_factory(&table);
         options.set_compression_type(DBCompressionType::Lz4);
@@ -96,7 +116,7 @@ impl RocksStores {
         let marker = Marker::in_directory(path);
         let synced = marker.read().map_err(|error| failed(error.to_string()))?;
         let (db, last) = self.verify(path, synced.unwrap_or(0)).map_err(failed)?;
-        let writes = Mutex::new(Writes { last, marker });
+        let writes = Mutex::new(Writes { last, marker, flush_timer: None });
         Ok(Arc::new(RocksStore { db, path: path.to_owned(), writes }))
     }
 
@@ -141,7 +161,9 @@ impl Stores for RocksStores {
         make_private(path);
         let db = DB::open(&self.options(), path).map_err(|error| open_error(path, error))?;
         let last = integrity::last_write(&db, synced.unwrap_or(0)).map_err(failed)?;
-        let writes = Mutex::new(Writes { last, marker });
+
+        let flush_timer = self.memtable_age_max.map(FlushTimer::start);
+        let writes = Mutex::new(Writes { last, marker, flush_timer });
         Ok(Arc::new(RocksStore { db, path: path.to_owned(), writes }))
     }
 
@@ -183,11 +205,19 @@ struct RocksStore {
 struct Writes {
     last: u64,
     marker: Marker,
+    flush_timer: Option<FlushTimer>,
 }
 
 impl RocksStore {
     fn failed(&self, operation: &'static str, error: impl std::fmt::Display) -> Error {
         Error::Failed { operation, path: self.path.clone(), reason: error.to_string() }
+    }
+
+    /// Starts a flush of the memtable in the background, as RocksDB does for a full one.
+    fn start_flush(&self) -> Result<(), Error> {
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        self.db.flush_opt(&options).map_err(|error| self.failed("write", error))
     }
 }
 
@@ -234,7 +264,13 @@ impl Store for RocksStore {
         }
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
+
         let mut state = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_flush_due = state.flush_timer.as_mut().is_some_and(FlushTimer::restart_if_due);
+        if is_flush_due && periodic_flush::has_room(&self.path) {
+            self.start_flush()?;
+        }
+
         let number = state.last + 1;
         integrity::chain(&mut writes, number);
         self.db.write_opt(writes, &options).map_err(|error| self.failed("write", error))?;

@@ -271,3 +271,51 @@ fn chain_keys_are_hidden_from_users() {
     drop(store);
     open(dir.path());
 }
+
+/// Overwrites one key with 1 MB in all, and returns the size of the write-ahead logs. They hold
+/// the same writes as the memtables.
+fn unflushed_bytes_after_overwrites(stores: RocksStores) -> u64 {
+    let dir = tempfile::tempdir().unwrap();
+    let store = stores.open(dir.path()).unwrap();
+    for version in 0..10 {
+        let mut batch = Batch::new();
+        batch.put(b"key".to_vec(), vec![version; 100_000]);
+        store.write(batch, Durability::Synced).unwrap();
+    }
+    drop(store);
+
+    let files = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+    let logs = files.filter(|file| file.extension().is_some_and(|extension| extension == "log"));
+    let bytes = logs.map(|log| log.metadata().unwrap().len()).sum();
+
+    assert_eq!(open(dir.path()).get(b"key").unwrap(), Some(vec![9; 100_000]));
+    bytes
+}
+
+#[test]
+fn write_flushes_only_an_old_memtable() {
+    let with_age_max = |age| RocksStores { memtable_age_max: Some(age), ..RocksStores::default() };
+
+    assert!(unflushed_bytes_after_overwrites(with_age_max(Duration::MAX)) > 1_000_000);
+    assert!(unflushed_bytes_after_overwrites(with_age_max(Duration::ZERO)) < 500_000);
+}
+
+#[test]
+fn compacted_files_leave_the_block_cache() {
+    // The other tests use the shared cache at the same time.
+    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&cache);
+    let mut options = RocksStores::default().options();
+    options.set_block_based_table_factory(&table);
+    let dir = tempfile::tempdir().unwrap();
+    let db = DB::open(&options, dir.path()).unwrap();
+
+    for version in 0..10 {
+        db.put(b"key", vec![version; 100_000]).unwrap();
+        db.compact_range(None::<&[u8]>, None::<&[u8]>);
+        assert_eq!(db.get(b"key").unwrap(), Some(vec![version; 100_000]));
+    }
+
+    assert!(cache.get_usage() < 300_000, "{} bytes are cached", cache.get_usage());
+}
