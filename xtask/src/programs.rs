@@ -62,17 +62,39 @@ pub(crate) fn install_debian(
     program: &str,
 ) -> Result<PathBuf> {
     if !installed(program) {
-        if !may_change_system() || !installed("apt-get") {
-            bail!(Missing(format!("{program} is missing: apt-get install {package}")));
-        }
-        context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
-        let mut install = Command::new("apt-get");
-        install.env("DEBIAN_FRONTEND", "noninteractive");
-        context.build(
-            install.args(["install", "--yes", "--no-install-recommends"]).args(package.split(' ')),
-        )?;
+        install_with_apt(context, package, program)?;
     }
     Ok(program.into())
+}
+
+/// Like [`install_debian`], for packages such as libraries, which have no program to look for.
+pub(crate) fn install_debian_packages(
+    context: &mut StepContext<'_>,
+    packages: &[&str],
+) -> Result<()> {
+    let absent = Vec::from_iter(packages.iter().copied().filter(|name| !has_debian_package(name)));
+    if absent.is_empty() {
+        return Ok(());
+    }
+    install_with_apt(context, &absent.join(" "), "a package")
+}
+
+fn has_debian_package(name: &str) -> bool {
+    let mut query = Command::new("dpkg-query");
+    query.args(["--show", "--showformat=${db:Status-Status}", name]);
+    query.output().is_ok_and(|status| status.stdout.starts_with(b"installed"))
+}
+
+fn install_with_apt(context: &mut StepContext<'_>, packages: &str, missing: &str) -> Result<()> {
+    if !may_change_system() || !installed("apt-get") {
+        bail!(Missing(format!("{missing} is missing: apt-get install {packages}")));
+    }
+    context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
+
+    let mut install = Command::new("apt-get");
+    install.env("DEBIAN_FRONTEND", "noninteractive");
+    install.args(["install", "--yes", "--no-install-recommends"]).args(packages.split(' '));
+    context.build(&mut install)
 }
 
 /// A program of a conda-forge package, installed into the target directory.
