@@ -267,7 +267,7 @@ impl Store for RocksStore {
 
         let mut state = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
         let is_flush_due = state.flush_timer.as_mut().is_some_and(FlushTimer::restart_if_due);
-        if is_flush_due && periodic_flush::has_room(&self.path) {
+        if is_flush_due && periodic_flush::is_safe(&self.db) {
             self.start_flush()?;
         }
 

@@ -272,23 +272,23 @@ fn chain_keys_are_hidden_from_users() {
     open(dir.path());
 }
 
-/// Overwrites one key with 1 MB in all, and returns the size of the write-ahead logs. They hold
-/// the same writes as the memtables.
-fn unflushed_bytes_after_overwrites(stores: RocksStores) -> u64 {
+/// Overwrites a value of 1 MB with a small one, and returns the size of the newest write-ahead log.
+/// It holds the same writes as the memtable that is being filled.
+fn memtable_bytes_after_overwrite(stores: RocksStores) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     let store = stores.open(dir.path()).unwrap();
-    for version in 0..10 {
+    for value in [vec![1; 1_000_000], vec![2]] {
         let mut batch = Batch::new();
-        batch.put(b"key".to_vec(), vec![version; 100_000]);
+        batch.put(b"key".to_vec(), value);
         store.write(batch, Durability::Synced).unwrap();
     }
     drop(store);
 
     let files = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
     let logs = files.filter(|file| file.extension().is_some_and(|extension| extension == "log"));
-    let bytes = logs.map(|log| log.metadata().unwrap().len()).sum();
+    let bytes = logs.max().unwrap().metadata().unwrap().len();
 
-    assert_eq!(open(dir.path()).get(b"key").unwrap(), Some(vec![9; 100_000]));
+    assert_eq!(open(dir.path()).get(b"key").unwrap(), Some(vec![2]));
     bytes
 }
 
@@ -296,8 +296,8 @@ fn unflushed_bytes_after_overwrites(stores: RocksStores) -> u64 {
 fn write_flushes_only_an_old_memtable() {
     let with_age_max = |age| RocksStores { memtable_age_max: Some(age), ..RocksStores::default() };
 
-    assert!(unflushed_bytes_after_overwrites(with_age_max(Duration::MAX)) > 1_000_000);
-    assert!(unflushed_bytes_after_overwrites(with_age_max(Duration::ZERO)) < 500_000);
+    assert!(memtable_bytes_after_overwrite(with_age_max(Duration::MAX)) > 1_000_000);
+    assert!(memtable_bytes_after_overwrite(with_age_max(Duration::ZERO)) < 1_000);
 }
 
 #[test]
