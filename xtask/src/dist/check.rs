@@ -73,12 +73,16 @@ pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     set_head.arg("--git-dir").arg(&repository).args(["symbolic-ref", "HEAD", "refs/heads/main"]);
     context.build(&mut set_head)?;
 
+    // Cargo would reuse the crates that it built from another commit of the same repository.
+    let build_directory = context.project.target.join("install");
+    recreate_dir(&build_directory)?;
+
     let mut install = context.cargo(BuildMode::Real, "install");
     // Outside the checkout, `.cargo/config.toml` does not apply.
     install.current_dir(&scratch.0).env_remove(COMMIT_VARIABLE).arg("--root").arg(&scratch.0);
     install.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
     // The production build's directory has bindings that link the shared archive.
-    install.env("CARGO_TARGET_DIR", context.project.target.join("install"));
+    install.env("CARGO_TARGET_DIR", build_directory);
     let url = format!("file://{}", repository.display());
     install.args(["--locked", "--profile=production", "--git", &url, "broker"]);
     context.build(&mut install)?;
