@@ -175,7 +175,8 @@ impl<'a> Soak<'a> {
             self.large_group.ensure_running()?;
             Ok(self.large_group.check(&self.admin))
         })?;
-        nemesis.retry("the undelete has failed", |_| Undeletes::finish_undelete(&self.admin))?;
+        nemesis
+            .retry("the undelete has failed", |_| self.undeletes.finish_undelete(&self.admin))?;
         nemesis.retry("the undeleted topic differs", |_| self.undeletes.check(&self.admin))?;
 
         nemesis.retry("the mirror has a problem", |_| {

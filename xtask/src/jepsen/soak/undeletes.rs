@@ -3,6 +3,7 @@
 
 use crate::mirroring::views;
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::{self, JoinHandle};
@@ -62,11 +63,31 @@ impl Undeletes {
     }
 
     /// Undeletes the topic if the faults have prevented that.
-    pub(super) fn finish_undelete(admin: &Cli) -> Result<()> {
-        if admin.run(&format!("topic describe {TOPIC}")).is_err() {
-            admin.run(&format!("topic undelete {TOPIC}"))?;
+    pub(super) fn finish_undelete(&self, admin: &Cli) -> Result<()> {
+        if admin.run(&format!("topic describe {TOPIC}")).is_ok() {
+            return Ok(());
         }
-        Ok(())
+
+        let undelete = format!("topic undelete {TOPIC}");
+        let attempt = admin.output(&format!("{undelete} --output json"), "")?;
+        if attempt.status.success() {
+            return Ok(());
+        }
+
+        // A full disk may evict the only log that was in the ISR at the deletion. The command then
+        // cannot prove that another log is complete, but the number of written records does.
+        let refusal = String::from_utf8_lossy(&attempt.stderr);
+        let report: Value = serde_json::from_slice(&attempt.stdout).context(refusal.to_string())?;
+        let partitions = report["partitions"].as_array().into_iter().flatten();
+        let kept: u64 = partitions.filter_map(|partition| partition["end_offset"].as_u64()).sum();
+        ensure!(
+            kept == self.records,
+            "the trash has {kept} of {} records: {refusal}",
+            self.records
+        );
+
+        println!("note: the undelete needs --accept-loss, although all {kept} records are kept");
+        admin.run(&format!("{undelete} --accept-loss")).map(drop)
     }
 
     pub(super) fn check(&self, cli: &Cli) -> Result<()> {
