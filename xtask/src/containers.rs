@@ -97,6 +97,9 @@ fn base_image(context: &mut StepContext<'_>) -> Result<PathBuf> {
     let packages = dockerfile.lines().find_map(|line| line.strip_prefix("ARG PACKAGES="));
     let packages =
         packages.context("the Dockerfile lists no PACKAGES")?.trim_matches('"').replace(' ', ",");
+    // Debian's image has this library because apt needs it, and `cargo install` links it.
+    let packages = format!("{packages},libstdc++6");
+
     let directory = context.project.target.join("containers");
     let (archive, partial) =
         (directory.join(format!("{packages}.tar")), directory.join("partial.tar"));
