@@ -86,7 +86,8 @@ def data_that_the_next_container_may_not_get_causes_a_warning(root, cleanup):
         (f"-e KAFKA_LOG_DIRS={kafka}", f"{kafka} is on no volume"),
         (f"{named} -e KAFKA_LOG_DIRS=data,{kafka}", f"{kafka} is on no volume"),
         (f"{named} -e KAFKA_METADATA_LOG_DIR={kafka}", "set metadata.log.dir"),
-        (f"--tmpfs={kafka}:mode=1777", f"{kafka} is on a volume in memory"),
+        # Debian 12's runc ignores `mode`: the tmpfs belongs to root, with its mount point's mode.
+        (f"--tmpfs={kafka}:mode=1777 --group-add=0", f"{kafka} is on a volume in memory"),
     ]:
         log = Container.run("node", *flags.split()).wait_until_healthy().log()
         assert warning in log and log.count("WARN") == 1, flags
