@@ -22,7 +22,7 @@ pub(crate) struct Record {
 /// Offsets by topic and partition.
 pub(crate) type Offsets = BTreeMap<(String, u64), u64>;
 
-pub(super) fn list(array: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn list(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
 }
 

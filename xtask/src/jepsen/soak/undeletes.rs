@@ -78,7 +78,7 @@ impl Undeletes {
         // cannot prove that another log is complete, but the number of written records does.
         let refusal = String::from_utf8_lossy(&attempt.stderr);
         let report: Value = serde_json::from_slice(&attempt.stdout).context(refusal.to_string())?;
-        let partitions = report["partitions"].as_array().into_iter().flatten();
+        let partitions = views::list(&report["partitions"]);
         let kept: u64 = partitions.filter_map(|partition| partition["end_offset"].as_u64()).sum();
         ensure!(
             kept == self.records,
