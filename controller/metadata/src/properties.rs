@@ -297,7 +297,9 @@ impl History {
                 let update = FeatureUpdate { name, level, upgrade_type };
                 let is_blocked = level < MetadataVersion::REASSIGNMENT.level()
                     && cluster.image.reassigning_partitions().next().is_some();
-                let result = cluster.decide(|image, _| image.finalise_features(&[update], false));
+                let result = cluster.decide(|image, context| {
+                    image.finalise_features(&[update], false, context.settings)
+                });
                 assert_eq!(result.is_err(), is_blocked, "{result:?}");
             }
             Event::Reassign { topic, target } => {

@@ -38,6 +38,9 @@ pub enum UpgradeType {
 /// The last response version that has per-feature results.
 const LAST_VERSION_WITH_RESULTS: i16 = 1;
 
+/// The sentence before the risks of a downgrade.
+const UNSAFE: &str = "The downgrade is unsafe.";
+
 impl ClusterImage {
     /// The first records of a new cluster's log: every feature at its highest level.
     #[must_use]
@@ -63,7 +66,7 @@ impl ClusterImage {
             Ok(updates)
         });
         let Decision { records, response } = match checked {
-            Ok(updates) => self.finalise_features(&updates, request.validate_only),
+            Ok(updates) => self.finalise_features(&updates, request.validate_only, settings),
             Err(refusal) => Decision::unchanged(Err(refusal)),
         };
         let mut result_message = UpdateFeaturesResponse::default();
@@ -87,6 +90,7 @@ impl ClusterImage {
         &self,
         updates: &[FeatureUpdate],
         validate_only: bool,
+        settings: &Settings,
     ) -> Decision<Result<(), Refusal>> {
         let mut records = Vec::new();
         for update in updates {
@@ -98,9 +102,15 @@ impl ClusterImage {
                 records.push(record.into());
             }
         }
-        if validate_only {
-            records.clear();
+        if validate_only || records.is_empty() {
+            return Decision::unchanged(Ok(()));
         }
+
+        // A lower level drops conditions for which a reassignment may be waiting.
+        let mut after = self.clone();
+        records.iter().for_each(|record| after.replay(record));
+        records.extend(after.due_completions(settings));
+
         Decision { records, response: Ok(()) }
     }
 
@@ -111,18 +121,45 @@ impl ClusterImage {
         now: Timestamp,
         settings: &Settings,
     ) -> Result<(), Refusal> {
-        let FeatureUpdate { name, level, upgrade_type } = update;
-        if *name == MetadataVersion::FEATURE
-            && *level < self.features().level(name)
-            && *upgrade_type == UpgradeType::SafeDowngrade
-            && let Some(reason) = self.backup_downgrade_risk(*level, now, settings)
+        let FeatureUpdate { name, level, .. } = update;
+        if self.is_safe_metadata_downgrade(update)
+            && let Some(timed_risk) = self.backup_downgrade_risk(*level, now, settings)
         {
-            let message = format!(
-                "Invalid update version {level} for feature {name}. The downgrade is unsafe. {reason}"
-            );
+            let others = self.downgrade_risks(update).unwrap_or_else(|| UNSAFE.to_owned());
+            let message =
+                format!("Invalid update version {level} for feature {name}. {others} {timed_risk}");
             return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
         }
         Ok(())
+    }
+
+    fn is_safe_metadata_downgrade(&self, update: &FeatureUpdate) -> bool {
+        update.name == MetadataVersion::FEATURE
+            && update.level < self.features().level(&update.name)
+            && update.upgrade_type == UpgradeType::SafeDowngrade
+    }
+
+    /// Every reason why a downgrade of `metadata.version` is unsafe. An unsafe downgrade accepts all
+    /// of them at once, so a refusal must name all.
+    fn downgrade_risks(&self, update: &FeatureUpdate) -> Option<String> {
+        let level = update.level;
+        let risks = [
+            self.validation_downgrade_risk(level),
+            self.restore_downgrade_risk(level),
+            self.trash_downgrade_risk(level),
+            self.other_history_downgrade_risk(level),
+            self.kept_upload_downgrade_risk(level),
+            self.reassignment_downgrade_risk(level),
+        ];
+
+        let summary = if self.loses_metadata(update) {
+            "Refusing to perform the requested downgrade because it might delete metadata information."
+        } else if risks.iter().any(Option::is_some) {
+            UNSAFE
+        } else {
+            return None;
+        };
+        Some(risks.iter().flatten().fold(summary.to_owned(), |all, next| format!("{all} {next}")))
     }
 
     /// Whether the update would drop metadata that the new level cannot encode.
@@ -204,26 +241,10 @@ impl ClusterImage {
         {
             return invalid(&reason);
         }
-        if *level < current
-            && *upgrade_type == UpgradeType::SafeDowngrade
-            && self.loses_metadata(update)
+        if self.is_safe_metadata_downgrade(update)
+            && let Some(risks) = self.downgrade_risks(update)
         {
-            return invalid(
-                "Refusing to perform the requested downgrade because it might delete metadata \
-                 information.",
-            );
-        }
-        if *name == MetadataVersion::FEATURE
-            && *level < current
-            && *upgrade_type == UpgradeType::SafeDowngrade
-            && let Some(reason) = self
-                .validation_downgrade_risk(*level)
-                .or_else(|| self.restore_downgrade_risk(*level))
-                .or_else(|| self.trash_downgrade_risk(*level))
-                .or_else(|| self.other_history_downgrade_risk(*level))
-                .or_else(|| self.kept_upload_downgrade_risk(*level))
-        {
-            return invalid(&format!("The downgrade is unsafe. {reason}"));
+            return invalid(&risks);
         }
         if *level == 0
             && current > 0

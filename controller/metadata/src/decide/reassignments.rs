@@ -136,9 +136,30 @@ impl ClusterImage {
         let (topic, index) = (self.topics().by_id(change.topic_id)?, change.partition);
         let mut after = topic.partition(index).filter(|before| before.is_reassigning())?.clone();
         after.change(change);
+        self.completion(topic, index, &after, settings)
+    }
+
+    /// The records that complete every reassignment whose conditions are met.
+    pub(super) fn due_completions(&self, settings: &Settings) -> Vec<MetadataRecord> {
+        self.reassigning_partitions()
+            .filter(|(_, _, partition)| !self.awaits_log_reports(partition))
+            .filter_map(|(topic, index, partition)| {
+                self.completion(topic, index, partition, settings)
+            })
+            .map(MetadataRecord::from)
+            .collect()
+    }
+
+    fn completion(
+        &self,
+        topic: &Topic,
+        index: PartitionIndex,
+        partition: &Partition,
+        settings: &Settings,
+    ) -> Option<PartitionChangeRecord> {
         let config = &self.topic_config(topic, settings);
-        let may_lead = &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), &after, id);
-        Reassignment { topic_id: topic.id, index, partition: &after, config, may_lead }.complete()
+        let may_lead = &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
+        Reassignment { topic_id: topic.id, index, partition, config, may_lead }.complete()
     }
 
     /// The partitions that are being reassigned, by topic name and index.
@@ -187,6 +208,26 @@ impl ClusterImage {
         let (topic, index, _) = self.reassigning_partitions().next().filter(|_| is_too_low)?;
         Some(format!(
             "Partition {}-{index} is being reassigned. Wait for all reassignments, or cancel them.",
+            topic.name
+        ))
+    }
+
+    /// Why lowering `metadata.version` to `level` is unsafe, if a reassignment would then remove a
+    /// replica that may have the only intact copy of some records.
+    pub(super) fn reassignment_downgrade_risk(&self, level: i16) -> Option<String> {
+        if level >= MetadataVersion::PROTECTED_RECORDS.level() {
+            return None;
+        }
+
+        let (topic, index, _) = self.reassigning_partitions().find(|(_, _, partition)| {
+            let awaits_repair = !partition.removing_replicas.is_empty()
+                && partition.target_replicas().any(|id| partition.is_damaged(id));
+            partition.replica_to_verify().is_some() || (partition.is_protected() && awaits_repair)
+        })?;
+        Some(format!(
+            "The reassignment of partition {}-{index} keeps its old replicas until a remaining log is \
+             known to be intact. A lower level would remove them without that check. Cancel the \
+             reassignment, or wait for it with all of its brokers running.",
             topic.name
         ))
     }

@@ -6,7 +6,7 @@ use protocol::{
 use super::*;
 use crate::{
     ConfigResource, ElectionKind, FeatureUpdate, LeaderRecoveryState, MetadataVersion, RecordBatch,
-    UpgradeType,
+    Settings, UpgradeType,
     record::FeatureLevelRecord,
     test_cluster::{TestCluster, assigned, brokers, directory, restored},
 };
@@ -60,7 +60,7 @@ impl Recovered {
         self.reports.insert(BrokerId(id), self.cluster.epoch(id), logs);
         let mut kinds = Vec::new();
         for record in
-            self.cluster.image.apply_log_reports(&self.reports, &crate::Settings::default()).records
+            self.cluster.image.apply_log_reports(&self.reports, &Settings::default()).records
         {
             let change = self.cluster.image.leader_change(&record);
             kinds.extend(change.and_then(|change| Some(change.to?.1)));
@@ -150,7 +150,8 @@ fn recovery_raises_metadata_version_for_good() {
     let image = cluster.image.start_generation(&generation(1)).unwrap();
     assert_eq!(image.metadata_version(), MetadataVersion::QUORUM_GENERATION);
     let update = FeatureUpdate { name, level: 2, upgrade_type: UpgradeType::UnsafeDowngrade };
-    let refusal = image.finalise_features(&[update], false).response.unwrap_err();
+    let refusal =
+        image.finalise_features(&[update], false, &Settings::default()).response.unwrap_err();
     assert!(refusal.message.contains("recovered"), "{refusal:?}");
 }
 

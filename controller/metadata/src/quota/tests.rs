@@ -44,7 +44,7 @@ fn set(cluster: &mut TestCluster, parts: Parts<'_>, key: &str, value: Option<f64
 fn downgrade(cluster: &mut TestCluster) -> Result<(), crate::Refusal> {
     let name = MetadataVersion::FEATURE.to_owned();
     let update = FeatureUpdate { name, level: 3, upgrade_type: UpgradeType::UnsafeDowngrade };
-    cluster.decide(|image, _| image.finalise_features(&[update], false))
+    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 /// The order of Kafka's documentation, each with its budget.

@@ -33,7 +33,7 @@ fn delete(cluster: &mut TestCluster, filters: Vec<AclFilter>) -> Vec<Result<usiz
 fn downgrade(cluster: &mut TestCluster) -> Result<(), Refusal> {
     let (name, upgrade_type) = (MetadataVersion::FEATURE.to_owned(), UpgradeType::UnsafeDowngrade);
     let update = FeatureUpdate { name, level: 3, upgrade_type };
-    cluster.decide(|image, _| image.finalise_features(&[update], false))
+    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]

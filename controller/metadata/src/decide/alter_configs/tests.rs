@@ -336,7 +336,8 @@ fn downgrade_is_refused_or_drops_groups_and_subscriptions() {
         let mut downgrade = |upgrade_type| {
             let name = MetadataVersion::FEATURE.to_owned();
             let update = [FeatureUpdate { name, level: 2, upgrade_type }];
-            cluster.decide(|image, _| image.finalise_features(&update, false))
+            cluster
+                .decide(|image, context| image.finalise_features(&update, false, context.settings))
         };
         assert!(downgrade(UpgradeType::SafeDowngrade).is_err());
         assert_eq!(downgrade(UpgradeType::UnsafeDowngrade), Ok(()));

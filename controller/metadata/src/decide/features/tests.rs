@@ -8,7 +8,8 @@ fn update_error(
     upgrade_type: UpgradeType,
 ) -> String {
     let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-    let refusal = cluster.image.finalise_features(&[update], false).response.unwrap_err();
+    let refusal =
+        cluster.image.finalise_features(&[update], false, &cluster.settings).response.unwrap_err();
     assert_eq!(refusal.error, ErrorCode::InvalidUpdateVersion);
     refusal.message
 }
@@ -63,12 +64,14 @@ fn feature_can_be_disabled_and_enabled_again() {
     };
     assert_eq!(cluster.image.features().level("group.version"), 1, "enabled in a new cluster");
     let down = [update(0, UpgradeType::SafeDowngrade)];
-    let validated = cluster.image.finalise_features(&down, true);
+    let validated = cluster.image.finalise_features(&down, true, &cluster.settings);
     assert_eq!((validated.records.len(), validated.response), (0, Ok(())));
-    cluster.decide(|image, _| image.finalise_features(&down, false)).unwrap();
+    cluster
+        .decide(|image, context| image.finalise_features(&down, false, context.settings))
+        .unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 0);
     let up = [update(1, UpgradeType::Upgrade)];
-    cluster.decide(|image, _| image.finalise_features(&up, false)).unwrap();
+    cluster.decide(|image, context| image.finalise_features(&up, false, context.settings)).unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 1);
 }
 
@@ -78,7 +81,9 @@ fn disabling_transactions_is_an_unsafe_downgrade() {
     let name = Feature::TRANSACTION_VERSION.name;
     let set = |cluster: &mut TestCluster, level, upgrade_type| {
         let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-        cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
+        cluster
+            .decide(|image, context| image.finalise_features(&[update], false, context.settings))
+            .unwrap();
         assert_eq!(cluster.image.features().level(name), level);
     };
     assert_eq!(cluster.image.features().level(name), 2, "both protocols in a new cluster");
@@ -91,7 +96,9 @@ fn disabling_transactions_is_an_unsafe_downgrade() {
 
 fn set_level(cluster: &mut TestCluster, level: i16, upgrade_type: UpgradeType) {
     let update = FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level, upgrade_type };
-    cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
+    cluster
+        .decide(|image, context| image.finalise_features(&[update], false, context.settings))
+        .unwrap();
     assert_eq!(cluster.image.metadata_version().level(), level);
 }
 

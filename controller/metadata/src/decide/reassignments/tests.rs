@@ -2,6 +2,7 @@
 
 use protocol::api::{
     create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+    delete_topics::DeleteTopicsRequest,
     list_partition_reassignments::ListPartitionReassignmentsTopics,
 };
 
@@ -39,10 +40,14 @@ fn errors(
     decide(cluster, request, &DiskUsage::default(), &FullLogDirs::new())
 }
 
-fn downgrade(cluster: &mut TestCluster) -> Result<(), Refusal> {
+fn downgrade(
+    cluster: &mut TestCluster,
+    level: i16,
+    upgrade_type: UpgradeType,
+) -> Result<(), Refusal> {
     let name = MetadataVersion::FEATURE.to_owned();
-    let update = FeatureUpdate { name, level: 2, upgrade_type: UpgradeType::UnsafeDowngrade };
-    cluster.decide(|image, _| image.finalise_features(&[update], false))
+    let update = FeatureUpdate { name, level, upgrade_type };
+    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]
@@ -146,9 +151,14 @@ fn full_broker_keeps_its_replicas_and_gains_none() {
 fn reassignment_and_the_old_metadata_version_exclude_each_other() {
     let mut cluster = cluster();
     cluster.reassign("t", Some(&[3, 4])).unwrap();
-    assert!(downgrade(&mut cluster).unwrap_err().message.contains("t-0 is being reassigned"));
+    assert!(
+        downgrade(&mut cluster, 2, UpgradeType::UnsafeDowngrade)
+            .unwrap_err()
+            .message
+            .contains("t-0 is being reassigned")
+    );
     cluster.reassign("t", None).unwrap();
-    downgrade(&mut cluster).unwrap();
+    downgrade(&mut cluster, 2, UpgradeType::UnsafeDowngrade).unwrap();
     let refusal = cluster.reassign("t", Some(&[3, 4])).unwrap_err();
     assert_eq!(refusal.error, ErrorCode::UnsupportedVersion);
 }
@@ -221,4 +231,33 @@ fn events_name_each_stage() {
         "leader epoch 2",
     ];
     assert_eq!(events, expected);
+}
+
+#[test]
+fn only_an_unsafe_downgrade_completes_a_reassignment_that_awaits_a_verification() {
+    let mut cluster = cluster();
+    cluster.reassign("t", Some(&[1])).unwrap();
+    assert_eq!(cluster.partition("t", 0).replica_to_verify(), Some(BrokerId(1)));
+
+    downgrade(&mut cluster, 6, UpgradeType::SafeDowngrade).unwrap();
+    let refusal = downgrade(&mut cluster, 5, UpgradeType::SafeDowngrade).unwrap_err();
+    assert!(refusal.message.contains("reassignment of partition t-0"), "{refusal:?}");
+    assert_eq!(cluster.partition("t", 0).replicas, brokers(&[1, 2]));
+
+    downgrade(&mut cluster, 5, UpgradeType::UnsafeDowngrade).unwrap();
+    assert_eq!(cluster.partition("t", 0).replicas, brokers(&[1]));
+    assert!(!cluster.partition("t", 0).is_reassigning());
+}
+
+#[test]
+fn refused_downgrade_names_the_reassignment_beside_other_risks() {
+    let mut cluster = cluster();
+    cluster.reassign("t", Some(&[1])).unwrap();
+    cluster.create_on("junk", &[&[1, 2]]);
+    let request = DeleteTopicsRequest { topic_names: vec!["junk".into()], ..Default::default() };
+    cluster.decide(|image, context| image.delete_topics(&request, context));
+
+    let message = downgrade(&mut cluster, 5, UpgradeType::SafeDowngrade).unwrap_err().message;
+
+    assert!(message.contains("'junk'") && message.contains("partition t-0"), "{message}");
 }

@@ -127,7 +127,9 @@ fn prefix(topic_id: TopicId) -> String {
 fn downgrade(cluster: &mut TestCluster) -> Result<(), String> {
     let (name, upgrade_type) = (MetadataVersion::FEATURE.to_owned(), UpgradeType::UnsafeDowngrade);
     let update = [FeatureUpdate { name, level: 4, upgrade_type }];
-    cluster.decide(|image, _| image.finalise_features(&update, false)).map_err(|it| it.message)
+    cluster
+        .decide(|image, context| image.finalise_features(&update, false, context.settings))
+        .map_err(|it| it.message)
 }
 
 #[test]
@@ -556,7 +558,11 @@ fn downgrade_after_a_restore_is_unsafe() {
     let lower = |upgrade_type| {
         let update =
             FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 5, upgrade_type };
-        cluster.image.finalise_features(&[update], true).response.map_err(|it| it.message)
+        cluster
+            .image
+            .finalise_features(&[update], true, &cluster.settings)
+            .response
+            .map_err(|it| it.message)
     };
     assert!(lower(UpgradeType::SafeDowngrade).unwrap_err().contains("'t' was restored"));
     assert_eq!(lower(UpgradeType::UnsafeDowngrade), Ok(()));
@@ -615,7 +621,11 @@ fn downgrade_is_unsafe_until_another_history_is_settled() {
     let lower = |cluster: &TestCluster, upgrade_type| {
         let update =
             FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
-        cluster.image.finalise_features(&[update], true).response.map_err(|it| it.message)
+        cluster
+            .image
+            .finalise_features(&[update], true, &cluster.settings)
+            .response
+            .map_err(|it| it.message)
     };
 
     report_history(&mut cluster, true);
@@ -694,7 +704,11 @@ fn downgrade_is_unsafe_while_an_upload_has_lost_content() {
         let lower = |cluster: &TestCluster, upgrade_type| {
             let update =
                 FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
-            cluster.image.finalise_features(&[update], true).response.map_err(|error| error.message)
+            cluster
+                .image
+                .finalise_features(&[update], true, &cluster.settings)
+                .response
+                .map_err(|error| error.message)
         };
 
         send_report(&mut cluster, ManifestReport { leader_epoch: LeaderEpoch(9), ..kept.clone() });

@@ -48,7 +48,7 @@ fn describe(cluster: &TestCluster, names: &[&str]) -> Vec<(String, ErrorCode, Ve
 fn downgrade(cluster: &mut TestCluster) -> Result<(), Refusal> {
     let name = MetadataVersion::FEATURE.to_owned();
     let update = FeatureUpdate { name, level: 3, upgrade_type: UpgradeType::UnsafeDowngrade };
-    cluster.decide(|image, _| image.finalise_features(&[update], false))
+    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]

@@ -194,7 +194,8 @@ impl TestCluster {
     fn downgrade(&mut self, upgrade_type: UpgradeType) -> Result<(), Refusal> {
         let update =
             FeatureUpdate { name: MetadataVersion::FEATURE.into(), level: 6, upgrade_type };
-        let result = self.decide(|image, _| image.finalise_features(&[update], false));
+        let result = self
+            .decide(|image, context| image.finalise_features(&[update], false, context.settings));
         self.check_snapshot();
         result
     }

@@ -184,11 +184,19 @@ fn restore_and_a_lower_level_exclude_each_other() {
         upgrade_type: UpgradeType::UnsafeDowngrade,
     }];
 
-    let refusal = cluster.decide(|image, _| image.finalise_features(&downgrade, false));
+    let refusal = cluster
+        .decide(|image, context| image.finalise_features(&downgrade, false, context.settings));
     assert!(refusal.unwrap_err().message.contains("restored into topic 't'"));
 
     send(&mut cluster, &request(FINISH, vec![restoring]));
-    assert_eq!(cluster.decide(|image, _| image.finalise_features(&downgrade, false)), Ok(()));
+    assert_eq!(
+        cluster.decide(|image, context| image.finalise_features(
+            &downgrade,
+            false,
+            context.settings
+        )),
+        Ok(())
+    );
     let refused = send(&mut cluster, &request(BEGIN, vec![topic("u")]));
     assert_eq!(refused.error_code, ErrorCode::UnsupportedVersion);
 }

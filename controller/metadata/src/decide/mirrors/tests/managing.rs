@@ -223,7 +223,11 @@ fn deletion_leaves_stopped_topics_which_block_a_downgrade() {
     let downgrade = |cluster: &TestCluster| {
         let (name, upgrade_type) = (MetadataVersion::FEATURE.into(), UpgradeType::UnsafeDowngrade);
         let update = FeatureUpdate { name, level: 4, upgrade_type };
-        cluster.image.finalise_features(&[update], true).response.map_err(|it| it.message)
+        cluster
+            .image
+            .finalise_features(&[update], true, &cluster.settings)
+            .response
+            .map_err(|it| it.message)
     };
     cluster.succeed(&action(FAIL_OVER, Some("a")));
     cluster.refuse(&action(DELETE, None), InvalidRequest, "1 read-only topic(s), such as 'b'");
