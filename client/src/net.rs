@@ -83,6 +83,12 @@ pub trait Listener: Send + fmt::Debug {
         Box::pin(async move { accepting.await.map(|accepted| (accepted, None)) })
     }
 
+    /// Sets the receive buffer with which later connections start, and so the window that their
+    /// handshake offers. The buffer can still grow. A network without [`SocketBuffers`] ignores it.
+    fn set_initial_receive_buffer(&mut self, _bytes: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// The bound address, including a port that the system chose.
     fn local_addr(&self) -> SocketAddr;
 }

@@ -39,12 +39,12 @@ impl Listeners {
                 let bound = bound.await.expect("listening doesn't panic");
                 let bound = with_listen_context(bound, listener)?;
                 let kind = ListenerKind::Controller;
-                listeners.controllers.push(Acceptor { listener: bound, name, kind, tls });
+                listeners.controllers.push(Acceptor::new(bound, name, kind, tls));
             } else {
                 let bound = env.net.listen(&listener.host, listener.port).await;
                 let bound = with_listen_context(bound, listener)?;
                 let kind = ListenerKind::Broker;
-                listeners.brokers.push(Acceptor { listener: bound, name, kind, tls });
+                listeners.brokers.push(Acceptor::new(bound, name, kind, tls));
             }
         }
         Ok(listeners)

@@ -39,9 +39,15 @@ pub(super) fn share(stream: TcpStream) -> (Stream, Box<dyn FileSender>, Box<dyn 
 pub(super) struct Socket {
     stream: Mutex<TcpStream>,
     /// The descriptor of `stream`, for options that are set without its lock.
-    pub(super) descriptor: RawFd,
+    descriptor: RawFd,
     /// Set at each read and write.
     pub(super) is_active: AtomicBool,
+}
+
+impl AsRawFd for Socket {
+    fn as_raw_fd(&self) -> RawFd {
+        self.descriptor
+    }
 }
 
 /// One task uses both handles, so the lock is never contended. It gives the stream exclusive access,

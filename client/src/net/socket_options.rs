@@ -7,6 +7,7 @@
 
 use std::{
     io::{self, ErrorKind},
+    os::fd::AsRawFd,
     sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
@@ -130,15 +131,31 @@ impl SocketBuffers for SocketOptions {
     }
 }
 
+/// Sets the receive buffer that a listener's connections inherit. Before Linux 5.14 it does nothing,
+/// since their buffers and window scale would stay small for good.
+pub(super) fn set_initial_receive_buffer(listener: &impl AsRawFd, bytes: u64) -> io::Result<()> {
+    if get::<4>(listener, SOL_SOCKET, libc::SO_BUF_LOCK).is_err() {
+        return Ok(());
+    }
+
+    // The kernel doubles the value.
+    set(listener, SOL_SOCKET, libc::SO_RCVBUF, saturated(bytes / 2))?;
+    set(listener, SOL_SOCKET, libc::SO_BUF_LOCK, 0)
+}
+
 /// The first `LEN` bytes of an option. The error is `Unsupported` if the kernel has fewer.
-fn get<const LEN: usize>(socket: &Socket, level: c_int, name: c_int) -> io::Result<[u8; LEN]> {
+fn get<const LEN: usize>(
+    socket: &impl AsRawFd,
+    level: c_int,
+    name: c_int,
+) -> io::Result<[u8; LEN]> {
     let mut value = [0_u8; LEN];
     let wanted = libc::socklen_t::try_from(LEN).expect("an option is short");
     let mut len = wanted;
 
     // SAFETY: `socket` keeps the descriptor open, and the kernel writes at most `len` bytes.
     let result = unsafe {
-        libc::getsockopt(socket.descriptor, level, name, value.as_mut_ptr().cast(), &raw mut len)
+        libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut len)
     };
     match result {
         0 if len == wanted => Ok(value),
@@ -147,12 +164,13 @@ fn get<const LEN: usize>(socket: &Socket, level: c_int, name: c_int) -> io::Resu
     }
 }
 
-fn set(socket: &Socket, level: c_int, name: c_int, value: c_int) -> io::Result<()> {
+fn set(socket: &impl AsRawFd, level: c_int, name: c_int, value: c_int) -> io::Result<()> {
     let len = libc::socklen_t::try_from(size_of::<c_int>()).expect("an option is short");
 
     // SAFETY: `socket` keeps the descriptor open, and `value` has `len` bytes.
-    let result =
-        unsafe { libc::setsockopt(socket.descriptor, level, name, (&raw const value).cast(), len) };
+    let result = unsafe {
+        libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), len)
+    };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
@@ -227,6 +245,22 @@ mod tests {
         assert_eq!(buffers.usage().unwrap().received_total, 1);
 
         fill(&mut client).await;
+        let unread = buffers.usage().unwrap().unread;
+        assert!(unread > 256 * KIB, "{unread}");
+    }
+
+    #[tokio::test]
+    async fn connection_starts_with_the_listeners_receive_buffer_and_can_grow() {
+        let mut listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
+        listener.set_initial_receive_buffer(64 * KIB).unwrap();
+        let mut client = Tcp.connect("127.0.0.1", listener.local_addr().port()).await.unwrap();
+        let (_server, buffers) = listener.accept_with_buffers().await.unwrap();
+        let mut buffers = buffers.unwrap();
+        assert_eq!(buffers.usage().unwrap().receive_buffer, 64 * KIB);
+
+        buffers.limit_receive_buffer(2048 * KIB).unwrap();
+        fill(&mut client).await;
+
         let unread = buffers.usage().unwrap().unread;
         assert!(unread > 256 * KIB, "{unread}");
     }

@@ -229,6 +229,11 @@ impl Listener for TcpAcceptor {
         .boxed()
     }
 
+    #[cfg(target_os = "linux")]
+    fn set_initial_receive_buffer(&mut self, bytes: u64) -> io::Result<()> {
+        super::socket_options::set_initial_receive_buffer(&self.listener, bytes)
+    }
+
     fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }

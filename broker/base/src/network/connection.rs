@@ -32,6 +32,7 @@ use super::{
     SocketServer, StartedRequest,
     frame_reader::{Frame, FrameError, FrameReader},
     response_writer::ResponseWriter,
+    socket_memory::ReceiveOverflow,
 };
 use crate::{
     metrics::{OpenConnection, RequestTrace},
@@ -119,6 +120,7 @@ impl<H: Handler> Connection<H> {
         new_handler: impl FnOnce(ConnectionContext) -> H,
         stream: Stream,
         file_sender: Option<Box<dyn FileSender>>,
+        overflow: Option<ReceiveOverflow>,
     ) -> Self {
         let (read, write) = tokio::io::split(stream);
         let ConnectionContext { peer, kind, .. } = context;
@@ -129,7 +131,8 @@ impl<H: Handler> Connection<H> {
         let reserve =
             if kind == ListenerKind::Broker { Some(server.request_reserve.clone()) } else { None };
         let mut frames = FrameReader::new(read, server.request_bytes_max(kind), request_memory)
-            .with_reserve(reserve);
+            .with_reserve(reserve)
+            .with_overflow(overflow);
 
         // Until it has logged in, a client has its own size limit and a separate memory budget.
         let handler = new_handler(context);

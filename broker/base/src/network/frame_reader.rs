@@ -15,7 +15,9 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{MemoryBudget, MemoryPermit, SizeClass, arrival::Arrival};
+use super::{
+    MemoryBudget, MemoryPermit, SizeClass, arrival::Arrival, socket_memory::ReceiveOverflow,
+};
 
 /// The size of the length prefix.
 const LENGTH_BYTES: usize = 4;
@@ -36,6 +38,9 @@ const SMALL_LOGIN_BYTES_MAX: usize = 16 << 10;
 /// How long a partial frame may go without a new byte. A stalled sender holds broker memory; a slow
 /// one still completes.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest interval between two retransmissions of a TCP sender, Linux's `TCP_RTO_MAX`.
+const RETRANSMISSION_INTERVAL_MAX: Duration = Duration::from_secs(120);
 
 /// After a pause this long, a frame returns a grant that is mostly unused.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -91,6 +96,7 @@ pub(crate) struct FrameReader<R> {
     body: Option<Body>,
     /// Since when a read has waited for the next byte of a partial frame.
     waiting_since: Option<Instant>,
+    overflow: Option<ReceiveOverflow>,
     /// The pending memory acquisition, kept so that it holds its queue position.
     pending_permit: Option<BoxFuture<'static, MemoryPermit>>,
     /// Whether large frames stay unread, because the connection cannot start a request now.
@@ -130,6 +136,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             buffer: BytesMut::new(),
             body: None,
             waiting_since: None,
+            overflow: None,
             pending_permit: None,
             large_frames_paused: false,
             arrival: Arrival::new(),
@@ -138,6 +145,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     pub(crate) fn with_reserve(self, reserve: Option<MemoryBudget>) -> Self {
         Self { reserve, ..self }
+    }
+
+    pub(super) fn with_overflow(self, overflow: Option<ReceiveOverflow>) -> Self {
+        Self { overflow, ..self }
     }
 
     /// Lowers the size limit, and takes memory from another budget, until [`Self::end_login`].
@@ -217,7 +228,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let reading = self.stream.read(&mut self.prefix.bytes[filled..]);
             let read = match filled {
                 0 => self.arrival.watch(reading).await?,
-                _ => within(&mut self.waiting_since, STALL_TIMEOUT, reading).await?,
+                _ => {
+                    until_stalled(&mut self.waiting_since, self.overflow.as_ref(), reading).await?
+                }
             };
             if read == 0 {
                 return if self.prefix.filled == 0 { Ok(None) } else { Err(FrameError::Truncated) };
@@ -252,10 +265,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 let end = if granted == length { length + LENGTH_BYTES } else { granted };
                 let may_shrink = granted - filled > filled.max(SMALL_BYTES_MAX);
                 let mut limited = (&mut self.stream).take((end - filled) as u64);
-                let time_max = if may_shrink { PAUSE_MAX } else { STALL_TIMEOUT };
-                match within(&mut self.waiting_since, time_max, limited.read_buf(&mut self.buffer))
-                    .await
-                {
+                let reading = limited.read_buf(&mut self.buffer);
+                let read = if may_shrink {
+                    within(&mut self.waiting_since, PAUSE_MAX, reading).await
+                } else {
+                    until_stalled(&mut self.waiting_since, self.overflow.as_ref(), reading).await
+                };
+
+                match read {
                     Ok(0) => return Err(FrameError::Truncated),
                     Err(FrameError::Stalled) if may_shrink => self.shrink(),
                     read => drop(read?),
@@ -356,6 +373,22 @@ impl LengthPrefix {
     }
 }
 
+/// Awaits a read inside a frame, until the sender counts as stalled. A sender whose packets the kernel
+/// has dropped also gets the time to retransmit them.
+async fn until_stalled(
+    since: &mut Option<Instant>,
+    overflow: Option<&ReceiveOverflow>,
+    reading: impl Future<Output = io::Result<usize>>,
+) -> Result<usize, FrameError> {
+    let mut reading = pin!(reading);
+    match within(since, STALL_TIMEOUT, &mut reading).await {
+        Err(FrameError::Stalled) if overflow.is_some_and(ReceiveOverflow::is_set) => {
+            within(since, STALL_TIMEOUT + RETRANSMISSION_INTERVAL_MAX, reading).await
+        }
+        read => read,
+    }
+}
+
 /// Awaits a read inside a frame. `since` carries over to the next call if this one is cancelled. A
 /// read that is ready at once costs no clock read.
 async fn within(
@@ -419,6 +452,24 @@ mod tests {
             let started = Instant::now();
             assert!(matches!(frames.next().await, Err(FrameError::Stalled)));
             assert_eq!(started.elapsed(), STALL_TIMEOUT);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_sender_whose_packets_were_dropped_gets_the_time_to_retransmit() {
+        for (has_overflowed, extension) in
+            [(false, Duration::ZERO), (true, RETRANSMISSION_INTERVAL_MAX)]
+        {
+            let (mut client, frames) = reader(&MemoryBudget::new(MIB));
+            let overflow = ReceiveOverflow::default();
+            overflow.set(has_overflowed);
+            client.write_all(&[&length_prefix(MIB)[..], b"abc"].concat()).await.unwrap();
+
+            let started = Instant::now();
+            let frame = frames.with_overflow(Some(overflow)).next().await;
+
+            assert!(matches!(frame, Err(FrameError::Stalled)));
+            assert_eq!(started.elapsed(), STALL_TIMEOUT + extension);
         }
     }
 

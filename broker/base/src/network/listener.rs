@@ -15,6 +15,7 @@ use tokio::{
 use super::{
     ConnectionContext, Handler, ListenerKind, SocketServer, connection::Connection,
     connection_quotas::ConnectionQuotas, creation_rate::CreationRate,
+    socket_memory::RECEIVE_BYTES_MIN,
 };
 use crate::{
     config::dynamic::ConnectionLimits,
@@ -44,6 +45,22 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
+    /// Connections to a broker listener start with the least receive buffer, also while they wait in
+    /// the backlog.
+    pub fn new(
+        mut listener: Box<dyn Listener>,
+        name: String,
+        kind: ListenerKind,
+        tls: Option<Arc<ListenerTls>>,
+    ) -> Self {
+        if kind == ListenerKind::Broker
+            && let Err(error) = listener.set_initial_receive_buffer(RECEIVE_BYTES_MIN)
+        {
+            warn!(listener = name, %error, "cannot set the initial receive buffer of connections");
+        }
+        Self { listener, name, kind, tls }
+    }
+
     /// Accepts connections until shutdown. Returns once every connection has closed or been
     /// aborted.
     pub async fn run<H: Handler>(
@@ -122,9 +139,8 @@ impl Acceptor {
             }
 
             // No client can shrink the buffers of the quorum's few connections.
-            if let Some(buffers) = buffers.filter(|_| self.kind == ListenerKind::Broker) {
-                server.socket_memory.admit(buffers);
-            }
+            let buffers = buffers.filter(|_| self.kind == ListenerKind::Broker);
+            let overflow = buffers.and_then(|buffers| server.socket_memory.admit(buffers));
             let file_sender = file_sender.filter(|_| self.tls.is_none());
             let mut context = ConnectionContext {
                 sequence: server.next_connection_sequence(),
@@ -137,7 +153,8 @@ impl Acceptor {
 
             let (shutdown, open) = (shutdown.clone(), metrics.accept());
             let Some(tls) = self.tls.clone() else {
-                let connection = Connection::new(server, context, new_handler, stream, file_sender);
+                let connection =
+                    Connection::new(server, context, new_handler, stream, file_sender, overflow);
                 connections.add(tokio::spawn(async move {
                     connection.run(shutdown, open).await;
                     drop(permit);
@@ -155,7 +172,8 @@ impl Acceptor {
                 if let Some((stream, principal)) = accepted {
                     context.principal = principal.unwrap_or_else(Principal::anonymous);
                     let (server, new_handler) = &*shared;
-                    let connection = Connection::new(server, context, new_handler, stream, None);
+                    let connection =
+                        Connection::new(server, context, new_handler, stream, None, overflow);
                     connection.run(shutdown, open).await;
                 }
                 drop(permit);

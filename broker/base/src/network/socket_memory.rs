@@ -6,6 +6,7 @@
 //! needs. Unsent bytes, bytes in flight and receive buffers each have a pool, so that slow consumers
 //! take nothing from distant consumers or from producers.
 
+mod overflow;
 mod pool;
 mod socket;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+pub(super) use self::{overflow::ReceiveOverflow, socket::RECEIVE_BYTES_MIN};
 use self::{
     pool::{Demand, Division},
     socket::{Kinds, Socket},
@@ -93,8 +95,8 @@ impl SocketMemory {
 
     /// Limits a new connection's buffers, until it closes. A kernel that cannot measure them, as in
     /// some sandboxes, goes on sizing them itself.
-    pub(super) fn admit(&self, buffers: Box<dyn SocketBuffers>) {
-        let Ok(mut socket) = Socket::new(buffers) else { return };
+    pub(super) fn admit(&self, buffers: Box<dyn SocketBuffers>) -> Option<ReceiveOverflow> {
+        let mut socket = Socket::new(buffers).ok()?;
 
         let demands = socket.demands();
         let (unsent, receive) = {
@@ -103,10 +105,11 @@ impl SocketMemory {
             (unsent, divisions.receive.admit(demands.receive.min))
         };
 
-        if socket.set_limits(unsent, receive).is_ok() {
-            self.admission.lock().arrivals.push(socket);
-            self.arrived.notify_one();
-        }
+        socket.set_limits(unsent, receive).ok()?;
+        let overflow = socket.overflow.clone();
+        self.admission.lock().arrivals.push(socket);
+        self.arrived.notify_one();
+        Some(overflow)
     }
 
     /// Divides the share periodically. It never returns.

@@ -4,7 +4,10 @@ use std::{io, time::Duration};
 
 use client::net::{BufferUsage, SocketBuffers};
 
-use super::pool::{Demand, Division};
+use super::{
+    ReceiveOverflow,
+    pool::{Demand, Division},
+};
 
 /// The least limit on unsent bytes.
 const UNSENT_BYTES_MIN: u64 = 16 << 10;
@@ -12,8 +15,10 @@ const UNSENT_BYTES_MIN: u64 = 16 << 10;
 /// The least limit on bytes in flight.
 const IN_FLIGHT_BYTES_MIN: u64 = 64 << 10;
 
-/// The least receive buffer.
-const RECEIVE_BYTES_MIN: u64 = 32 << 10;
+/// The least receive buffer, with which a connection also starts. A shrink cannot take back the
+/// window of the handshake, and half this size overflows with the overhead of unmerged packets. In
+/// both cases the kernel drops packets, and their sender backs off for as long as they are not read.
+pub(in crate::network) const RECEIVE_BYTES_MIN: u64 = 64 << 10;
 
 /// A buffer must also bridge the time until the connection's task runs.
 const SCHEDULING_DELAY: Duration = Duration::from_millis(1);
@@ -40,6 +45,7 @@ pub(super) struct Socket {
     send_rate_limit: Option<u64>,
     /// Whether `usage` may be out of date even if the connection has no activity.
     is_stale: bool,
+    pub(super) overflow: ReceiveOverflow,
 }
 
 impl Socket {
@@ -53,6 +59,7 @@ impl Socket {
             receive_limit: 0,
             send_rate_limit: None,
             is_stale: true,
+            overflow: ReceiveOverflow::default(),
         })
     }
 
@@ -73,6 +80,12 @@ impl Socket {
         let received = usage.received_total.saturating_sub(self.usage.received_total);
         let delay = usage.round_trip_min + SCHEDULING_DELAY;
         let in_flight = usage.in_flight.max(2 * scaled(sent, usage.round_trip_min, elapsed));
+
+        // Reading the buffer does not end an overflow: only the peer's retransmission does.
+        let is_overfull = usage.unread > usage.receive_buffer;
+        if is_overfull || received > 0 {
+            self.overflow.set(is_overfull);
+        }
 
         // Needs fade slowly, since the bytes of a long round trip arrive in bursts.
         let faded = |needed: u64| needed / 4 * 3;

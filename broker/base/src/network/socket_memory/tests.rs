@@ -133,7 +133,7 @@ fn stalled_connections_stay_within_the_share_however_they_arrive() {
             memory.redivide(DIVISION_INTERVAL);
         }
 
-        let minimums = 200 * 48 * KIB;
+        let minimums = 200 * 80 * KIB;
         let used = memory.used_bytes();
         assert!((minimums..=minimums + SHARE).contains(&used), "{used} in bursts of {burst}");
     }
@@ -170,6 +170,24 @@ fn kafkas_keys_size_the_buffers_of_a_connection_without_a_need() {
     settled(&memory, || connection.stall());
 
     assert_eq!(memory.used_bytes(), 50_000 + 2 * 60_000);
+}
+
+#[test]
+fn overflow_of_a_receive_buffer_lasts_until_new_bytes_arrive() {
+    let (memory, connection) = (memory(&[]), Connection(Arc::default()));
+    let overflow = memory.admit(Box::new(connection.clone())).unwrap();
+    settled(&memory, || connection.stall());
+    assert!(!overflow.is_set(), "a full buffer only closes the window");
+
+    connection.act(|state| state.usage.unread += KIB);
+    memory.redivide(DIVISION_INTERVAL);
+    assert!(overflow.is_set());
+
+    settled(&memory, || connection.act(|state| state.usage.unread = 0));
+    assert!(overflow.is_set());
+
+    settled(&memory, || connection.produce());
+    assert!(!overflow.is_set());
 }
 
 #[test]
