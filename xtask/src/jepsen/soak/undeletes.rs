@@ -86,7 +86,9 @@ impl Undeletes {
             self.records
         );
 
-        println!("note: the undelete needs --accept-loss, although all {kept} records are kept");
+        println!(
+            "note: the undelete needs --accept-loss, although all {kept} records are kept: {refusal}"
+        );
         admin.run(&format!("{undelete} --accept-loss")).map(drop)
     }
 
