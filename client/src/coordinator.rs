@@ -45,6 +45,8 @@ pub(crate) struct Coordinator {
     cluster: Cluster,
     key: Key,
     cached_id: Mutex<Option<BrokerId>>,
+    /// The result of the last lookup. Unlike `cached_id`, an error does not clear it.
+    last_found_id: Mutex<Option<BrokerId>>,
     pool: Arc<Pool>,
     /// Limits the warnings about a missing coordinator.
     warnings: Mutex<Warnings>,
@@ -62,7 +64,14 @@ impl Coordinator {
     }
 
     fn of(cluster: Cluster, pool: Arc<Pool>, key: Key) -> Self {
-        Self { pool, cached_id: Mutex::default(), warnings: Mutex::default(), cluster, key }
+        Self {
+            cluster,
+            key,
+            cached_id: Mutex::default(),
+            last_found_id: Mutex::default(),
+            pool,
+            warnings: Mutex::default(),
+        }
     }
 
     /// Runs `send` on a connection to the coordinator. `send` must turn error codes into errors, so
@@ -160,9 +169,20 @@ impl Coordinator {
             if !self.cluster.brokers().iter().any(is_cached) {
                 self.cluster.refresh(&[]).await?;
             }
-            *self.cached_id.lock() = Some(id);
+            self.cache(id);
             Ok(id)
         })
+    }
+
+    /// Caches the coordinator's id, and closes the connection to a former coordinator, as Java does.
+    /// Each member of a group would otherwise hold one there until `connections.max.idle.ms`.
+    fn cache(&self, id: BrokerId) {
+        *self.cached_id.lock() = Some(id);
+
+        let former = self.last_found_id.lock().replace(id);
+        if let Some(former) = former.filter(|former| *former != id) {
+            self.pool.release(former);
+        }
     }
 
     /// Logs a rate-limited warning, because the lookup may be retried indefinitely.

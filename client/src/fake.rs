@@ -71,9 +71,11 @@ struct State {
     versions_max: BTreeMap<i16, i16>,
     epoch_requests: u32,
     connections: u32,
+    closed_connections: u32,
     produce_requests: u32,
     is_down: bool,
     has_second_broker: bool,
+    has_coordinator_moved: bool,
     reports_stale_topic_ids: bool,
     coordinator: GroupCoordinator,
     transactions: transactions::Transactions,
@@ -194,6 +196,11 @@ impl FakeBroker {
         self.state().has_second_broker = true;
     }
 
+    /// Makes FindCoordinator name the second broker.
+    pub(crate) fn move_coordinator(&self) {
+        self.state().has_coordinator_moved = true;
+    }
+
     /// While down, the broker refuses new connections and closes open ones on their next request.
     pub(crate) fn set_down(&self, is_down: bool) {
         self.state().is_down = is_down;
@@ -236,6 +243,11 @@ impl FakeBroker {
 
     pub(crate) fn connections(&self) -> u32 {
         self.state().connections
+    }
+
+    pub(crate) fn open_connections(&self) -> u32 {
+        let state = self.state();
+        state.connections - state.closed_connections
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

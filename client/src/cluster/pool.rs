@@ -92,6 +92,11 @@ impl Pool {
         result.await
     }
 
+    /// Forgets the connection to a broker. It closes once its pending requests have ended.
+    pub(crate) fn release(&self, id: BrokerId) {
+        self.last_attempts.lock().remove(&id);
+    }
+
     /// Runs `exchange`, a request to broker `id`, and gives up if the broker is fenced before it
     /// responds. `requested_wait` is the time for which the request asks the broker to wait.
     ///

@@ -219,7 +219,10 @@ impl FakeBroker {
     ) -> Vec<Bytes> {
         let version = header.api_version;
         match api {
-            ApiKey::FindCoordinator => respond(header, from, find_coordinator),
+            ApiKey::FindCoordinator => {
+                let node_id = BrokerId(if self.state().has_coordinator_moved { 2 } else { 1 });
+                respond(header, from, |request| find_coordinator(request, node_id))
+            }
             ApiKey::Heartbeat => respond(header, from, |request: HeartbeatRequest| {
                 let coordinator = &mut self.state().coordinator;
                 coordinator.expire_timers();
@@ -338,8 +341,8 @@ impl FakeBroker {
     }
 }
 
-fn find_coordinator(request: FindCoordinatorRequest) -> FindCoordinatorResponse {
-    let coordinator = |key| Coordinator { key, node_id: BrokerId(1), ..Default::default() };
+fn find_coordinator(request: FindCoordinatorRequest, node_id: BrokerId) -> FindCoordinatorResponse {
+    let coordinator = |key| Coordinator { key, node_id, ..Default::default() };
     let coordinators = request.coordinator_keys.into_iter().map(coordinator).collect();
     FindCoordinatorResponse { coordinators, ..Default::default() }
 }

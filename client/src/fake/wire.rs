@@ -29,7 +29,10 @@ impl Net for FakeBroker {
             }
             broker.state().connections += 1;
             let (near, far) = duplex(1 << 16);
-            tokio::spawn(broker.serve(far));
+            tokio::spawn(async move {
+                broker.clone().serve(far).await;
+                broker.state().closed_connections += 1;
+            });
             Ok(Box::new(near) as Stream)
         }
         .boxed()

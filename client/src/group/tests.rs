@@ -486,3 +486,22 @@ async fn removed_member_keeps_its_identity_until_it_polls() {
         assert_eq!(consumer.group_metadata(), identity);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn member_closes_its_connection_to_a_former_coordinator() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    broker.add_second_broker();
+    let mut consumer = member(&broker, consumer_protocol_options()).await;
+    poll_until_assigned([&mut consumer], [1]).await;
+    consumer.poll(LONG_TIMEOUT).await.unwrap();
+    let (open_before, opened_before) = (broker.open_connections(), broker.connections());
+
+    broker.move_coordinator();
+    let moved = Error::from_code(ErrorCode::NotCoordinator, "group billing", None);
+    consumer.shared.coordinator.handle_error(&moved);
+    consumer.poll(LONG_TIMEOUT).await.unwrap();
+
+    assert!(broker.connections() > opened_before, "it has connected to the new coordinator");
+    assert_eq!(broker.open_connections(), open_before);
+    assert_eq!(consumer.assignment().count(), 1);
+}
