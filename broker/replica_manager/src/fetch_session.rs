@@ -28,6 +28,10 @@ pub use partitions::{ReadScope, SessionPartitions};
 /// consumer's. Kafka's `min.incremental.fetch.session.eviction.ms`.
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
+/// A session unused for this long is removed even if slots are free. A client that crashes or loses its
+/// connection never closes its session, which would keep its memory and its share of [`PARTITIONS_MAX`].
+const ABANDONED_AFTER: Duration = Duration::from_secs(600);
+
 /// The most partitions in all sessions together. A client that would exceed it gets no session, and
 /// sends full fetch requests.
 const PARTITIONS_MAX: Limit = limit!(1_000_000, 2..=64);
@@ -234,9 +238,9 @@ pub struct FetchSessionCache {
     sessions: BTreeMap<i32, Session>,
     /// The number of partitions in all sessions.
     cached_partitions: usize,
-    /// No session is old enough for eviction until then. Each fetch of a client without a slot asks
-    /// for one, and must not search all sessions.
-    all_recent_until: Option<Instant>,
+    /// Every session has been used since then. Each fetch of a client without a slot asks for one,
+    /// and must not search all sessions.
+    all_used_since: Option<Instant>,
 }
 
 /// Removes duplicate partitions, keeping the position of the first and the parameters of the last.
@@ -260,7 +264,7 @@ fn deduplicate(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
 impl FetchSessionCache {
     /// `slots_max` is `max.incremental.fetch.session.cache.slots`.
     pub(crate) fn new(slots_max: usize) -> Self {
-        Self { slots_max, sessions: BTreeMap::new(), cached_partitions: 0, all_recent_until: None }
+        Self { slots_max, sessions: BTreeMap::new(), cached_partitions: 0, all_used_since: None }
     }
 
     /// Resolves a request's session. Epoch -1 closes the session and fetches without one. Epoch 0
@@ -353,6 +357,8 @@ impl FetchSessionCache {
         is_follower: bool,
         now: Instant,
     ) -> Result<(), SessionLimit> {
+        self.remove_abandoned(now);
+
         let cached = self.cached_partitions + partitions;
         if partitions > SESSION_PARTITIONS_MAX.get() && !is_follower {
             Err(SessionLimit::SessionPartitions(partitions))
@@ -365,6 +371,24 @@ impl FetchSessionCache {
         }
     }
 
+    fn remove_abandoned(&mut self, now: Instant) {
+        if self.are_all_used_within(ABANDONED_AFTER, now) {
+            return;
+        }
+
+        self.sessions.retain(|_, session| now.duration_since(session.last_used) <= ABANDONED_AFTER);
+        self.cached_partitions = self.sessions.values().map(|session| session.size).sum();
+        self.all_used_since = self.least_recent_use();
+    }
+
+    fn are_all_used_within(&self, age: Duration, now: Instant) -> bool {
+        self.all_used_since.is_some_and(|since| now.duration_since(since) <= age)
+    }
+
+    fn least_recent_use(&self) -> Option<Instant> {
+        self.sessions.values().map(|session| session.last_used).min()
+    }
+
     fn partitions_max(for_follower: bool) -> usize {
         PARTITIONS_MAX.get() + if for_follower { FOLLOWER_PARTITIONS_RESERVED } else { 0 }
     }
@@ -373,11 +397,10 @@ impl FetchSessionCache {
         if self.sessions.len() < self.slots_max {
             return true;
         }
-        if !for_follower && self.all_recent_until.is_some_and(|until| now <= until) {
+        if !for_follower && self.are_all_used_within(EVICTION_AGE_MIN, now) {
             return false;
         }
-        let least_recent = self.sessions.values().map(|session| session.last_used).min();
-        self.all_recent_until = least_recent.map(|last_used| last_used + EVICTION_AGE_MIN);
+        self.all_used_since = self.least_recent_use();
         let is_evictable = |session: &Session| {
             for_follower && !session.is_follower
                 || now.duration_since(session.last_used) > EVICTION_AGE_MIN

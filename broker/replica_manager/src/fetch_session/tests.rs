@@ -229,6 +229,30 @@ fn full_cache_evicts_only_idle_sessions() {
 }
 
 #[test]
+fn abandoned_sessions_make_room_for_new_partitions() {
+    let start = Instant::now();
+    let mut sessions = FetchSessionCache::new(1000);
+    let size = SESSION_PARTITIONS_MAX.get();
+    let listed = Vec::from_iter((0..).take(size).map(|index| partition(index, 0)));
+    for id in (1..).take(PARTITIONS_MAX.get() / size) {
+        sessions.new_context(request(0, 0, listed.clone()), start, || id).unwrap();
+    }
+    let small = || request(0, 0, vec![partition(0, 0)]);
+
+    let at_the_limit = start + ABANDONED_AFTER;
+    sessions.new_context(request(1, 1, vec![]), at_the_limit, || 0).unwrap();
+    let refused = sessions.new_context(small(), at_the_limit, || 999).unwrap();
+    assert!(matches!(refused.session_limit, Some(SessionLimit::CachedPartitions(_))));
+
+    let later = at_the_limit + Duration::from_millis(1);
+    assert_eq!(sessions.new_context(small(), later, || 999).unwrap().session_id, 999);
+    assert_eq!(sessions.sizes(), (2, vec![size, 1]), "the session in use stays");
+
+    let returned = sessions.new_context(request(2, 1, vec![]), later, || 0);
+    assert_eq!(returned.unwrap_err(), ErrorCode::FetchSessionIdNotFound);
+}
+
+#[test]
 fn follower_evicts_consumer_but_not_vice_versa() {
     let now = Instant::now();
     let mut sessions = FetchSessionCache::new(1);
