@@ -94,12 +94,37 @@ struct Source {
 }
 
 /// Why a repair has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 enum Failure {
     /// All sources have responded, and none has the start of this range.
     NoCopy(Range<Offset>),
     /// It may succeed later.
     Transient,
+    /// Likewise, but an online replica has not responded. It may have the records, so none may be discarded yet.
+    NoResponse(BrokerId),
+}
+
+impl Failure {
+    fn is_no_copy(&self) -> bool {
+        matches!(self, Self::NoCopy(_))
+    }
+
+    /// Takes in a further failure, unless this one is a stronger reason to try again.
+    fn merge(&mut self, other: Self) {
+        match (&self, &other) {
+            (Self::NoResponse(_), _) | (Self::Transient, Self::NoCopy(_)) => {}
+            _ => *self = other,
+        }
+    }
+}
+
+/// The responses of the peers to a question about a hole.
+#[derive(Debug)]
+struct Survey {
+    /// From the leader over the ISR to the bucket.
+    sources: Vec<Source>,
+    /// The outcome of the repair if they cannot fill the hole. It is `NoCopy` if all peers have responded.
+    failure: Failure,
 }
 
 /// The ranges that a repair may leave out.
@@ -185,27 +210,28 @@ impl Repairer {
             let (_rewrite, _permit) =
                 (partition.lock_rewrite().await, log_dir.repair_permit().await);
 
-            let (sources, have_all_responded) = self.survey(partition, &hole).await;
-            match self.repair(partition, &hole, &sources, have_all_responded).await {
+            let survey = self.survey(partition, &hole).await;
+            let have_all_responded = survey.failure.is_no_copy();
+            match self.repair(partition, &hole, survey).await {
                 Ok(()) => *failing_since = None,
                 Err(failure) if partition.is_undecided(&hole) => {
                     let is_final = have_all_responded || partition.has_pending_role();
                     *failing_since = is_final.then(|| failing_since.unwrap_or_else(Instant::now));
                     let from = match failure {
                         Failure::NoCopy(offsets) => offsets.start,
-                        Failure::Transient
-                            if failing_since
-                                .is_some_and(|it| it.elapsed() >= UNDECIDED_TIME_MAX) =>
-                        {
+                        _ if failing_since.is_some_and(|it| it.elapsed() >= UNDECIDED_TIME_MAX) => {
                             Offset(-1)
                         }
-                        Failure::Transient => return false,
+                        _ => return false,
                     };
                     partition.give_up_tail(from, self.cluster.clock.stamp_time()).await;
                     break;
                 }
                 Err(Failure::NoCopy(offsets)) => partition.set_no_copy(&offsets),
-                Err(Failure::Transient) => {
+                Err(Failure::NoResponse(broker)) if partition.is_discarded(&hole.offsets) => {
+                    warn!(partition = %partition.name(), %broker, "not discarding the damage yet: a broker that may have the records does not respond; stop it to go on without them")
+                }
+                Err(Failure::Transient | Failure::NoResponse(_)) => {
                     debug!(partition = %partition.name(), "repair failed; retrying")
                 }
             }
@@ -223,14 +249,13 @@ impl Repairer {
         &self,
         partition: &Arc<Partition>,
         hole: &Hole,
-        sources: &[Source],
-        have_all_responded: bool,
+        Survey { sources, mut failure }: Survey,
     ) -> Result<(), Failure> {
         let (own, start) = (partition.compaction(), hole.segment_start());
         let cleaned_end = |source: &Source| own.cleaned_end.max(source.compaction.cleaned_end);
         let uncleaned: Vec<_> =
             sources.iter().copied().filter(|it| start >= cleaned_end(it)).collect();
-        let spliced = spliceable(hole, own, sources);
+        let spliced = spliceable(hole, own, &sources);
 
         let mut attempts = vec![(uncleaned.clone(), Offset(0))];
         let cleaned = sources.iter().filter(|source| start < cleaned_end(source));
@@ -239,11 +264,6 @@ impl Repairer {
             attempts.push((spliced.clone(), Offset(0)));
         }
 
-        let mut failure = if have_all_responded {
-            Failure::NoCopy(hole.offsets.clone())
-        } else {
-            Failure::Transient
-        };
         for (sources, cleaned_end) in attempts {
             if !hole.offsets.is_empty()
                 && !hole.has_marker_size()
@@ -265,15 +285,12 @@ impl Repairer {
                     self.metrics.repairs.increment();
                     return Ok(());
                 }
-                Err(Failure::Transient) => failure = Failure::Transient,
-                Err(no_copy) if failure != Failure::Transient && cleaned_end == Offset(0) => {
-                    failure = no_copy
-                }
-                Err(Failure::NoCopy(_)) => {}
+                Err(Failure::NoCopy(_)) if cleaned_end != Offset(0) => {}
+                Err(other) => failure.merge(other),
             }
         }
 
-        if hole.has_flipped_epoch() && failure != Failure::Transient {
+        if hole.has_flipped_epoch() && failure.is_no_copy() {
             self.attempt(partition, hole, &spliced, Offset(0), Discard::Allowed(None)).await?;
             info!(partition = %partition.name(), from = %hole.offsets.start, to = %hole.offsets.end, "corrected the leader epoch of a batch that no other replica has");
             self.metrics.repairs.increment();
@@ -282,9 +299,9 @@ impl Repairer {
 
         let is_no_damage = !hole.is_certain
             && !partition.is_undecided(hole)
-            && failure != Failure::Transient
+            && failure.is_no_copy()
             && !sources.iter().any(|source| source.is_damaged);
-        if !is_no_damage && !partition.is_discarded(&hole.offsets) {
+        if !is_no_damage && !may_discard(partition, &hole.offsets, &failure) {
             return Err(failure);
         }
 
@@ -305,33 +322,53 @@ impl Repairer {
         Ok(())
     }
 
-    /// The peers that respond, from the leader over the ISR to the bucket, and whether all of them do.
-    async fn survey(&self, partition: &Partition, hole: &Hole) -> (Vec<Source>, bool) {
+    /// Asks all peers which part of a hole they can read.
+    async fn survey(&self, partition: &Partition, hole: &Hole) -> Survey {
         let (image, (topic_id, index)) = (self.cluster.metadata.owned_image(), partition.key());
         let Some(state) = image.topics().partition(topic_id, index) else {
-            return (Vec::new(), false);
+            return Survey { sources: Vec::new(), failure: Failure::Transient };
         };
+
         let mut peers: Vec<_> =
             state.replicas.iter().copied().filter(|id| *id != self.cluster.node_id).collect();
         peers.sort_by_key(|id| (state.leader != Some(*id), !state.isr.contains(id)));
         let bucket = partition.is_tiered().then_some(Peer::Bucket);
         let peers: Vec<_> = peers.into_iter().map(Peer::Replica).chain(bucket).collect();
+
         let start = hole.offsets.start;
         let responses =
             join_all(peers.iter().map(|peer| self.read(partition, *peer, start..start))).await;
-        let have_all_responded = responses.iter().all(Option::is_some);
-        let sources = peers.into_iter().zip(responses).filter_map(|(peer, response)| {
-            let response = response?;
-            Some(Source {
+
+        let (mut sources, mut failure) = (Vec::new(), Failure::NoCopy(hole.offsets.clone()));
+        for (peer, response) in peers.into_iter().zip(responses) {
+            let Some(response) = response else {
+                failure.merge(self.failure_without(partition, peer));
+                continue;
+            };
+            sources.push(Source {
                 peer,
                 compaction: compaction_of(&response),
                 is_leader: state.leader.map(Peer::Replica) == Some(peer),
                 has_start: response.readable_from == start,
                 has_part: hole.offsets.contains(&response.readable_from),
                 is_damaged: is_damaged(&response),
-            })
+            });
+        }
+        Survey { sources, failure }
+    }
+
+    /// The failure of a repair that has no response from a peer. A discard need not wait for the bucket, whose
+    /// records it leaves in place, and one of whose objects may be unreadable for ever.
+    fn failure_without(&self, partition: &Partition, peer: Peer) -> Failure {
+        let Peer::Replica(id) = peer else { return Failure::Transient };
+        let (image, (topic_id, index)) = (self.cluster.metadata.owned_image(), partition.key());
+        let directory =
+            image.topics().partition(topic_id, index).and_then(|state| state.directory(id));
+
+        let is_online = image.brokers().get(id).is_some_and(|broker| {
+            !broker.fenced && broker.has_online(directory.unwrap_or_default())
         });
-        (sources.collect(), have_all_responded)
+        if is_online { Failure::NoResponse(id) } else { Failure::Transient }
     }
 
     /// Rewrites the hole's segment, or the log up to `cleaned_end`, with batches from `sources`.
@@ -403,7 +440,7 @@ impl Repairer {
             let removed = source.compaction.tombstones_removed_before;
             let Some(response) = response.filter(|it| it.tombstones_removed_before == removed)
             else {
-                failure = Failure::Transient;
+                failure.merge(self.failure_without(partition, source.peer));
                 continue;
             };
             had_records |= is_damaged(&response) || !response.records.is_empty();
@@ -423,7 +460,7 @@ impl Repairer {
                 return Ok(repair);
             }
         }
-        if matches!(discard, Discard::Allowed(_)) && failure != Failure::Transient {
+        if matches!(discard, Discard::Allowed(_)) && failure.is_no_copy() {
             let (corrected, is_corrected) = partition
                 .repair_step(repair, Repair::correct_epoch)
                 .await
@@ -436,11 +473,9 @@ impl Repairer {
         let is_allowed = match discard {
             Discard::Nothing => false,
             Discard::Allowed(hole) => {
-                partition.is_discarded(&offsets)
+                may_discard(partition, &offsets, &failure)
                     || hole.is_some_and(|hole| {
-                        hole.offsets.end == offsets.end
-                            && failure != Failure::Transient
-                            && !had_records
+                        hole.offsets.end == offsets.end && failure.is_no_copy() && !had_records
                     })
             }
         };
@@ -495,6 +530,12 @@ impl Repairer {
             Err(_) => None,
         }
     }
+}
+
+/// Whether the operator has given up a range that the repair has failed to fill. That covers only the records that no
+/// running replica has.
+fn may_discard(partition: &Partition, offsets: &Range<Offset>, failure: &Failure) -> bool {
+    partition.is_discarded(offsets) && !matches!(failure, Failure::NoResponse(_))
 }
 
 /// Removes the files of a repair that has failed.

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, Isolation, OffsetSpec};
-use metadata::record::DamageKind;
+use metadata::record::{DamageKind, ReplicaDamage};
 use protocol::{
     ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
     api::{
@@ -19,6 +19,7 @@ use protocol::{
     records::{BatchOptions, Batches},
 };
 use simdisk::Crash;
+use tokio::time::sleep;
 
 use super::raw_client::{RawClient, sleep_ms};
 use crate::{
@@ -91,6 +92,45 @@ pub(in crate::scenario) async fn missing_first_segment_keeps_the_records_that_ot
     stopped.wait_until_serving().await?;
     run.discard(&[lost].into()).await?;
     run.expect_all_but(&[lost].into()).await
+}
+
+/// One replica has lost a record, and the others also the next. They cannot reach it when the operator discards the
+/// damage, and must wait for it, unless it is stopped.
+pub(in crate::scenario) async fn discard_waits_for_a_running_replica(world: World) -> Result<()> {
+    let mut run = Run::start(world.clone(), "delete").await?;
+    run.write().await?;
+    let (holder, lost, kept) = (world.any_broker(), Offset(7), Offset(8));
+    let others = Vec::from_iter(world.brokers().filter(|broker| broker.id() != holder.id()));
+
+    run.flip_records(&holder, &[lost])?;
+    for broker in &others {
+        run.flip_records(broker, &[lost, kept])?;
+    }
+    run.wait_for_no_copy(lost).await?;
+
+    let broken_links = world.isolate_from(&holder, others.iter().copied());
+    run.discard_listed_damage().await?;
+    sleep(REPAIR_TIME_MAX).await;
+    drop(broken_links);
+    run.expect_all_but(&[lost].into()).await?;
+
+    let lost_again = Offset(2);
+    for broker in world.brokers() {
+        run.flip_records(broker, &[lost_again])?;
+    }
+    run.wait_for_no_copy(lost_again).await?;
+
+    holder.kill();
+    run.discard_listed_damage().await?;
+    eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
+        let listed = run.listed_damage();
+        ensure!(listed.iter().all(|damage| damage.broker == holder.id()), "damage: {listed:?}");
+        Ok(())
+    })
+    .await?;
+
+    holder.start();
+    run.expect_all_but(&[lost_again, lost].into()).await
 }
 
 /// The replicas compact on their own, so the model is the one that stays intact in a round.
@@ -239,6 +279,17 @@ impl Run {
         Ok(Loss { broker: broker.clone(), segment, damage, offsets: batches.into_keys().collect() })
     }
 
+    /// Flips a bit in each of these records of a replica.
+    fn flip_records(&self, broker: &Machine, offsets: &[Offset]) -> Result<()> {
+        let batches = self.batches(broker)?;
+        for offset in offsets {
+            let Place { segment, bytes } = &batches[offset];
+            let damage = Damage::FlippedAt(8 * (bytes.end - 2));
+            file_damage::apply(&self.fixture.world, broker, segment, &damage)?;
+        }
+        Ok(())
+    }
+
     /// Restarts a damaged broker before its repair or during it, in most rounds.
     async fn disturb(&self, broker: &Machine) -> Result<()> {
         let PartitionFixture { world, partition, .. } = &self.fixture;
@@ -265,23 +316,41 @@ impl Run {
 
     /// Waits until every replica reports that `lost` has no copy, and discards the reported ranges.
     async fn discard(&self, lost: &BTreeSet<Offset>) -> Result<()> {
+        self.wait_for_no_copy(*lost.first().context("nothing is lost")?).await?;
+        self.discard_listed_damage().await
+    }
+
+    fn listed_damage(&self) -> Vec<ReplicaDamage> {
         let PartitionFixture { world, partition, .. } = &self.fixture;
-        let listed = || state(world, partition).map(|it| it.damage).unwrap_or_default();
-        let reported = eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
+        state(world, partition).map(|it| it.damage).unwrap_or_default()
+    }
+
+    async fn wait_for_no_copy(&self, lost: Offset) -> Result<()> {
+        let world = &self.fixture.world;
+        eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
             for broker in world.brokers() {
                 let _found = scrub(world, broker).await;
             }
             sleep_ms(1_000).await;
-            let (listed, first) = (listed(), lost.first().context("nothing is lost")?);
+
+            let listed = self.listed_damage();
             let no_copy = listed.iter().filter(|it| it.kind == DamageKind::NoCopy);
-            let replicas = no_copy.filter(|it| (it.start_offset..it.end_offset).contains(first));
+            let replicas = no_copy.filter(|it| (it.start_offset..it.end_offset).contains(&lost));
             ensure!(replicas.count() == 3, "{lost:?} is lost, but the damage is {listed:?}");
             Ok(())
-        });
-        reported.await?;
+        })
+        .await
+    }
+
+    /// Like `ottla topic discard-damage`, this leaves out the brokers that are down.
+    async fn discard_listed_damage(&self) -> Result<()> {
+        let PartitionFixture { world, partition, .. } = &self.fixture;
         let topic_id =
             world.cast.image().topics().get(partition.topic.as_str()).context("no topic")?.id;
-        for damage in listed() {
+        let mut listed = self.listed_damage();
+        listed.retain(|damage| world.machine(damage.broker).is_running());
+
+        for damage in listed {
             let request = DiscardDamageRequest {
                 topic_id,
                 partition_index: partition.partition,
