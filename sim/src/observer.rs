@@ -201,6 +201,11 @@ impl Observer {
         self.model().disk_damaged(broker);
     }
 
+    /// Whether a fault has damaged a broker's present disk.
+    pub(crate) fn was_disk_damaged(&self, broker: BrokerId) -> bool {
+        !self.model().is_disk_intact(broker)
+    }
+
     /// Records whether a broker has injected damage that it has yet to repair.
     pub(crate) fn set_under_repair(&self, broker: BrokerId, is_under_repair: bool) {
         self.model().set_under_repair(broker, is_under_repair);

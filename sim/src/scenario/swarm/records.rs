@@ -16,10 +16,14 @@ use crate::{
     entity::{self, Rng, task_rng},
     history::DurabilityGuarantee,
     invariant::{self, AckGuarantee},
-    nemesis::operations::Operation,
+    nemesis::{
+        file_damage::{REPAIR_TIME_MAX, scrub},
+        operations::Operation,
+    },
     property::{
-        ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
-        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNDELETE_RESTORES, UNIQUE_PRODUCER_IDS,
+        ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, DAMAGE_REPAIRED, METADATA_LINEARIZABLE,
+        READS_MATCH_LOG, RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNDELETE_RESTORES,
+        UNIQUE_PRODUCER_IDS,
     },
     scenario::{
         checks::{as_violation, eventually},
@@ -264,7 +268,13 @@ pub(super) async fn undelete_topics(part: &Part<'_>) -> Result<()> {
         }
         Ok(())
     };
-    eventually(UNDELETE_RESTORES, UNDELETE_TIME_MAX, is_restored).await
+    eventually(UNDELETE_RESTORES, UNDELETE_TIME_MAX, is_restored).await?;
+
+    // The scrub that ends a fault misses a damaged log that is in the trash at that time.
+    for broker in world.brokers().filter(|broker| world.observer.was_disk_damaged(broker.id())) {
+        eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || scrub(world, broker).await).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn change_topics(part: &Part<'_>) -> Result<()> {
