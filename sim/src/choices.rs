@@ -67,6 +67,11 @@ pub(crate) fn vary_product() {
     variation::install(&Seed);
 }
 
+/// Gives the limits of one module their least values, for a directed scenario. No node may have started.
+pub(crate) fn minimize_limits_of(module: &'static str) {
+    variation::install(Box::leak(Box::new(LeastLimits { module })));
+}
+
 pub(crate) fn allow_rare_paths(is_allowed: bool) {
     RARE_PATHS.set(is_allowed.then(BTreeMap::new));
 }
@@ -92,5 +97,19 @@ impl Chooser for Seed {
             let entry = all.as_mut().map(|all| all.entry(path).or_insert_with(draw));
             entry.is_some_and(|(probability, stream)| stream.gen_bool(*probability))
         })
+    }
+}
+
+struct LeastLimits {
+    module: &'static str,
+}
+
+impl Chooser for LeastLimits {
+    fn limit(&self, name: &'static str, range: RangeInclusive<u32>) -> Option<u32> {
+        name.starts_with(self.module).then_some(*range.start())
+    }
+
+    fn takes(&self, _: &'static str) -> bool {
+        false
     }
 }

@@ -424,6 +424,7 @@ scenarios! {
         late_requests::marker_of_deposed_coordinator_is_refused,
         late_requests::late_marker_does_not_end_next_transaction_in_protocol_1,
         late_requests::late_marker_does_not_end_next_transaction_in_protocol_2,
+        late_requests::forgotten_marker_does_not_end_next_transaction,
         late_requests::late_end_txn_tears_a_transaction_only_in_protocol_1,
         transaction_failover::epoch_overflow_survives_coordinator_failover,
         transaction_failover::new_coordinator_sends_markers_to_a_topic_of_the_same_image,
@@ -485,6 +486,7 @@ scenarios! {
     BACKUPS on (transaction_fixture::three_brokers_with_transactions) {
         backups::backup_waits_for_a_delayed_marker,
         backups::backup_notices_a_purged_tail,
+        backups::backup_drops_the_superseded_records_of_a_compacted_partition,
         backups::dead_backup_holds_commits_only_briefly,
     }
     BALANCING on (balancing::four_brokers) {

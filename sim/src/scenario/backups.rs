@@ -1,8 +1,8 @@
-//! Backups amid a commit and amid purges, and a backup that dies during its cut.
+//! Backups amid a commit, amid purges and around a compaction, and a backup that dies during its cut.
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use backup::{CreateOptions, Meter};
 use futures_util::{
     FutureExt,
@@ -11,6 +11,7 @@ use futures_util::{
 use protocol::{
     ErrorCode, Offset, TransactionProtocol, Uuid,
     api::manage_cut::{HOLD, ManageCutRequest},
+    records::BatchOptions,
 };
 use tokio::time::{Instant, sleep};
 
@@ -18,17 +19,21 @@ use super::{
     backup_checks::check_and_restore,
     checks::as_violation,
     group_fixture::require,
-    raw_producer::{RawProducer, call},
+    raw_producer::{RawProducer, call, call_leader, produce_error, produce_request},
     three_brokers_and_controllers,
     transaction_fixture::{TransactionFixture, check_history},
 };
 use crate::{
+    choices,
     entity::{Rng, task_rng},
+    env::true_time,
     property::{BACKUP_IS_CONSISTENT, BACKUP_IS_WHOLE, TRANSACTIONS_COMPLETE},
     workload::{
         Flush, StopSignal,
         backups::Backups,
+        create,
         purged_topic::PurgedTopic,
+        small_topic,
         transactions::producer::{Protocols, RecordedProducer},
     },
     world::World,
@@ -39,6 +44,9 @@ const STEP_TIME: Duration = Duration::from_millis(20);
 
 /// The time within which a commit completes once nothing holds it.
 const COMMIT_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// Longer than it takes to write a few segments and to back them up.
+const COMPACTION_LAG: Duration = Duration::from_secs(10);
 
 /// A backup begins when one partition has a transaction's commit marker, and that of the other is delayed. It must wait
 /// for that marker, also beyond its first hold. Planted bug `BackupSkipsCut`.
@@ -117,6 +125,52 @@ async fn slowly<F: Future + Unpin>(mut future: F) -> F::Output {
         }
         sleep(STEP_TIME).await;
     }
+}
+
+/// The cleaner removes most records of a partition that a backup has already copied. The next backup must not keep them.
+pub(super) async fn backup_drops_the_superseded_records_of_a_compacted_partition(
+    world: World,
+) -> Result<()> {
+    choices::minimize_limits_of("backup::create::partition");
+    let TransactionFixture { world, cluster, .. } = &TransactionFixture::start(world).await?;
+    let topic = small_topic("prices", 1, Flush::Sometime)
+        .config("cleanup.policy", "compact")
+        .config("min.compaction.lag.ms", COMPACTION_LAG.as_millis().to_string());
+    let partition = create(cluster, topic).await?.remove(0);
+    world.wait_for_metadata_propagation().await?;
+
+    for number in 0..100 {
+        let value = format!("{number:500}");
+        let request = produce_request(
+            &partition,
+            true_time(),
+            Some(b"key"),
+            &value,
+            &BatchOptions::default(),
+        );
+        let (code, _) =
+            call_leader((world, cluster), &partition, &request, 11, produce_error).await?;
+        ensure!(code == ErrorCode::None, "a record was refused with {code:?}");
+    }
+
+    let backups = Backups::new(world);
+    let size_of_next_copy = async || -> Result<i64> {
+        as_violation(BACKUP_IS_WHOLE, backups.take_whole().await)?;
+        let taken = backups.taken.lock();
+        let copy = taken.last().and_then(|taken| taken.partition(&partition));
+        Ok(copy.context("the backup lacks the partition")?.batch_bytes)
+    };
+    let before = size_of_next_copy().await?;
+    sleep(2 * COMPACTION_LAG).await;
+    let after = size_of_next_copy().await?;
+    ensure!(
+        after < before / 2,
+        "the copy had {before} bytes before compaction, and {after} after it"
+    );
+
+    // Any backup but the last may be restored.
+    size_of_next_copy().await?;
+    Box::pin(check_and_restore(&backups, three_brokers_and_controllers(1), None)).await
 }
 
 /// A hold that is never released delays a commit until it expires, and no longer.

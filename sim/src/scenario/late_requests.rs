@@ -16,7 +16,7 @@ use super::{
     transaction_fixture::{TransactionFixture, check_history},
 };
 use crate::{
-    convergence, entity,
+    choices, convergence, entity,
     property::{MARKERS_MATCH_DECISION, TRANSACTION_ATOMICITY, WRITE_IN_TRANSACTION},
     workload::transactions::producer::{Protocols, RecordedProducer},
     world::World,
@@ -150,6 +150,35 @@ pub(super) async fn late_marker_does_not_end_next_transaction_in_protocol_1(
     world.network.send(marker).await;
     producer.end(true).await?;
     fixture.expect_values(TRANSACTION_ATOMICITY, &["first", "second"]).await
+}
+
+/// The same, after the markers of other producers have made the leader forget the original.
+pub(super) async fn forgotten_marker_does_not_end_next_transaction(world: World) -> Result<()> {
+    choices::minimize_limits_of("broker::coordinators::markers::acknowledged");
+    let fixture = TransactionFixture::start(world.clone()).await?;
+    let mut producer = RawProducer::init(&fixture, V1).await?;
+    producer.write("aborted").await?;
+    producer.end(false).await?;
+    fixture.wait_until_complete().await?;
+    let coordinator = world.leader(&fixture.state_partition).await?;
+    let marker = world.network.last_request(coordinator.address(), ApiKey::WriteTxnMarkers);
+    let marker = marker.context("the coordinator sent no marker")?;
+
+    for id in ["second", "third"] {
+        let options = Protocols::OnlyV1.options(id);
+        let mut other =
+            RecordedProducer::init(&world.history, world.client().await?, options).await?;
+        let mut transaction = other.begin()?;
+        transaction.send(&fixture.partition, None).await;
+        transaction.flush().await;
+        transaction.abort().await?;
+        fixture.wait_until_complete().await?;
+    }
+
+    producer.write("next").await?;
+    world.network.send(marker).await;
+    producer.end(true).await?;
+    fixture.expect_values(TRANSACTION_ATOMICITY, &["next"]).await
 }
 
 /// The duplicate of an EndTxn arrives in the middle of the next transaction (KAFKA-17754). Protocol
