@@ -405,6 +405,7 @@ scenarios! {
     REPAIR_CONFORMANCE on (|| three_brokers_and_controllers(1)) {
         repair::repair_conforms_to_model,
         repair::missing_first_segment_keeps_the_records_that_others_have,
+        repair::scrub_keeps_the_producers_of_a_missing_first_segment,
         repair::discard_waits_for_a_running_replica,
         repair::compacted_repair_conforms_to_model,
     }

@@ -186,7 +186,7 @@ impl Log {
             near,
             is_started: false,
             may_start_empty: base_offset == self.first_base_offset()
-                && !self.needs_start_snapshot(),
+                && self.may_replay_from_empty(),
             has_producers: false,
             aborted: Vec::new(),
             indexes: Indexes {

@@ -232,18 +232,21 @@ impl Log {
     ///
     /// A check needs the producer snapshot at its segment's start, and writes the one at its end.
     /// So the segments since the last snapshot are checked too. Returns false, and schedules
-    /// nothing, if one of them has a hole, or the snapshot has to come from the bucket.
+    /// nothing, if one of them has a hole, or the first segment lacks a snapshot that it needs.
     pub(super) fn verify_txn_index(&mut self, base_offset: Offset) -> bool {
         let mut needed = Vec::new();
         for base_offset in self.segments.range(..=base_offset).rev().map(|(base, _)| *base) {
-            if self.has_holes_in(base_offset) || self.missing_start_snapshot() == Some(base_offset)
-            {
+            let has_snapshot = self.snapshots.contains(&base_offset);
+            let lacks_start = base_offset == self.first_base_offset()
+                && !has_snapshot
+                && !self.may_replay_from_empty();
+            if self.has_holes_in(base_offset) || lacks_start {
                 return false;
             }
             needed.push((base_offset, None));
 
             let is_scheduled = self.damage.suspects.get(&base_offset) == Some(&None);
-            if self.snapshots.contains(&base_offset) || is_scheduled {
+            if has_snapshot || is_scheduled {
                 break;
             }
         }

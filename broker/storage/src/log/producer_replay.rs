@@ -47,6 +47,13 @@ impl Log {
         self.replay_and_reindex(replay, &Reindex::default())
     }
 
+    /// Whether a replay from the first segment needs no snapshot. It does need one if earlier records
+    /// still count: those in a hole, and tiered ones.
+    pub(super) fn may_replay_from_empty(&self) -> bool {
+        let has_lost_start = self.damage.holes.first().is_some_and(Hole::is_before_first_segment);
+        !has_lost_start && !self.needs_start_snapshot()
+    }
+
     /// Whether a read waits for [`Log::reindex_around_holes`].
     #[must_use]
     pub fn awaits_reindex(&self) -> bool {
@@ -150,9 +157,7 @@ impl Log {
         // Batches below the log start offset count as long as their segment exists.
         let mut from = self.first_base_offset();
         let snapshot = self.find_snapshot(reindex.from)?;
-        let has_lost_start = self.damage.holes.first().is_some_and(Hole::is_before_first_segment)
-            || self.needs_start_snapshot();
-        let mut has_crossed_hole = snapshot.is_none() && has_lost_start;
+        let mut has_crossed_hole = snapshot.is_none() && !self.may_replay_from_empty();
         if let Some((offset, snapshot)) = snapshot {
             snapshot.replay(replay)?;
             from = offset;

@@ -39,11 +39,15 @@ impl Replay for Aborts {
 }
 
 fn open(root: &Path) -> Log {
+    open_with(root, LogConfig::default())
+}
+
+fn open_with(root: &Path, config: LogConfig) -> Log {
     let partition = TopicPartition { topic: "t".into(), partition: PartitionIndex(0) };
     let dir = LogDir::open(Arc::new(OsDisk), root).unwrap();
     match dir.has_log(&partition).unwrap() {
-        true => dir.open_log(&partition, None, LogConfig::default(), NOW, &mut Aborts).unwrap(),
-        false => dir.create_log(&partition, None, LogConfig::default(), NOW).unwrap(),
+        true => dir.open_log(&partition, None, config, NOW, &mut Aborts).unwrap(),
+        false => dir.create_log(&partition, None, config, NOW).unwrap(),
     }
 }
 
@@ -163,4 +167,45 @@ fn file_that_is_damaged_while_in_use_fails_the_lookup() {
     let log = open(root.path());
     replace_file(&OsDisk, &first_file(root.path(), "txnindex"), &[]).unwrap();
     assert!(matches!(find(&log, 0..8), Err(Error::Corrupt { .. })));
+}
+
+/// A transaction may have begun in the missing segment, so its index entry needs the repair.
+#[test]
+fn index_is_not_verified_while_the_first_segment_is_missing() {
+    let mut protected = LogConfig::default();
+    protected.recovery.is_protected = true;
+    let root = tempfile::tempdir().unwrap();
+    let mut log = open_with(root.path(), protected.clone());
+    for _ in 0..2 {
+        abort(&mut log, 2);
+        log.roll(NOW, Vec::new()).unwrap();
+    }
+    log.close(&Vec::new()).unwrap();
+    log.log_dir().close(BrokerEpoch(1)).unwrap();
+    drop(log);
+
+    for entry in OsDisk.list(&root.path().join("t-0")).unwrap() {
+        let name = entry.name;
+        if name.starts_with(&format!("{:020}", 0)) || name.contains(".snapshot") {
+            OsDisk.remove_file(&root.path().join("t-0").join(name)).unwrap();
+        }
+    }
+    let mut log = open_with(root.path(), protected);
+    assert!(log.holes().any(|hole| hole.is_before_first_segment()));
+    log.segments.get_mut(&Offset(4)).unwrap().txn_index.is_verified = false;
+
+    let mut check = log.begin_scrub(Offset(4));
+    while check.step(&mut Aborts).unwrap().is_some() {}
+    assert!(log.resume_check(&mut check));
+    check.rebuild(&Aborts).unwrap();
+    log.finish_check(&mut check, NOW);
+    assert!(!log.segments[&Offset(4)].txn_index.is_verified);
+
+    // A read gets the index from a replay around the hole, and does not wait for a check.
+    let offsets = Offset(4)..Offset(8);
+    log.verify_for(&log.locate_aborted(&offsets));
+    assert!(log.awaits_reindex() && !log.has_suspects());
+    log.reindex_around_holes(&mut Aborts).unwrap();
+    assert!(log.locate_aborted(&offsets).is_verified());
+    assert_eq!(find(&log, 4..8).unwrap(), [4, 6]);
 }

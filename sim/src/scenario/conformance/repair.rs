@@ -94,6 +94,32 @@ pub(in crate::scenario) async fn missing_first_segment_keeps_the_records_that_ot
     run.expect_all_but(&[lost].into()).await
 }
 
+/// A replica lacks its first segment and its producer snapshots, and is scrubbed before it can reach the others. The
+/// scrub must not write snapshots that lack the producers of that segment.
+pub(in crate::scenario) async fn scrub_keeps_the_producers_of_a_missing_first_segment(
+    world: World,
+) -> Result<()> {
+    let mut run = Run::start(world.clone(), "delete").await?;
+    run.write().await?;
+
+    let (damaged, partition) = (world.any_broker(), &run.fixture.partition);
+    damaged.stop().await?;
+    let first_segment = files(&damaged, partition, ".log")?.remove(0);
+    for file in files(&damaged, partition, ".snapshot")?.into_iter().chain([first_segment]) {
+        file_damage::apply(&world, &damaged, &file, &Damage::Deleted)?;
+    }
+
+    let others = world.brokers().filter(|broker| broker.id() != damaged.id());
+    let broken_links = world.isolate_from(&damaged, others);
+    damaged.start();
+    damaged.wait_until_serving().await?;
+    ensure!(scrub(&world, &damaged).await.is_err(), "the log was repaired before its scrub");
+    drop(broken_links);
+
+    run.expect_all_but(&BTreeSet::new()).await?;
+    eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || run.check_producers(&damaged).await).await
+}
+
 /// One replica has lost a record, and the others also the next. They cannot reach it when the operator discards the
 /// damage, and must wait for it, unless it is stopped.
 pub(in crate::scenario) async fn discard_waits_for_a_running_replica(world: World) -> Result<()> {
