@@ -407,6 +407,7 @@ scenarios! {
         repair::missing_first_segment_keeps_the_records_that_others_have,
         repair::scrub_keeps_the_producers_of_a_missing_first_segment,
         repair::discard_waits_for_a_running_replica,
+        repair::discard_covers_more_holes_than_a_log_lists,
         repair::compacted_repair_conforms_to_model,
     }
     SHARE_CONFORMANCE on (share_fixture::three_brokers_with_shares) {

@@ -241,8 +241,8 @@ impl Damage {
         if self.write_errors.retry_after().is_some() {
             ranges.push(damage(&(Offset(0)..Offset(0)), DamageKind::Unwritable));
         }
+        let holes = join_excess(holes, DAMAGED_RANGES_MAX - ranges.len());
         ranges.extend(holes.iter().map(|hole| damage(hole, self.kind_of_hole(hole))));
-        ranges.truncate(DAMAGED_RANGES_MAX);
 
         // A lower `metadata.version` knows fewer kinds of damage.
         if !self.is_protected() {
@@ -306,6 +306,15 @@ impl Damage {
     }
 }
 
+/// At most `count_max` ranges that cover all holes, because an operator can discard only those that are listed.
+fn join_excess(holes: &[Offsets], count_max: usize) -> Vec<Offsets> {
+    let mut ranges = holes[..holes.len().min(count_max)].to_vec();
+    if let Some((range, last)) = ranges.last_mut().zip(holes.last()) {
+        range.end = last.end;
+    }
+    ranges
+}
+
 fn overlaps(ranges: &[Offsets], offsets: &Offsets) -> bool {
     ranges.iter().any(|range| range.start < offsets.end && offsets.start < range.end)
 }
@@ -353,6 +362,20 @@ mod tests {
         );
         assert_eq!(damage.report(LOCAL, &[]), image.damage);
         assert!(damage.finish_checks() && damage.report(LOCAL, &[]).is_empty());
+    }
+
+    #[test]
+    fn reported_ranges_cover_all_holes_of_a_log_with_too_many() {
+        let holes = Vec::from_iter((0..40).map(|index| Offset(2 * index)..Offset(2 * index + 1)));
+        let mut damage = Damage::default();
+        let report = damage.report(LOCAL, &holes);
+        assert_eq!(report.len(), DAMAGED_RANGES_MAX);
+
+        for range in report {
+            assert!(damage.discard(&(range.start_offset..range.end_offset), holes.clone()));
+        }
+        assert!(holes.iter().all(|hole| damage.is_discarded(hole)));
+        assert!(!damage.is_discarded(&(Offset(33)..Offset(34))));
     }
 
     #[test]

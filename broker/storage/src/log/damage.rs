@@ -25,6 +25,8 @@ pub(super) const HOLES_MAX: Limit = limit!(64, 1..=2);
 pub(super) struct Damage {
     /// In ascending order.
     pub(super) holes: Vec<Hole>,
+    /// The end of the last hole that was found, but did not fit into `holes`.
+    unlisted_end: Offset,
     /// The entries of `partition.checksums` that the segments with holes contradict.
     pub(super) recorded: Vec<SegmentChecksums>,
     /// The segments to check, each with the position of the damage; `None` to check all of it.
@@ -82,6 +84,15 @@ impl Log {
             let offsets = hole.offsets.start.max(self.log_start_offset)..hole.offsets.end;
             (!offsets.is_empty()).then(|| Hole { offsets, ..hole.clone() })
         })
+    }
+
+    /// The end of the holes that follow the last of [`Log::holes`] in its segment, and are too many to
+    /// list. The segment's repair needs a decision about them too.
+    #[must_use]
+    pub fn unlisted_holes_end(&self) -> Option<Offset> {
+        let last = self.damage.holes.last()?;
+        let end = self.damage.unlisted_end.min(self.segment_end_offset(last.segment?));
+        (end > last.offsets.end).then_some(end)
     }
 
     /// Whether a repair is due. That includes damaged bytes which held no readable record.
@@ -273,7 +284,11 @@ impl Log {
         }
 
         // An undecided hole must not be forgotten. Recovery has limited their number.
-        if self.damage.undecided_from.is_none() {
+        if self.damage.undecided_from.is_none()
+            && holes.len() > HOLES_MAX.get()
+            && let Some(last) = holes.last()
+        {
+            self.damage.unlisted_end = self.damage.unlisted_end.max(last.offsets.end);
             holes.truncate(HOLES_MAX.get());
         }
     }
@@ -301,6 +316,9 @@ impl Log {
         });
         if damage.holes.len() < holes_before {
             damage.forget_transactions();
+        }
+        if damage.holes.is_empty() {
+            damage.unlisted_end = Offset::default();
         }
 
         damage.recorded.retain(|entry| {

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 
 use super::raw_client::{RawClient, sleep_ms};
 use crate::{
-    convergence,
+    choices, convergence,
     entity::{Rng, seq::SliceRandom, task_rng},
     env::true_time,
     machine::Machine,
@@ -157,6 +157,22 @@ pub(in crate::scenario) async fn discard_waits_for_a_running_replica(world: Worl
 
     holder.start();
     run.expect_all_but(&[lost_again, lost].into()).await
+}
+
+/// A segment has more holes than its log remembers. One discard must cover them all, and no intact record.
+pub(in crate::scenario) async fn discard_covers_more_holes_than_a_log_lists(
+    world: World,
+) -> Result<()> {
+    choices::minimize_limits_of("storage::log::damage");
+    let mut run = Run::start(world.clone(), "delete").await?;
+    run.write().await?;
+
+    let lost = [Offset(5), Offset(7), Offset(9)];
+    for broker in world.brokers() {
+        run.flip_records(broker, &lost)?;
+    }
+    run.discard(&lost.into()).await?;
+    run.expect_all_but(&lost.into()).await
 }
 
 /// The replicas compact on their own, so the model is the one that stays intact in a round.

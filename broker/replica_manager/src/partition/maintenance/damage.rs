@@ -71,8 +71,10 @@ impl Partition {
     /// This replica's part of a ReportLogs request.
     pub(crate) fn damage_report(&self) -> DamagedLog {
         let (state, (topic_id, partition)) = (self.state(), self.key());
-        let ranges =
-            state.replica.damage().report(state.observer.replica_id.broker, &state.holes());
+        let ranges = state
+            .replica
+            .damage()
+            .report(state.observer.replica_id.broker, &state.damaged_ranges());
         DamagedLog {
             topic_id,
             partition,
@@ -130,7 +132,7 @@ impl Partition {
     /// Errors: OFFSET_OUT_OF_RANGE if the log has no hole there.
     pub fn discard_damage(&self, offsets: Range<Offset>) -> Result<(), ErrorCode> {
         let mut state = self.state();
-        let holes = state.holes();
+        let holes = state.damaged_ranges();
         let has_any = state.replica.damage_mut().discard(&offsets, holes);
         has_any.then(|| self.request_work()).ok_or(ErrorCode::OffsetOutOfRange)
     }
@@ -144,6 +146,17 @@ impl Partition {
 impl StateGuard<'_> {
     pub(crate) fn holes(&self) -> Vec<Range<Offset>> {
         self.decided_holes().map(|it| it.offsets).collect()
+    }
+
+    /// The holes, of which the last also covers those that the log does not list.
+    fn damaged_ranges(&self) -> Vec<Range<Offset>> {
+        let mut holes = self.holes();
+        if self.log.undecided_from().is_none()
+            && let Some((last, end)) = holes.last_mut().zip(self.log.unlisted_holes_end())
+        {
+            last.end = end;
+        }
+        holes
     }
 
     /// A torn write is no damage.
@@ -169,7 +182,7 @@ impl StateGuard<'_> {
     }
 
     pub(crate) fn holes_changed(&mut self) {
-        let holes = self.holes();
+        let holes = self.damaged_ranges();
         self.replica.damage_mut().holes_changed(&holes);
         self.partition.report_damage();
     }
