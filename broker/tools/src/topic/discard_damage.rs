@@ -61,7 +61,7 @@ impl DiscardDamage {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let (name, selected) = (self.topic.name(), PartitionList::union(&self.partitions));
         let source = MetadataSource::find(&self.connect, self.connect.timeout.limit() / 4).await?;
-        describe(&Admin::new(source.cluster.clone()), &name, selected.as_ref()).await?;
+        let topic = describe(&Admin::new(source.cluster.clone()), &name, selected.as_ref()).await?;
         let list = async || damage::list(&source.cluster, Some(vec![name.clone()])).await;
         let mut damage = list().await?;
         // A log that has lost its end is readable, and follows its leader.
@@ -70,14 +70,16 @@ impl DiscardDamage {
                 && selected.as_ref().is_none_or(|list| list.contains(it.partition))
         });
         if self.execute {
-            let is_up = |id| {
-                source.described.brokers.iter().any(|it| it.broker_id.0 == id && !it.is_fenced)
+            let is_offline = |range: &Damage| {
+                topic.partitions.iter().any(|partition| {
+                    partition.partition_index.0 == range.partition
+                        && partition.offline_replicas.contains(&BrokerId(range.broker))
+                })
             };
-            let (up, down): (Vec<_>, Vec<_>) = damage.into_iter().partition(|it| is_up(it.broker));
-            for it in down {
+            let (down, up): (Vec<_>, Vec<_>) = damage.into_iter().partition(is_offline);
+            for Damage { broker, partition, .. } in down {
                 context.warn(format!(
-                    "broker {} is down, so partition {} keeps its damage there",
-                    it.broker, it.partition
+                    "broker {broker} or its log directory is down, so partition {partition} keeps its damage there"
                 ));
             }
             damage = up;
@@ -124,7 +126,12 @@ fn overlaps(a: &Damage, b: &Damage) -> bool {
 }
 
 async fn discard(cluster: &Cluster, damage: &[Damage]) -> Result<(), Error> {
+    // If a broker cannot be reached, the command fails before any other has discarded records.
     let pool = Pool::new(cluster.clone());
+    for range in damage {
+        pool.connection(BrokerId(range.broker)).await?;
+    }
+
     for it in damage {
         let request = DiscardDamageRequest {
             topic_id: it.topic_id,
