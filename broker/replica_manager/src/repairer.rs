@@ -341,9 +341,12 @@ impl Repairer {
 
         let (mut sources, mut failure) = (Vec::new(), Failure::NoCopy(hole.offsets.clone()));
         for (peer, response) in peers.into_iter().zip(responses) {
-            let Some(response) = response else {
-                failure.merge(self.failure_without(partition, peer));
-                continue;
+            let response = match response {
+                Ok(response) => response,
+                Err(other) => {
+                    failure.merge(other);
+                    continue;
+                }
             };
             sources.push(Source {
                 peer,
@@ -355,20 +358,6 @@ impl Repairer {
             });
         }
         Survey { sources, failure }
-    }
-
-    /// The failure of a repair that has no response from a peer. A discard need not wait for the bucket, whose
-    /// records it leaves in place, and one of whose objects may be unreadable for ever.
-    fn failure_without(&self, partition: &Partition, peer: Peer) -> Failure {
-        let Peer::Replica(id) = peer else { return Failure::Transient };
-        let (image, (topic_id, index)) = (self.cluster.metadata.owned_image(), partition.key());
-        let directory =
-            image.topics().partition(topic_id, index).and_then(|state| state.directory(id));
-
-        let is_online = image.brokers().get(id).is_some_and(|broker| {
-            !broker.fenced && broker.has_online(directory.unwrap_or_default())
-        });
-        if is_online { Failure::NoResponse(id) } else { Failure::Transient }
     }
 
     /// Rewrites the hole's segment, or the log up to `cleaned_end`, with batches from `sources`.
@@ -438,10 +427,16 @@ impl Repairer {
             let response = self.read(partition, source.peer, offsets.clone()).await;
             // Once a source has removed further tombstones, its batches no longer fit those before.
             let removed = source.compaction.tombstones_removed_before;
-            let Some(response) = response.filter(|it| it.tombstones_removed_before == removed)
-            else {
-                failure.merge(self.failure_without(partition, source.peer));
-                continue;
+            let response = match response {
+                Ok(response) if response.tombstones_removed_before == removed => response,
+                Ok(_) => {
+                    failure.merge(self.failure_without(partition, source.peer));
+                    continue;
+                }
+                Err(other) => {
+                    failure.merge(other);
+                    continue;
+                }
             };
             had_records |= is_damaged(&response) || !response.records.is_empty();
             if response.readable_from > offsets.start {
@@ -499,20 +494,22 @@ impl Repairer {
         Ok(repair)
     }
 
-    /// `None` if the replica may respond later. One whose build lacks the API has nothing to supply.
+    /// Fails if the peer may respond later. A replica whose build lacks the API has nothing to supply.
     async fn read(
         &self,
         partition: &Partition,
         peer: Peer,
         offsets: Range<Offset>,
-    ) -> Option<ReadReplicaResponse> {
+    ) -> Result<ReadReplicaResponse, Failure> {
+        let no_response = || self.failure_without(partition, peer);
         if rarely!("a read for a repair times out") {
-            return None;
+            return Err(no_response());
         }
         let Peer::Replica(broker) = peer else {
-            let read = partition.read_bucket_for_repair(&self.cluster, offsets);
-            return timeout(READ_TIMEOUT, Box::pin(read)).await.ok()?;
+            let read = Box::pin(partition.read_bucket_for_repair(&self.cluster, offsets));
+            return timeout(READ_TIMEOUT, read).await.ok().flatten().ok_or_else(no_response);
         };
+
         let (topic_id, partition_index) = partition.key();
         let request = ReadReplicaRequest {
             topic_id,
@@ -520,15 +517,33 @@ impl Repairer {
             start_offset: offsets.start,
             end_offset: offsets.end,
         };
-        match timeout(READ_TIMEOUT, self.channel.call(broker, &request)).await.ok()? {
-            Ok(response) => {
-                (response.error_code.is_none() || is_damaged(&response)).then_some(response)
+        match timeout(READ_TIMEOUT, self.channel.call(broker, &request)).await {
+            Ok(Ok(response)) if response.error_code.is_none() || is_damaged(&response) => {
+                Ok(response)
             }
-            Err(BrokerChannelError::Connection(client::Error::UnsupportedVersion { .. })) => {
-                Some(ReadReplicaResponse::default())
+            // The replica is offline, although the metadata may not show that.
+            Ok(Ok(response)) if response.error_code == ErrorCode::ReplicaNotAvailable => {
+                Err(Failure::Transient)
             }
-            Err(_) => None,
+            Ok(Err(BrokerChannelError::Connection(client::Error::UnsupportedVersion {
+                ..
+            }))) => Ok(ReadReplicaResponse::default()),
+            _ => Err(no_response()),
         }
+    }
+
+    /// The failure of a repair that has no response from a peer. A discard need not wait for the bucket, whose
+    /// records it leaves in place, and one of whose objects may be unreadable for ever.
+    fn failure_without(&self, partition: &Partition, peer: Peer) -> Failure {
+        let Peer::Replica(id) = peer else { return Failure::Transient };
+        let (image, (topic_id, index)) = (self.cluster.metadata.owned_image(), partition.key());
+        let directory =
+            image.topics().partition(topic_id, index).and_then(|state| state.directory(id));
+
+        let is_online = image.brokers().get(id).is_some_and(|broker| {
+            !broker.fenced && broker.has_online(directory.unwrap_or_default())
+        });
+        if is_online { Failure::NoResponse(id) } else { Failure::Transient }
     }
 }
 

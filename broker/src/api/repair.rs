@@ -35,7 +35,11 @@ pub(super) async fn read(
 ) -> ReadReplicaResponse {
     let result = async {
         let key = (request.topic_id, request.partition_index);
-        let partition = replica(&broker, &context, Operation::ClusterAction, key)?;
+        let partition = match replica(&broker, &context, Operation::ClusterAction, key) {
+            // The log could not be opened. A discard need not wait for it, unlike for a failed read.
+            Err(ErrorCode::KafkaStorageError) => return Err(ErrorCode::ReplicaNotAvailable),
+            found => found?,
+        };
         partition.read_for_repair(request.start_offset..request.end_offset).await
     };
     result

@@ -44,7 +44,7 @@ impl Partition {
     /// Reads the first batches of a range for another replica's repair. If the range starts with
     /// records that this replica has lost, the response is complete but has CORRUPT_MESSAGE.
     ///
-    /// Errors: KAFKA_STORAGE_ERROR, which is retriable.
+    /// Errors: REPLICA_NOT_AVAILABLE if the replica is offline, and otherwise KAFKA_STORAGE_ERROR.
     pub async fn read_for_repair(
         self: &Arc<Self>,
         offsets: Range<Offset>,
@@ -52,7 +52,10 @@ impl Partition {
         let (mut response, slice) = {
             let state = self.state();
             let log = &state.log;
-            state.replica.admit(Operation::Inspect).or(Err(ErrorCode::KafkaStorageError))?;
+            state.replica.admit(Operation::Inspect).map_err(|refusal| match refusal {
+                Refusal::Failed => ErrorCode::ReplicaNotAvailable,
+                _ => ErrorCode::KafkaStorageError,
+            })?;
             let mut readable_from = offsets.start.max(log.log_start_offset());
             for hole in log.holes() {
                 if hole.offsets.contains(&readable_from) {
