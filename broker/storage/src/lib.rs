@@ -42,10 +42,10 @@ pub use journal::{Journal, JournalSync};
 pub use leader_epoch_cache::{EpochEnd, EpochEntry, LeaderEpochCache};
 pub use log::{
     AgeLookup, BootCheckpoint, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource,
-    DeletionJob, ExpiredSegments, Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan,
-    RepairStep, RollJob, SearchOutcome, SegmentCheck, SegmentSummary, Slice, SnapshotRead,
-    StartJob, StartReason, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch,
-    ZeroCopy, ZeroCopyTerms,
+    DeletionJob, ExpiredSegments, Fetched, FirstBatch, HoleSearch, Log, LogCopy, Repair,
+    RepairPlan, RepairStep, RollJob, SearchOutcome, SegmentCheck, SegmentSummary, Slice,
+    SnapshotRead, StartJob, StartReason, SwapJob, SwitchFailure, SyncJob, TimestampOffset,
+    TimestampSearch, ZeroCopy, ZeroCopyTerms,
 };
 pub use log_dir::{FoundLogs, LogDir, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir};
 pub use meta_properties::MetaProperties;

@@ -26,7 +26,7 @@ pub(super) struct Damage {
     /// In ascending order.
     pub(super) holes: Vec<Hole>,
     /// The end of the last hole that was found, but did not fit into `holes`.
-    unlisted_end: Offset,
+    pub(super) unlisted_end: Offset,
     /// The entries of `partition.checksums` that the segments with holes contradict.
     pub(super) recorded: Vec<SegmentChecksums>,
     /// The segments to check, each with the position of the damage; `None` to check all of it.

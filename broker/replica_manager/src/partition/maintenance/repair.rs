@@ -10,7 +10,7 @@ use protocol::{
     sometimes,
 };
 use replica::{DropReason, Operation, ProducerStates, Refusal};
-use storage::{FirstBatch, Hole, Repair, RepairPlan};
+use storage::{FirstBatch, Hole, HoleSearch, Repair, RepairPlan};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::{
@@ -49,6 +49,7 @@ impl Partition {
         self: &Arc<Self>,
         offsets: Range<Offset>,
     ) -> Result<ReadReplicaResponse, ErrorCode> {
+        let search = self.search_unlisted_hole(offsets.start).await;
         let (mut response, slice) = {
             let state = self.state();
             let log = &state.log;
@@ -56,15 +57,19 @@ impl Partition {
                 Refusal::Failed => ErrorCode::ReplicaNotAvailable,
                 _ => ErrorCode::KafkaStorageError,
             })?;
+
+            let unlisted = search.and_then(|search| log.finish_hole_search(search));
+            let holes = Vec::from_iter(log.holes().chain(unlisted));
             let mut readable_from = offsets.start.max(log.log_start_offset());
-            for hole in log.holes() {
+            for hole in &holes {
                 if hole.offsets.contains(&readable_from) {
                     readable_from = hole.offsets.end;
                 }
             }
+
             let end = log.log_end_offset();
             let is_lost =
-                log.holes().any(|it| it.is_certain && it.offsets.contains(&offsets.start));
+                holes.iter().any(|it| it.is_certain && it.offsets.contains(&offsets.start));
             let response = ReadReplicaResponse {
                 error_code: if is_lost { ErrorCode::CorruptMessage } else { ErrorCode::None },
                 next_offset: offsets.start,
@@ -93,6 +98,12 @@ impl Partition {
         response.next_offset =
             last.map_or_else(|| slice.offsets().end, |(header, _)| header.next_offset());
         Ok(response)
+    }
+
+    /// `None` if no search is needed, or if it fails. A read from the hole then fails too.
+    async fn search_unlisted_hole(&self, offset: Offset) -> Option<HoleSearch> {
+        let mut search = self.state().log.begin_hole_search(offset)?;
+        self.on_pool(move || search.run().map(|()| search)).await.ok()?.ok()
     }
 
     /// See [`storage::Log::hole_after`].
