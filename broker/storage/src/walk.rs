@@ -48,6 +48,8 @@ pub struct Hole {
     pub(crate) has_only_records: bool,
     /// The size of the hole's only batch, if that is intact apart from one bit of its leader epoch.
     pub(crate) flipped_epoch_bytes: Option<usize>,
+    /// For the last hole that a log lists: the end of the further ones, for which it had no room.
+    pub(crate) unlisted_end: Option<Offset>,
 }
 
 impl Hole {
@@ -255,6 +257,7 @@ impl Walk {
             batch_bytes,
             has_only_records,
             flipped_epoch_bytes: with_flipped_epoch.map(|it| it.size_in_bytes()),
+            unlisted_end: None,
         }))
     }
 

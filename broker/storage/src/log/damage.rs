@@ -25,8 +25,6 @@ pub(super) const HOLES_MAX: Limit = limit!(64, 1..=2);
 pub(super) struct Damage {
     /// In ascending order.
     pub(super) holes: Vec<Hole>,
-    /// The end of the last hole that was found, but did not fit into `holes`.
-    pub(super) unlisted_end: Offset,
     /// The entries of `partition.checksums` that the segments with holes contradict.
     pub(super) recorded: Vec<SegmentChecksums>,
     /// The segments to check, each with the position of the damage; `None` to check all of it.
@@ -91,7 +89,7 @@ impl Log {
     #[must_use]
     pub fn unlisted_holes_end(&self) -> Option<Offset> {
         let last = self.damage.holes.last()?;
-        let end = self.damage.unlisted_end.min(self.segment_end_offset(last.segment?));
+        let end = last.unlisted_end?.min(self.segment_end_offset(last.segment?));
         (end > last.offsets.end).then_some(end)
     }
 
@@ -273,6 +271,7 @@ impl Log {
     /// Adds holes, in place of the known ones that they overlap.
     pub(super) fn add_holes(&mut self, found: impl IntoIterator<Item = Hole>) {
         let holes = &mut self.damage.holes;
+        let mut unlisted_end = holes.last_mut().and_then(|last| last.unlisted_end.take());
         for new in found {
             holes.retain(|old| {
                 old.segment != new.segment
@@ -284,12 +283,12 @@ impl Log {
         }
 
         // An undecided hole must not be forgotten. Recovery has limited their number.
-        if self.damage.undecided_from.is_none()
-            && holes.len() > HOLES_MAX.get()
-            && let Some(last) = holes.last()
-        {
-            self.damage.unlisted_end = self.damage.unlisted_end.max(last.offsets.end);
+        if self.damage.undecided_from.is_none() && holes.len() > HOLES_MAX.get() {
+            unlisted_end = unlisted_end.max(holes.last().map(|last| last.offsets.end));
             holes.truncate(HOLES_MAX.get());
+        }
+        if let Some(last) = holes.last_mut() {
+            last.unlisted_end = unlisted_end;
         }
     }
 
@@ -316,9 +315,6 @@ impl Log {
         });
         if damage.holes.len() < holes_before {
             damage.forget_transactions();
-        }
-        if damage.holes.is_empty() {
-            damage.unlisted_end = Offset::default();
         }
 
         damage.recorded.retain(|entry| {

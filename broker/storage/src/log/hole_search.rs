@@ -27,8 +27,8 @@ impl Log {
     /// Prepares the search, if an unlisted hole may contain `offset`. Does no I/O.
     #[must_use]
     pub fn begin_hole_search(&self, offset: Offset) -> Option<HoleSearch> {
-        let unlisted = self.damage.holes.last()?.offsets.end..self.damage.unlisted_end;
-        if !unlisted.contains(&offset) {
+        let last = self.damage.holes.last()?;
+        if !(last.offsets.end..last.unlisted_end?).contains(&offset) {
             return None;
         }
 

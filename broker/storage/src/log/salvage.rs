@@ -329,5 +329,6 @@ fn uncertain_hole(offsets: Range<Offset>, segment: Option<Offset>, reason: &str)
         batch_bytes: None,
         has_only_records: false,
         flipped_epoch_bytes: None,
+        unlisted_end: None,
     }
 }
