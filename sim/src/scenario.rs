@@ -409,6 +409,7 @@ scenarios! {
         repair::discard_waits_for_a_running_replica,
         repair::discard_covers_more_holes_than_a_log_lists,
         repair::compacted_repair_conforms_to_model,
+        repair::discard_leaves_differently_compacted_replicas_equal,
     }
     SHARE_CONFORMANCE on (share_fixture::three_brokers_with_shares) {
         share_partition::share_partition_conforms_to_model,

@@ -79,8 +79,17 @@ enum Peer {
     Bucket,
 }
 
+impl Peer {
+    fn broker(self) -> Option<BrokerId> {
+        match self {
+            Self::Replica(broker) => Some(broker),
+            Self::Bucket => None,
+        }
+    }
+}
+
 /// A peer that has responded.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Source {
     peer: Peer,
     compaction: Compaction,
@@ -91,6 +100,17 @@ struct Source {
     has_part: bool,
     /// Whether it has lost the start of the hole too, which therefore had records.
     is_damaged: bool,
+    /// Whether the metadata lists holes in its log, at any offsets.
+    has_holes: bool,
+}
+
+impl Source {
+    /// Whether a log that cannot be spliced with this one waits for its discard, and then copies it. If both
+    /// discarded their own holes they would differ, and the one with the older records could revive a deleted key.
+    /// The order is strict, so that no replicas wait for each other.
+    fn discards_before(&self, own: Compaction) -> bool {
+        self.has_holes && self.compaction.tombstones_removed_before > own.tombstones_removed_before
+    }
 }
 
 /// Why a repair has failed.
@@ -102,6 +122,8 @@ enum Failure {
     Transient,
     /// Likewise, but an online replica has not responded. It may have the records, so none may be discarded yet.
     NoResponse(BrokerId),
+    /// A discard waits, because this replica's cleaned part may replace the log's later.
+    AwaitsCopy(BrokerId),
 }
 
 impl Failure {
@@ -231,6 +253,9 @@ impl Repairer {
                 Err(Failure::NoResponse(broker)) if partition.is_discarded(&hole.offsets) => {
                     warn!(partition = %partition.name(), %broker, "not discarding the damage yet: a broker that may have the records does not respond; stop it to go on without them")
                 }
+                Err(Failure::AwaitsCopy(broker)) => {
+                    warn!(partition = %partition.name(), %broker, "not discarding the damage yet: the log must be copied from a broker that has compacted it differently; discard any damage there too, or stop that broker to go on without it")
+                }
                 Err(Failure::Transient | Failure::NoResponse(_)) => {
                     debug!(partition = %partition.name(), "repair failed; retrying")
                 }
@@ -264,6 +289,11 @@ impl Repairer {
             attempts.push((spliced.clone(), Offset(0)));
         }
 
+        // A discard cannot read from these sources, so it waits while one of them may still repair the log.
+        let is_separate = |source: &&Source| !spliced.contains(source);
+        let mut awaited =
+            sources.iter().filter(is_separate).find(|source| source.discards_before(own)).copied();
+
         for (sources, cleaned_end) in attempts {
             if !hole.offsets.is_empty()
                 && !hole.has_marker_size()
@@ -274,19 +304,19 @@ impl Repairer {
 
             match self.attempt(partition, hole, &sources, cleaned_end, Discard::Nothing).await {
                 Ok(()) => {
-                    let from: Vec<_> = sources
-                        .iter()
-                        .filter_map(|source| match source.peer {
-                            Peer::Replica(broker) => Some(broker.0),
-                            Peer::Bucket => None,
-                        })
-                        .collect();
+                    let brokers = sources.iter().filter_map(|source| source.peer.broker());
+                    let from = Vec::from_iter(brokers.map(|broker| broker.0));
                     info!(partition = %partition.name(), from = %hole.offsets.start, to = %hole.offsets.end, replicas = ?from, "repaired the log");
                     self.metrics.repairs.increment();
                     return Ok(());
                 }
                 Err(Failure::NoCopy(_)) if cleaned_end != Offset(0) => {}
-                Err(other) => failure.merge(other),
+                Err(other) => {
+                    if !other.is_no_copy() {
+                        awaited = awaited.or_else(|| sources.iter().find(is_separate).copied());
+                    }
+                    failure.merge(other);
+                }
             }
         }
 
@@ -303,6 +333,9 @@ impl Repairer {
             && !sources.iter().any(|source| source.is_damaged);
         if !is_no_damage && !may_discard(partition, &hole.offsets, &failure) {
             return Err(failure);
+        }
+        if !is_no_damage && let Some(broker) = awaited.and_then(|source| source.peer.broker()) {
+            return Err(Failure::AwaitsCopy(broker));
         }
 
         let is_start =
@@ -355,6 +388,10 @@ impl Repairer {
                 has_start: response.readable_from == start,
                 has_part: hole.offsets.contains(&response.readable_from),
                 is_damaged: is_damaged(&response),
+                has_holes: state
+                    .damage
+                    .iter()
+                    .any(|damage| peer == Peer::Replica(damage.broker) && damage.kind.is_hole()),
             });
         }
         Survey { sources, failure }
@@ -377,6 +414,12 @@ impl Repairer {
         sometimes!("a repair starts");
         sometimes!("a repair rewrites a compacted range", cleaned_end > Offset(0));
         let mut repair = begun.ok_or(Failure::Transient)?;
+
+        // The source may have discarded records that only the replaced segments have.
+        if cleaned_end > Offset(0) && partition.is_discarded(&hole.offsets) {
+            repair.keep_originals(self.cluster.clock.stamp_time());
+        }
+
         let compactions = sources.iter().map(|it| it.compaction).chain([partition.compaction()]);
         let may_lack_markers = cleaned_end == Offset(0)
             && compactions

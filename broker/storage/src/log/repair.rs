@@ -422,6 +422,11 @@ impl Repair {
         Ok(Some(producers))
     }
 
+    /// Makes the swap move the original segments into the trash, as after a discard at this time.
+    pub fn keep_originals(&mut self, discarded_at: Timestamp) {
+        self.discarded_at = Some(discarded_at);
+    }
+
     /// Whether a transaction that was open after supplied batches has no marker in the new
     /// segments.
     #[must_use]

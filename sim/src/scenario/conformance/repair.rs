@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Isolation, OffsetSpec};
+use client::{Admin, ConfigResource, Isolation, OffsetSpec, admin::ConfigChange};
 use metadata::record::{DamageKind, ReplicaDamage};
 use protocol::{
     ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
@@ -27,10 +27,11 @@ use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
     env::true_time,
     machine::Machine,
-    nemesis::file_damage::{self, Damage, scrub},
+    nemesis::file_damage::{self, Damage, files_in, scrub},
     property::DAMAGE_REPAIRED,
     scenario::{
         checks::eventually,
+        compaction::{self, DELETE_RETENTION, REPLACED},
         damage::files,
         partition_fixture::{PartitionFixture, topic},
         raw_producer::{call_leader, produce_error, produce_request},
@@ -132,7 +133,7 @@ pub(in crate::scenario) async fn discard_waits_for_a_running_replica(world: Worl
     for broker in &others {
         run.flip_records(broker, &[lost, kept])?;
     }
-    run.wait_for_no_copy(lost).await?;
+    run.wait_for_no_copy(&[lost]).await?;
 
     let broken_links = world.isolate_from(&holder, others.iter().copied());
     run.discard_listed_damage().await?;
@@ -144,7 +145,7 @@ pub(in crate::scenario) async fn discard_waits_for_a_running_replica(world: Worl
     for broker in world.brokers() {
         run.flip_records(broker, &[lost_again])?;
     }
-    run.wait_for_no_copy(lost_again).await?;
+    run.wait_for_no_copy(&[lost_again]).await?;
 
     holder.kill();
     run.discard_listed_damage().await?;
@@ -184,6 +185,57 @@ pub(in crate::scenario) async fn compacted_repair_conforms_to_model(world: World
         file_damage::expect_repaired(&world).await?;
     }
     convergence::wait_for_quiescence(&world).await
+}
+
+/// One replica has removed a tombstone, and loses a live record. The others have not compacted at all, and lose that
+/// tombstone. After a discard all must have the same records, without the deleted key.
+pub(in crate::scenario) async fn discard_leaves_differently_compacted_replicas_equal(
+    world: World,
+) -> Result<()> {
+    let run = Run { fixture: compaction::start(&world).await?, end: 0, timestamps: Vec::new() };
+    let compacted = world.any_broker();
+    let others = Vec::from_iter(world.brokers().filter(|broker| broker.id() != compacted.id()));
+    for broker in &others {
+        run.pause_cleaner(broker).await?;
+    }
+
+    let (first, live, tombstone, last) = (Offset(0), Offset(2), Offset(4), Offset(5));
+    for key in ["first", "deleted", "live", "between"] {
+        compaction::write(&run.fixture, key, 1).await?;
+    }
+    compaction::delete(&run.fixture, "deleted").await?;
+    compaction::write(&run.fixture, "last", 1).await?;
+    for _ in 0..2 {
+        compaction::write(&run.fixture, REPLACED, 100).await?;
+        sleep(4 * DELETE_RETENTION).await;
+    }
+    ensure!(!run.batches(&compacted)?.contains_key(&tombstone), "the tombstone is not removed");
+
+    run.flip_records(&compacted, &[live])?;
+    for broker in &others {
+        run.flip_records(broker, &[tombstone])?;
+    }
+    run.wait_for_no_copy(&[live, tombstone]).await?;
+    run.discard_listed_damage().await?;
+    file_damage::expect_repaired(&world).await?;
+
+    for broker in world.brokers() {
+        let offsets = run.batches(broker)?.into_keys().filter(|offset| *offset <= last);
+        expect!(Vec::from_iter(offsets), [first, live.plus(1), last]);
+    }
+    for broker in others {
+        ensure!(is_in_trash(broker, live), "node {} has erased the live record", broker.id());
+    }
+    Ok(())
+}
+
+/// Whether a segment in the broker's trash has a batch at this offset.
+fn is_in_trash(broker: &Machine, offset: Offset) -> bool {
+    let segments_of = |entry: PathBuf| files_in(broker, &entry, |name| name.ends_with(".log"));
+    broker.trash().into_iter().flat_map(segments_of).any(|segment| {
+        let bytes = broker.disk().look_at(&segment).unwrap_or_default();
+        Batches::new(&bytes).map_while(Result::ok).any(|(header, _)| header.base_offset == offset)
+    })
 }
 
 struct Run {
@@ -242,6 +294,16 @@ impl Run {
         // Until its recovery point is checkpointed, a damaged segment passes for a torn write.
         sleep_ms(2_500).await;
         convergence::wait_for_quiescence(world).await
+    }
+
+    async fn pause_cleaner(&self, broker: &Machine) -> Result<()> {
+        let change = ConfigChange::set("log.cleaner.backoff.ms", "86400000");
+        let changes = BTreeMap::from([(ConfigResource::Broker(broker.id()), vec![change])]);
+        let admin = Admin::new(self.fixture.cluster.clone());
+        for result in admin.incremental_alter_configs(&changes, false).await?.into_values() {
+            result?;
+        }
+        self.fixture.world.wait_for_metadata_propagation().await
     }
 
     fn batches(&self, broker: &Machine) -> Result<BTreeMap<Offset, Place>> {
@@ -358,7 +420,7 @@ impl Run {
 
     /// Waits until every replica reports that `lost` has no copy, and discards the reported ranges.
     async fn discard(&self, lost: &BTreeSet<Offset>) -> Result<()> {
-        self.wait_for_no_copy(*lost.first().context("nothing is lost")?).await?;
+        self.wait_for_no_copy(&[*lost.first().context("nothing is lost")?]).await?;
         self.discard_listed_damage().await
     }
 
@@ -367,7 +429,8 @@ impl Run {
         state(world, partition).map(|it| it.damage).unwrap_or_default()
     }
 
-    async fn wait_for_no_copy(&self, lost: Offset) -> Result<()> {
+    /// Waits until every replica reports that one of these offsets has no copy.
+    async fn wait_for_no_copy(&self, lost: &[Offset]) -> Result<()> {
         let world = &self.fixture.world;
         eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
             for broker in world.brokers() {
@@ -377,7 +440,9 @@ impl Run {
 
             let listed = self.listed_damage();
             let no_copy = listed.iter().filter(|it| it.kind == DamageKind::NoCopy);
-            let replicas = no_copy.filter(|it| (it.start_offset..it.end_offset).contains(&lost));
+            let replicas = no_copy.filter(|damage| {
+                lost.iter().any(|offset| (damage.start_offset..damage.end_offset).contains(offset))
+            });
             ensure!(replicas.count() == 3, "{lost:?} is lost, but the damage is {listed:?}");
             Ok(())
         })
