@@ -1,11 +1,11 @@
 //! Scenarios of the replication throttles. Simulated time lets them check rates and latencies.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use client::{
     Admin, ConfigResource, NewTopic, Producer, ProducerOptions, ProducerRecord,
-    admin::{ConfigChange, ReassignmentOptions},
+    admin::ReassignmentOptions,
 };
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
@@ -144,11 +144,7 @@ impl Fixture {
     }
 
     async fn set(&self, resource: ConfigResource, key: &str, value: &str) -> Result<()> {
-        let changes = BTreeMap::from([(resource, vec![ConfigChange::set(key, value)])]);
-        for (_, result) in self.admin.incremental_alter_configs(&changes, false).await? {
-            result?;
-        }
-        self.world.wait_for_metadata_propagation().await
+        self.world.set_config(&self.admin, resource, key, value).await
     }
 
     /// The number of partitions whose ISR has the target broker.

@@ -1,9 +1,10 @@
 //! The operations that scenarios use: find nodes by role, partition the network, and wait for
 //! conditions.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result};
+use client::{Admin, ConfigResource, admin::ConfigChange};
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{sleep, timeout};
 
@@ -181,6 +182,21 @@ impl World {
         let is_caught_up =
             |machine: &Machine| self.cast.has_published(machine.id(), index) || !machine.serves();
         self.wait_for("metadata propagation", || self.brokers().all(is_caught_up)).await
+    }
+
+    /// Sets one key, and waits until the serving brokers know its value.
+    pub(crate) async fn set_config(
+        &self,
+        admin: &Admin,
+        resource: ConfigResource,
+        key: &str,
+        value: &str,
+    ) -> Result<()> {
+        let changes = BTreeMap::from([(resource, vec![ConfigChange::set(key, value)])]);
+        for result in admin.incremental_alter_configs(&changes, false).await?.into_values() {
+            result?;
+        }
+        self.wait_for_metadata_propagation().await
     }
 
     /// Waits until `condition` holds. `what` describes it in the error.

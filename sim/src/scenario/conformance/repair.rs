@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, ConfigResource, Isolation, OffsetSpec, admin::ConfigChange};
+use client::{Admin, ConfigResource, Isolation, OffsetSpec};
 use metadata::record::{DamageKind, ReplicaDamage};
 use protocol::{
     ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
@@ -195,8 +195,12 @@ pub(in crate::scenario) async fn discard_leaves_differently_compacted_replicas_e
     let run = Run { fixture: compaction::start(&world).await?, end: 0, timestamps: Vec::new() };
     let compacted = world.any_broker();
     let others = Vec::from_iter(world.brokers().filter(|broker| broker.id() != compacted.id()));
+
+    // This backoff outlasts the run, so only one cleaner works.
+    let admin = Admin::new(run.fixture.cluster.clone());
     for broker in &others {
-        run.pause_cleaner(broker).await?;
+        let resource = ConfigResource::Broker(broker.id());
+        world.set_config(&admin, resource, "log.cleaner.backoff.ms", "86400000").await?;
     }
 
     let (first, live, tombstone, last) = (Offset(0), Offset(2), Offset(4), Offset(5));
@@ -294,16 +298,6 @@ impl Run {
         // Until its recovery point is checkpointed, a damaged segment passes for a torn write.
         sleep_ms(2_500).await;
         convergence::wait_for_quiescence(world).await
-    }
-
-    async fn pause_cleaner(&self, broker: &Machine) -> Result<()> {
-        let change = ConfigChange::set("log.cleaner.backoff.ms", "86400000");
-        let changes = BTreeMap::from([(ConfigResource::Broker(broker.id()), vec![change])]);
-        let admin = Admin::new(self.fixture.cluster.clone());
-        for result in admin.incremental_alter_configs(&changes, false).await?.into_values() {
-            result?;
-        }
-        self.fixture.world.wait_for_metadata_propagation().await
     }
 
     fn batches(&self, broker: &Machine) -> Result<BTreeMap<Offset, Place>> {
