@@ -46,7 +46,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - run: cargo check --locked --all-targets --package launcher --package xtask --package bench
+      - run: cargo check --locked --all-targets --package ottla-launcher --package ottla-xtask --package ottla-bench
 
   # An advisory appears without a commit, so it fails the night and not somebody's pull request.
   advisories:

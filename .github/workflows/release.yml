@@ -14,7 +14,7 @@ jobs:
       - name: Check that the tag is the version in Cargo.toml
         run: |
           version=$(cargo metadata --no-deps --format-version 1 |
-            jq -r '.packages[] | select(.name == "broker") | .version')
+            jq -r '.packages[] | select(.name == "ottla-broker") | .version')
           if [[ "$GITHUB_REF_NAME" != "v$version" ]]; then
             echo "::error::the tag is $GITHUB_REF_NAME, but Cargo.toml has version $version"
             exit 1

@@ -108,7 +108,7 @@ fn build_command(project: &Project, toolchain: &Toolchain) -> Result<Command> {
 
 fn build_command_with(project: &Project, toolchain: &Toolchain, flags: &[&str]) -> Result<Command> {
     let mut build = toolchain.cargo(BuildMode::Real, "rustc");
-    build.args(flags).args(["--locked", "--package", "broker", "--bin", "ottla"]);
+    build.args(flags).args(["--locked", "--package", "ottla-broker", "--bin", "ottla"]);
     if cfg!(target_os = "linux") {
         build.args(["--", "-L"]).arg(static_libstdcxx(project)?);
     }

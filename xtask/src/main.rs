@@ -5,7 +5,6 @@
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
 mod aborted_record;
-mod api_snapshot;
 mod applications;
 mod backup;
 mod balancing;
@@ -38,7 +37,6 @@ mod programs;
 mod prometheus;
 mod purity;
 mod released;
-mod released_api;
 mod rolling_restart;
 mod scratch;
 mod sim;
@@ -70,7 +68,7 @@ enum Command {
     },
     /// Check that Ottla works: the tests, real clients on a real cluster, and simulated faults.
     Test(test::Options),
-    /// Run cargo with the cached RocksDB, for example: cargo xtask cargo test -p store
+    /// Run cargo with the cached RocksDB, for example: cargo xtask cargo test -p ottla-store
     Cargo {
         subcommand: String,
         #[arg(allow_hyphen_values = true)]
@@ -114,8 +112,6 @@ enum Command {
     Pgo,
     /// Print the licences of the crates in the binary, as the packages have them.
     Notices,
-    /// Add the public API of the latest release to xtask/released-api.
-    ApiSnapshot,
     /// Apply clippy's suggestions, and format the sources.
     Fix,
 }
@@ -147,7 +143,6 @@ fn dispatch(command: Command) -> Result<ExitCode> {
         Command::Fuzz(options) => fuzz::run(&options),
         Command::Pgo => dist::pgo::run(),
         Command::Notices => dist::print_notices(),
-        Command::ApiSnapshot => api_snapshot::run(),
         Command::Fix => fix::run(),
     }
 }

@@ -282,7 +282,7 @@ fn check(
 /// The command that builds the simulator.
 pub(crate) fn build(toolchain: &Toolchain) -> Command {
     let mut build = toolchain.cargo(BuildMode::Simulation, "build");
-    build.args(["--package", "sim", "--bin", "sim"]);
+    build.args(["--package", "ottla-sim", "--bin", "sim"]);
     build
 }
 

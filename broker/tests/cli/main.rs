@@ -3,7 +3,7 @@
 //!
 //! A test runs a few commands, and compares the transcript (command lines, output, exit codes) with
 //! the file of its name in `snapshots`. A missing or different file fails the test. After an
-//! intended change, `INSTA_UPDATE=always cargo xtask cargo test -p broker --test cli` rewrites the
+//! intended change, `INSTA_UPDATE=always cargo xtask cargo test -p ottla-broker --test cli` rewrites the
 //! files; review their diff like any other.
 #![allow(clippy::unwrap_used)] // A panic fails the test.
 #![allow(clippy::disallowed_methods)] // These tests use real threads and files.

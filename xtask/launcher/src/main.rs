@@ -31,7 +31,7 @@ fn main() -> ExitCode {
 fn run_xtask() -> Result<ExitCode> {
     let project = Project::locate()?;
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["run", "--package", "xtask", "--target-dir"]).arg(&project.target);
+    cargo.args(["run", "--package", "ottla-xtask", "--target-dir"]).arg(&project.target);
     cargo.arg("--manifest-path").arg(project.root.join("Cargo.toml"));
     // The first build is long enough to show its progress.
     cargo.args(project.target.join("debug/xtask").exists().then_some("--quiet"));

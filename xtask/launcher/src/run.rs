@@ -37,7 +37,7 @@ pub fn run(node_arguments: &[String]) -> Result<ExitCode> {
 /// Builds the binary, and returns `target/release/ottla`, which the manual puts on the `PATH`.
 fn build(project: &Project) -> Result<PathBuf> {
     let mut cargo = Toolchain::prepare(project)?.cargo(BuildMode::Real, "build");
-    cargo.args(["--profile", PROFILE, "--package", "broker", "--bin", "ottla"]);
+    cargo.args(["--profile", PROFILE, "--package", "ottla-broker", "--bin", "ottla"]);
     if !cargo.status().context("running cargo build")?.success() {
         bail!("the build failed");
     }

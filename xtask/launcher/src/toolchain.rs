@@ -32,8 +32,20 @@ impl BuildMode {
     /// Cargo's arguments that select every package with code for this mode.
     pub fn packages(self) -> &'static [&'static str] {
         match self {
-            Self::Real => &["--workspace", "--exclude=sim", "--exclude=billing", "--exclude=model"],
-            Self::Simulation => &["--package", "sim", "--package", "billing", "--package", "model"],
+            Self::Real => &[
+                "--workspace",
+                "--exclude=ottla-sim",
+                "--exclude=ottla-billing",
+                "--exclude=ottla-model",
+            ],
+            Self::Simulation => &[
+                "--package",
+                "ottla-sim",
+                "--package",
+                "ottla-billing",
+                "--package",
+                "ottla-model",
+            ],
         }
     }
 }

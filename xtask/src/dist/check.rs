@@ -84,7 +84,7 @@ pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     // The production build's directory has bindings that link the shared archive.
     install.env("CARGO_TARGET_DIR", build_directory);
     let url = format!("file://{}", repository.display());
-    install.args(["--locked", "--profile=production", "--git", &url, "broker"]);
+    install.args(["--locked", "--profile=production", "--git", &url, "ottla-broker"]);
     context.build(&mut install)?;
 
     let binary = scratch.0.join("bin/ottla");

@@ -18,7 +18,7 @@ pub(super) fn collect(project: &Project) -> Result<String> {
     let cargo = |arguments: &str| {
         output(Command::new(env!("CARGO")).current_dir(&project.root).args(arguments.split(' ')))
     };
-    let tree = cargo("tree --locked -p broker --edges normal,no-proc-macro --prefix none")?;
+    let tree = cargo("tree --locked -p ottla-broker --edges normal,no-proc-macro --prefix none")?;
     let linked: BTreeSet<&str> = tree.lines().collect();
     let metadata: Value = serde_json::from_str(&cargo("metadata --locked --format-version 1")?)?;
 

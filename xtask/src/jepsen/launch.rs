@@ -137,7 +137,7 @@ fn ottla(context: &mut StepContext<'_>, options: &Options) -> Result<PathBuf> {
         return clients::ottla(context);
     }
     let mut build = context.cargo(BuildMode::Real, "build");
-    context.build(build.args(["--release", "--package", "broker", "--bin", "ottla"]))?;
+    context.build(build.args(["--release", "--package", "ottla-broker", "--bin", "ottla"]))?;
     Ok(context.project.target.join("release/ottla"))
 }
 

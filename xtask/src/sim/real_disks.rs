@@ -118,7 +118,7 @@ fn program(context: &mut StepContext<'_>, options: &Options) -> Result<PathBuf> 
 
     image::require_host(context)?;
     let mut build = context.cargo(BuildMode::Real, "build");
-    context.build(build.args(["--package=simdisk", "--example=real_disks"]))?;
+    context.build(build.args(["--package=ottla-simdisk", "--example=real_disks"]))?;
     Ok(context.project.target.join("debug/examples/real_disks"))
 }
 

@@ -135,8 +135,8 @@ pub(super) fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {
 /// `sim` crate a second time and run for seconds, so it is not optimised for them.
 fn simulation_test_commands(context: &mut StepContext<'_>) -> Result<[Command; 2]> {
     let mut unit = context.cargo(BuildMode::Simulation, "test");
-    unit.args(["--package", "sim", "--lib"]);
-    unit.args(["--config", "profile.sim.package.sim.opt-level=0"]);
+    unit.args(["--package", "ottla-sim", "--lib"]);
+    unit.args(["--config", "profile.sim.package.ottla-sim.opt-level=0"]);
     let mut integration = cargo_test(context, BuildMode::Simulation)?;
     integration.args(["--test", "*"]);
     Ok([unit, integration])

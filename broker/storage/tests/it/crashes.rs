@@ -347,7 +347,7 @@ fn run_seeds(uses_journal: bool) {
     });
     for seed in seeds {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(seed, uses_journal))) {
-            eprintln!("reproduce: SEEDS={seed}..{} cargo test -p simdisk crashes", seed + 1);
+            eprintln!("reproduce: SEEDS={seed}..{} cargo test -p ottla-simdisk crashes", seed + 1);
             resume_unwind(panic);
         }
     }

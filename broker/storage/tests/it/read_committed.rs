@@ -411,7 +411,10 @@ fn consumer_reads_exactly_the_committed_records() {
     });
     for seed in seeds {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(seed))) {
-            eprintln!("reproduce: SEEDS={seed}..{} cargo test -p simdisk read_committed", seed + 1);
+            eprintln!(
+                "reproduce: SEEDS={seed}..{} cargo test -p ottla-simdisk read_committed",
+                seed + 1
+            );
             resume_unwind(panic);
         }
     }

@@ -48,6 +48,6 @@ fn committing_first_loses_orders_and_the_seed_reproduces_it() {
     // Without the flags, the command would compile this test out.
     let printed = first.to_string();
     assert!(printed.contains("RUSTFLAGS='") && printed.contains("--cfg madsim"), "{printed}");
-    assert!(printed.contains(" cargo test --profile sim --package billing committing_first"));
+    assert!(printed.contains(" cargo test --profile sim --package ottla-billing committing_first"));
     assert!(first.timeline.unwrap().is_file());
 }
