@@ -62,7 +62,7 @@ pub enum Error {
     /// The cluster's finalised `metadata.version` is not supported by this build.
     #[error(
         "the cluster's metadata.version is {level}, but this version of ottla supports at most {}",
-        MetadataVersion::LATEST
+        MetadataVersion::CURRENT
     )]
     Level {
         /// The finalised level.

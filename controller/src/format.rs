@@ -162,7 +162,7 @@ pub(crate) fn encode(format: &Format, records: &[MetadataRecord]) -> Bytes {
         .collect();
     let is_user = |record: &MetadataRecord| matches!(record, MetadataRecord::ScramCredential(_));
     let (users, others): (Vec<_>, Vec<_>) = records.iter().cloned().partition(is_user);
-    let pack = |records: &[_]| RecordBatch::pack(records, MetadataVersion::LATEST).to_bytes();
+    let pack = |records: &[_]| RecordBatch::pack(records, MetadataVersion::CURRENT).to_bytes();
     let initial_users = Secret::new(if users.is_empty() { Bytes::new() } else { pack(&users) });
     let (cluster_id, key) = (format.cluster_id.clone(), format.key);
     StoredFormat { cluster_id, key, voters, bootstrap: pack(&others), initial_users }.to_bytes()

@@ -264,7 +264,7 @@ fn read_transactions(
 }
 
 fn check_metadata_size(layout: &Layout) -> Result<(), Problem> {
-    let packed = RecordBatch::pack(&layout.metadata_records(), MetadataVersion::LATEST);
+    let packed = RecordBatch::pack(&layout.metadata_records(), MetadataVersion::CURRENT);
     let bytes: usize = packed.records.iter().map(|record| record.len()).sum();
     if bytes > METADATA_BYTES_MAX {
         return Err(Problem::Cluster(format!(

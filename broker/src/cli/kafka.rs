@@ -153,7 +153,7 @@ fn format(mut flags: Format, mut process: Process) -> Result<(), Error> {
                 process.output,
                 "Formatting {kind} directory {} with metadata.version {}.",
                 path.display(),
-                MetadataVersion::LATEST
+                MetadataVersion::CURRENT
             )?;
         }
     }

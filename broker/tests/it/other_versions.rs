@@ -166,7 +166,7 @@ async fn broker_without_the_finalized_metadata_version_is_rejected() {
     let nodes = cluster::start_three(&[]).await;
     wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let active = usize::try_from(active_controller(&nodes[0]).await).unwrap() - 1;
-    let latest = MetadataVersion::LATEST.level();
+    let latest = MetadataVersion::CURRENT.level();
     let up_to = |name: &str, max_supported_version| Feature {
         name: name.to_owned(),
         min_supported_version: 0,
@@ -275,7 +275,7 @@ async fn broker_rejected_for_its_version_reports_its_feature_ranges() {
         (key == ApiKey::BrokerRegistration).then(|| with_header(NO_TAGS, version, &refusal))
     })
     .await;
-    let (min, latest) = (MetadataVersion::MIN, MetadataVersion::LATEST);
+    let (min, latest) = (MetadataVersion::OLDEST, MetadataVersion::CURRENT);
     let expected = format!(
         "the controller refuses to register this broker: the cluster has finalized features that \
          this version of ottla lacks: it supports group.version 0 to 1, metadata.version {min} to \

@@ -21,8 +21,8 @@ impl Feature {
     /// Gates the records written to the metadata log: see [`MetadataVersion`].
     pub const METADATA_VERSION: Self = Self {
         name: MetadataVersion::FEATURE,
-        min_level: MetadataVersion::MIN.level(),
-        max_level: MetadataVersion::LATEST.level(),
+        min_level: MetadataVersion::OLDEST.level(),
+        max_level: MetadataVersion::CURRENT.level(),
     };
 
     /// Gates the group protocols. Level 1 enables the consumer protocol (KIP-848).

@@ -285,7 +285,7 @@ impl ClusterImage {
     fn replay_feature_level(&mut self, record: &FeatureLevelRecord) {
         Arc::make_mut(&mut self.features).set(record);
         let level = self.metadata_version();
-        if level < MetadataVersion::LATEST {
+        if level < MetadataVersion::CURRENT {
             self.brokers_mut().downgrade(level);
             Arc::make_mut(&mut self.configs).downgrade(level);
         }

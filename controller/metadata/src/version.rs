@@ -11,10 +11,12 @@ pub struct MetadataVersion(i16);
 impl MetadataVersion {
     /// The feature's name.
     pub const FEATURE: &'static str = "metadata.version";
-    /// The lowest level, which also applies before any level is finalised.
-    pub const MIN: Self = Self(1);
-    /// The highest level that this build can write. A new cluster starts with it.
-    pub const LATEST: Self = Self(7);
+    /// The lowest level that this build can read. It also applies before any level is finalised.
+    pub const OLDEST: Self = Self(1);
+    /// The level of the last release, and the lowest at which this build serves.
+    pub const PREVIOUS: Self = Self(7);
+    /// The level of this release. A new cluster starts with it.
+    pub const CURRENT: Self = Self(8);
     /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
     /// The first level at which partitions can be reassigned.
@@ -76,7 +78,7 @@ impl MetadataVersion {
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]
     pub fn from_level(level: i16) -> Option<Self> {
-        (Self::MIN.0..=Self::LATEST.0).contains(&level).then_some(Self(level))
+        (Self::OLDEST.0..=Self::CURRENT.0).contains(&level).then_some(Self(level))
     }
 
     /// Creates any level, even one that this build does not support.

@@ -141,7 +141,7 @@ mod voter_changes;
 async fn new_cluster_starts_with_the_bootstrap_features() {
     let controller = in_memory(|_| {}).await;
     assert!(controller.is_active());
-    assert_eq!(controller.image().metadata_version(), MetadataVersion::LATEST);
+    assert_eq!(controller.image().metadata_version(), MetadataVersion::CURRENT);
     assert_eq!(controller.leader(), Some(NODE));
     controller.shut_down().await;
 }
@@ -210,7 +210,7 @@ async fn proposal_with_a_stale_base_changes_nothing() {
     let before = controller.image();
 
     let records = metadata::record::TopicRecord { name: "stale".into(), topic_id: Uuid([3; 16]) };
-    let batch = RecordBatch::pack(&[records.into()], MetadataVersion::LATEST);
+    let batch = RecordBatch::pack(&[records.into()], MetadataVersion::CURRENT);
     let proposal = Proposal { base: stale.changed, batch, stamp: Stamp::default() };
     assert_eq!(controller.quorum.propose(proposal).await, Ok(Outcome::Stale));
     assert_eq!(controller.image(), before);
@@ -371,7 +371,7 @@ async fn poll_from_another_cluster_is_rejected() {
 async fn panic_in_replay_stops_the_quorum() {
     let controller = in_memory(|_| {}).await;
     let record = metadata::record::RemoveTopicRecord { topic_id: Uuid([4; 16]) };
-    let batch = RecordBatch::pack(&[record.into()], MetadataVersion::LATEST);
+    let batch = RecordBatch::pack(&[record.into()], MetadataVersion::CURRENT);
     let base = controller.published.current().changed;
     let expected = format!(
         "internal error: panic in entry {} of the metadata log",

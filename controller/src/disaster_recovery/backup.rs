@@ -225,7 +225,7 @@ mod tests {
         let newer = Backup::decode(&frame(&[9, 1]));
         assert!(matches!(newer, Err(InvalidBackup::Unsupported(_))), "{newer:?}");
         let records = [RemoveTopicRecord::default().into()];
-        let image = RecordBatch::pack(&records, MetadataVersion::LATEST).to_bytes();
+        let image = RecordBatch::pack(&records, MetadataVersion::CURRENT).to_bytes();
         let body = StoredBackup { image, ..StoredBackup::default() }.to_bytes();
         assert_eq!(Backup::decode(&frame(&body)), Err(InvalidBackup::Inconsistent));
     }

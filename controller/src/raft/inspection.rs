@@ -178,7 +178,7 @@ mod tests {
         let mut writes = Batch::new();
         for (index, base, name, level) in entries.iter().copied() {
             let record = FeatureLevelRecord { name: name.to_owned(), level };
-            let batch = RecordBatch::pack(&[record.into()], MetadataVersion::LATEST);
+            let batch = RecordBatch::pack(&[record.into()], MetadataVersion::CURRENT);
             let proposal = Proposal { base: base.map(position), batch, stamp: Stamp::default() };
             let log_id = LogId::from(position(index));
             let entry = Entry { log_id, payload: Payload::Normal(proposal) };

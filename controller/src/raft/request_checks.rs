@@ -228,7 +228,7 @@ mod tests {
     fn snapshot_must_rebuild_an_image() {
         let check = |snapshot| check_image(Snapshot { meta: SnapshotMeta::default(), snapshot });
         let of = |records: &[MetadataRecord]| {
-            let batch = RecordBatch::pack(records, MetadataVersion::LATEST).to_bytes();
+            let batch = RecordBatch::pack(records, MetadataVersion::CURRENT).to_bytes();
             SnapshotImage { batch, ..SnapshotImage::default() }.to_bytes()
         };
         assert_eq!(check(of(&[])), Ok(()));

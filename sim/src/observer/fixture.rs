@@ -78,7 +78,7 @@ impl Fixture {
             disks: BTreeMap::new(),
             violated: None,
         };
-        let level = metadata::MetadataVersion::LATEST.level();
+        let level = metadata::MetadataVersion::CURRENT.level();
         fixture.commit(vec![FeatureLevelRecord { name: "metadata.version".into(), level }.into()]);
         for broker in 1..=3 {
             fixture.model.process_started(BrokerId(broker));

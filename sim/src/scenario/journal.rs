@@ -77,7 +77,7 @@ pub(super) async fn acked_records_survive_a_damaged_journal(world: World) -> Res
 
 pub(super) async fn downgrade_drains_and_removes_the_journal(world: World) -> Result<()> {
     let mut fixture = start(&world).await?;
-    upgrade::finalise(&fixture, MetadataVersion::MIN).await?;
+    upgrade::finalise(&fixture, MetadataVersion::OLDEST).await?;
     let is_removed = || world.brokers().all(|broker| journal_files(broker).is_empty());
     world.wait_for("the journals to be removed", is_removed).await?;
     fixture.write(10).await?;

@@ -14,8 +14,8 @@ use crate::{
     world::World,
 };
 
-const LOWER: MetadataVersion = MetadataVersion::MIN;
-const HIGHER: MetadataVersion = MetadataVersion::LATEST;
+const LOWER: MetadataVersion = MetadataVersion::OLDEST;
+const HIGHER: MetadataVersion = MetadataVersion::CURRENT;
 
 /// Rolling restarts at the lower level, the higher level and the lower level again. The partition
 /// stays available, the metadata holds only fields that its level supports, and a safe downgrade

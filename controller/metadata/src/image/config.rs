@@ -51,7 +51,7 @@ impl ResourceType {
     #[must_use]
     pub fn since(self) -> MetadataVersion {
         match self {
-            Self::Topic | Self::Broker => MetadataVersion::MIN,
+            Self::Topic | Self::Broker => MetadataVersion::OLDEST,
             Self::ClientMetrics | Self::Group => MetadataVersion::GROUP_AND_CLIENT_CONFIGS,
         }
     }

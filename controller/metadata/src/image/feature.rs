@@ -26,7 +26,7 @@ impl Features {
     #[must_use]
     pub fn metadata_version(&self) -> MetadataVersion {
         MetadataVersion::from_level(self.level(MetadataVersion::FEATURE))
-            .unwrap_or(MetadataVersion::MIN)
+            .unwrap_or(MetadataVersion::OLDEST)
     }
 
     pub(super) fn set(&mut self, record: &FeatureLevelRecord) {

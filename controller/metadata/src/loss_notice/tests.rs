@@ -81,7 +81,7 @@ fn notice_is_in_the_snapshot_and_goes_with_its_topic() {
     let topic_id = id_of(&cluster, "a");
     cluster.commit(vec![RemoveTopicRecord { topic_id }.into()]);
 
-    let snapshot = RecordBatch::pack(&cluster.image.to_records(), MetadataVersion::LATEST);
+    let snapshot = RecordBatch::pack(&cluster.image.to_records(), MetadataVersion::CURRENT);
     let mut rebuilt = ClusterImage::default();
     snapshot.unpack().unwrap().iter().for_each(|record| rebuilt.replay(record));
 
@@ -116,7 +116,7 @@ fn notice_of_50_000_partitions_takes_four_bytes_each_however_often_they_are_elec
     cluster.commit(notices.clone());
     cluster.commit(notices);
 
-    let bytes = RecordBatch::pack(&cluster.image.to_records(), MetadataVersion::LATEST).records;
+    let bytes = RecordBatch::pack(&cluster.image.to_records(), MetadataVersion::CURRENT).records;
     assert_eq!(describe(&cluster).partition_count, 50_000);
     assert!(bytes.iter().map(|record| record.len()).sum::<usize>() < 4 * 50_000 + 2000);
 }

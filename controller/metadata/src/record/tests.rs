@@ -133,14 +133,14 @@ fn samples() -> Vec<MetadataRecord> {
 
 fn bytes_of(record: &MetadataRecord) -> Bytes {
     let mut bytes = BytesMut::new();
-    record.write(MetadataVersion::LATEST, &mut bytes);
+    record.write(MetadataVersion::CURRENT, &mut bytes);
     bytes.freeze()
 }
 
 #[test]
 fn every_record_round_trips() {
     let records = samples();
-    let batch = RecordBatch::pack(&records, MetadataVersion::LATEST);
+    let batch = RecordBatch::pack(&records, MetadataVersion::CURRENT);
     let batch = RecordBatch::from_bytes(batch.to_bytes()).unwrap();
     assert_eq!(batch.unpack().unwrap(), records);
 }
@@ -154,7 +154,7 @@ fn no_two_records_share_a_type() {
 
 #[test]
 fn every_record_can_be_written_at_every_level() {
-    for level in MetadataVersion::MIN.level()..=MetadataVersion::LATEST.level() {
+    for level in MetadataVersion::OLDEST.level()..=MetadataVersion::CURRENT.level() {
         let level = MetadataVersion::from_level(level).unwrap();
         let exists = |record: &_| {
             level >= MetadataVersion::HISTORY

@@ -78,7 +78,7 @@ fn next_id(next: i64) -> MetadataRecord {
 
 fn entry(index: u64, base: Option<u64>, records: &[MetadataRecord]) -> Entry {
     let base = base.map(|index| Position { term: 1, index });
-    let batch = RecordBatch::pack(records, MetadataVersion::LATEST);
+    let batch = RecordBatch::pack(records, MetadataVersion::CURRENT);
     let payload = Payload::Normal(Proposal { base, batch, stamp: Stamp::default() });
     Entry { log_id: LogId::new_term_index(1, index), payload }
 }
@@ -192,13 +192,13 @@ fn unknown_record_fails_startup_even_if_uncommitted() {
 #[test]
 fn unsupported_metadata_version_fails_startup() {
     let store = memory();
-    let level = MetadataVersion::LATEST.level() + 1;
+    let level = MetadataVersion::CURRENT.level() + 1;
     let record = FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level };
     write(&*store, &[entry(0, None, &[record.into()])], 0);
     let error = open(store).unwrap_err();
     let expected = format!(
         "the cluster's metadata.version is {level}, but this version of ottla supports at most {}",
-        MetadataVersion::LATEST
+        MetadataVersion::CURRENT
     );
     assert_eq!(error.to_string(), expected);
 }

@@ -17,8 +17,8 @@ fn update_error(
 #[test]
 fn new_cluster_starts_at_the_latest_level() {
     let cluster = TestCluster::empty();
-    assert_eq!(cluster.image.metadata_version(), MetadataVersion::LATEST);
-    assert_eq!(ClusterImage::default().metadata_version(), MetadataVersion::MIN);
+    assert_eq!(cluster.image.metadata_version(), MetadataVersion::CURRENT);
+    assert_eq!(ClusterImage::default().metadata_version(), MetadataVersion::OLDEST);
 }
 
 #[test]
@@ -165,6 +165,6 @@ fn request_and_response_follow_the_api_version() {
     assert_eq!(send(1, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 1));
     assert_eq!(send(2, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
     assert_eq!(send(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
-    assert_eq!(send(2, MetadataVersion::LATEST.level(), UPGRADE, false), (0, ErrorCode::None, 0));
+    assert_eq!(send(2, MetadataVersion::CURRENT.level(), UPGRADE, false), (0, ErrorCode::None, 0));
     assert_eq!(send(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
 }

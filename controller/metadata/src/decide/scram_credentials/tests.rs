@@ -132,14 +132,14 @@ fn describe_reports_unknown_and_duplicate_users() {
 fn snapshot_has_the_credentials_and_nothing_prints_them() {
     let mut cluster = TestCluster::empty();
     alter(&mut cluster, &[], &[upsertion("alice", SHA_512, "hunter2")]);
-    let batch = RecordBatch::pack(&cluster.image.to_records(), MetadataVersion::LATEST);
+    let batch = RecordBatch::pack(&cluster.image.to_records(), MetadataVersion::CURRENT);
     let mut rebuilt = ClusterImage::default();
     batch.unpack().unwrap().iter().for_each(|record| rebuilt.replay(record));
     assert_eq!(rebuilt, cluster.image);
 
     let served = cluster.image.redacted_cluster_records(|_| None);
     assert!(served.iter().any(|record| matches!(record, MetadataRecord::ScramCredential(_))));
-    let served = RecordBatch::pack(&served, MetadataVersion::LATEST).records.concat();
+    let served = RecordBatch::pack(&served, MetadataVersion::CURRENT).records.concat();
     for text in [format!("{rebuilt:?} {batch:?}"), String::from_utf8_lossy(&served).into_owned()] {
         assert!(!text.contains("hunter2") && !text.contains("pepper"), "{text}");
     }
