@@ -15,8 +15,6 @@ mod node;
 #[cfg(feature = "cli")]
 pub mod cli;
 
-mod deprecated;
-
 /// A node's configuration, read from Kafka's `server.properties` with Kafka's keys.
 pub mod config {
     pub use base::config::{
@@ -35,9 +33,3 @@ pub use node::recover;
 pub use node::{
     DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,
 };
-
-#[allow(deprecated)]
-pub use crate::deprecated::root::*;
-
-#[allow(deprecated)]
-pub use crate::deprecated::witness;

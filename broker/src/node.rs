@@ -93,42 +93,21 @@ impl Node {
     /// # Errors
     /// The reason that startup failed, which prints as one line for the operator.
     pub async fn start(config: BrokerConfig, env: Env) -> Result<Self, Error> {
-        Self::start_boxed(config, env, None).await
-    }
-
-    /// Like [`Node::start`], with an object store in place of the one that `ottla.remote.storage.url` names.
-    /// The configuration still has to enable tiered storage.
-    ///
-    /// # Errors
-    /// As [`Node::start`].
-    pub async fn start_with_object_store(
-        config: BrokerConfig,
-        env: Env,
-        object_store: Arc<dyn ObjectStore>,
-    ) -> Result<Self, Error> {
-        Self::start_boxed(config, env, Some(object_store)).await
+        Self::start_boxed(config, env).await
     }
 
     /// A crate compiles every future that it polls, and this one reaches almost the whole broker.
     /// Behind a `dyn`, it is compiled once, here, instead of in each binary and test.
     #[inline(never)]
-    fn start_boxed(
-        config: BrokerConfig,
-        env: Env,
-        object_store: Option<Arc<dyn ObjectStore>>,
-    ) -> BoxFuture<'static, Result<Self, Error>> {
-        Box::pin(Self::start_with_admin_port(config, env, object_store))
+    fn start_boxed(config: BrokerConfig, env: Env) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::start_with_admin_port(config, env))
     }
 
     /// Opens the admin port and starts the node. The port stays open if startup has to be repeated.
-    async fn start_with_admin_port(
-        config: BrokerConfig,
-        env: Env,
-        object_store: Option<Arc<dyn ObjectStore>>,
-    ) -> Result<Self, Error> {
+    async fn start_with_admin_port(config: BrokerConfig, env: Env) -> Result<Self, Error> {
         // Only a broker uses tiered storage.
         let remote = config.remote_storage.as_ref().filter(|_| config.roles.broker);
-        let object_store = match (remote, object_store) {
+        let object_store = match (remote, env.object_store.clone()) {
             (None, _) => None,
             (Some(_), Some(injected)) => Some(injected),
             (Some(remote), None) => Some(remote_storage::open(remote)?),

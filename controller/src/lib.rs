@@ -6,7 +6,6 @@ mod broker_access;
 pub mod cluster_clock;
 mod controller;
 mod decision_counts;
-mod deprecated;
 pub mod disaster_recovery;
 mod downgrades;
 mod election_log;
@@ -44,6 +43,3 @@ pub use voter_changes::{
     configured::voter_list_difference,
     registration::{RaftRegisterRequest, RaftRegisterResponse},
 };
-
-#[allow(deprecated)]
-pub use crate::deprecated::root::*;

@@ -62,13 +62,6 @@ pub trait Observer: Debug + Send + Sync + 'static {
 
     /// The voter has made this state durable.
     fn hard_state_synced(&self, node: BrokerId, hard_state: HardState) {
-        #[allow(deprecated)] // An observer may implement only the released name.
-        self.vowed(node, hard_state);
-    }
-
-    /// The released name of [`Self::hard_state_synced`], which calls it by default.
-    #[deprecated(note = "implement `hard_state_synced`")]
-    fn vowed(&self, node: BrokerId, hard_state: HardState) {
         let _ = (node, hard_state);
     }
 

@@ -37,7 +37,7 @@ use crate::{
     metrics::Metrics,
 };
 
-/// The interface to an object store, for `Node::start_with_object_store`.
+/// The interface to an object store, for `Env::object_store`.
 pub mod object_store {
     pub use tiering::{
         DELETE_KEYS_MAX, Listing, ObjectStore, Progress, StoreError, StoreErrorKind, StoreFuture,

@@ -9,8 +9,8 @@ use protocol::{
     GenerationId, GroupEpoch, GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp,
     TopicPartition,
     group_record::{
-        ConsumerGroupMetadataKey, ConsumerGroupMetadataValue, GroupMetadataKey, GroupMetadataValue,
-        GroupRecord, OffsetCommitKey, OffsetCommitValue,
+        ConsumerGroupMetadataKey, ConsumerGroupMetadataValue, CoordinatorRecord, GroupMetadataKey,
+        GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
     },
     records::{BatchBuilder, BatchOptions},
 };
@@ -61,8 +61,8 @@ impl OffsetsLog {
         if !matches!(key[..], [0, 0..=CONSUMER_GROUP_METADATA, ..]) {
             return Ok(());
         }
-        match GroupRecord::from_bytes(key, record.value).map_err(|error| error.to_string())? {
-            GroupRecord::OffsetCommit(OffsetCommitKey { group, topic, partition }, value) => {
+        match CoordinatorRecord::from_bytes(key, record.value).map_err(|error| error.to_string())? {
+            CoordinatorRecord::OffsetCommit(OffsetCommitKey { group, topic, partition }, value) => {
                 let key = (group, TopicPartition { topic, partition });
                 match (producer, value) {
                     (Some(producer), Some(value)) => {
@@ -74,10 +74,10 @@ impl OffsetsLog {
                     (_, value) => self.set(key, value, record.offset),
                 }
             }
-            GroupRecord::GroupMetadata(key, value) => {
+            CoordinatorRecord::GroupMetadata(key, value) => {
                 self.update(key.group, |it| it.protocol_type = value.map(|it| it.protocol_type));
             }
-            GroupRecord::ConsumerGroupMetadata(key, value) => {
+            CoordinatorRecord::ConsumerGroupMetadata(key, value) => {
                 self.update(key.group_id, |it| it.consumer_epoch = value.map(|it| it.epoch));
             }
             _ => {}
@@ -145,7 +145,7 @@ pub(crate) struct OffsetsSegment {
 }
 
 impl OffsetsSegment {
-    fn append(&mut self, record: &GroupRecord, now: Timestamp) {
+    fn append(&mut self, record: &CoordinatorRecord, now: Timestamp) {
         let (key, value) = record.to_bytes();
         self.batch.append(now, Some(&key), value.as_deref(), &[]);
         if self.batch.size_in_bytes() >= BATCH_BYTES_MAX {
@@ -174,7 +174,7 @@ pub(crate) fn to_segments(groups: &Groups, count: i32, now: Timestamp) -> Vec<Of
         if let Some(epoch) = group.consumer_epoch {
             let value = ConsumerGroupMetadataValue { epoch, ..Default::default() };
             let key = ConsumerGroupMetadataKey { group_id: id.clone() };
-            segment.append(&GroupRecord::ConsumerGroupMetadata(key, Some(value)), now);
+            segment.append(&CoordinatorRecord::ConsumerGroupMetadata(key, Some(value)), now);
         } else if let Some(protocol_type) = group.protocol_type.clone() {
             let value = GroupMetadataValue {
                 protocol_type,
@@ -185,14 +185,14 @@ pub(crate) fn to_segments(groups: &Groups, count: i32, now: Timestamp) -> Vec<Of
                 members: Vec::new(),
             };
             let key = GroupMetadataKey { group: id.clone() };
-            segment.append(&GroupRecord::GroupMetadata(key, Some(value)), now);
+            segment.append(&CoordinatorRecord::GroupMetadata(key, Some(value)), now);
         }
         for (partition, value) in &group.offsets {
             let TopicPartition { topic, partition } = partition.clone();
             let key = OffsetCommitKey { group: id.clone(), topic, partition };
             let (commit_timestamp, expire_timestamp) = (now, Timestamp(-1));
             let value = OffsetCommitValue { commit_timestamp, expire_timestamp, ..value.clone() };
-            segment.append(&GroupRecord::OffsetCommit(key, Some(value)), now);
+            segment.append(&CoordinatorRecord::OffsetCommit(key, Some(value)), now);
         }
     }
     segments.iter_mut().for_each(OffsetsSegment::finish_batch);
@@ -228,7 +228,8 @@ mod tests {
                     let TopicPartition { topic, partition } = partition();
                     let key = OffsetCommitKey { group: "g".into(), topic, partition };
                     let value = |at| OffsetCommitValue { offset: Offset(at), ..Default::default() };
-                    let (key, value) = GroupRecord::OffsetCommit(key, offset.map(value)).to_bytes();
+                    let (key, value) =
+                        CoordinatorRecord::OffsetCommit(key, offset.map(value)).to_bytes();
                     LogEntry::Record(record(position, key, value), producer.map(ProducerId))
                 }
             };

@@ -212,7 +212,7 @@ pub(super) async fn start_controller(
         brokers: peers.broker_access.clone(),
         clock: Arc::clone(&env.clock),
         entropy: Arc::clone(&env.entropy),
-        observer: Arc::clone(&env.witness) as _,
+        observer: Arc::clone(&env.observer) as _,
     };
 
     let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;

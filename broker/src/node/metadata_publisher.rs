@@ -89,7 +89,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
             self.destroy_unused_view_stores();
         }
         preemption_point().await;
-        env.witness.published(cluster.node_id, index, &image);
+        env.observer.published(cluster.node_id, index, &image);
         groups.set_image(Arc::clone(&image), index);
 
         let deleted: BTreeSet<_> =

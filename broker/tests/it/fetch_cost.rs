@@ -30,7 +30,7 @@ impl IdleReads {
     fn of(host: &mut Host) -> Arc<Self> {
         let reads = Arc::<Self>::default();
         let observer = Arc::clone(&reads);
-        host.override_env(move |env| env.witness = observer.clone());
+        host.override_env(move |env| env.observer = observer.clone());
         reads
     }
 

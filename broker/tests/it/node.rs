@@ -18,7 +18,6 @@ use broker::{
     config::{BrokerConfig, Sources},
     object_store::ObjectStore,
 };
-use futures_util::FutureExt as _;
 use storage::disk::{Disk, OsDisk};
 use tempfile::TempDir;
 use tokio::{
@@ -47,7 +46,6 @@ type EnvOverride = Box<dyn Fn(&mut Env) + Send + Sync>;
 pub(crate) struct Host {
     directory: TempDir,
     env_overrides: Vec<EnvOverride>,
-    object_store: Option<Arc<dyn ObjectStore>>,
     broker_port: u16,
     controller_port: u16,
     settings: Vec<String>,
@@ -66,7 +64,6 @@ impl Host {
         Self {
             directory: tempfile::tempdir().unwrap(),
             env_overrides: Vec::new(),
-            object_store: None,
             broker_port: free_port(),
             controller_port: free_port(),
             settings: settings.iter().map(|&setting| setting.to_owned()).collect(),
@@ -118,7 +115,7 @@ impl Host {
 
     /// Replaces the store of `ottla.remote.storage.url` for every later start.
     pub(crate) fn set_object_store(&mut self, store: Arc<dyn ObjectStore>) {
-        self.object_store = Some(store);
+        self.override_env(move |env| env.object_store = Some(Arc::clone(&store)));
     }
 
     /// Adds an override of the injected I/O for every later start.
@@ -219,10 +216,7 @@ impl Host {
         let config = self.config();
         let runtimes = Runtimes::new(&self.log);
         let env = self.env(runtimes.quorum.handle().clone());
-        let started = runtimes.main.spawn(match self.object_store.clone() {
-            Some(store) => Node::start_with_object_store(config, env, store).boxed(),
-            None => Node::start(config, env).boxed(),
-        });
+        let started = runtimes.main.spawn(Node::start(config, env));
         let mut starting = Starting(Some(runtimes));
         let started = timeout(START_TIME_MAX, started)
             .await

@@ -8,6 +8,7 @@ use client::{
 };
 use storage::disk::{CachedDisk, Disk, OsDisk};
 use store::{RocksStores, Stores};
+use tiering::ObjectStore;
 use tokio::runtime::Handle;
 
 use crate::runtime::{
@@ -35,7 +36,10 @@ pub struct Env {
     /// that a stalled log disk gets no broker fenced.
     pub quorum_runtime: Handle,
     /// Receives replica and controller events.
-    pub witness: Arc<dyn Observer>,
+    pub observer: Arc<dyn Observer>,
+    /// Replaces the object store that `ottla.remote.storage.url` names. The configuration still has
+    /// to enable tiered storage.
+    pub object_store: Option<Arc<dyn ObjectStore>>,
 }
 
 impl Env {
@@ -51,7 +55,8 @@ impl Env {
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
             quorum_runtime,
-            witness: Arc::new(NoopObserver),
+            observer: Arc::new(NoopObserver),
+            object_store: None,
         }
     }
 }

@@ -347,7 +347,7 @@ impl LogManager {
 
         let replica = self.open_replica(handle, request, &log, producers.states);
         let observer = ReplicaObserver::new(
-            Arc::clone(&self.env.witness),
+            Arc::clone(&self.env.observer),
             ReplicaId {
                 topic: request.topic_id,
                 partition: request.name.partition,

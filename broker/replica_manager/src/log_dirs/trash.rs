@@ -203,7 +203,7 @@ impl LogManager {
 
         let replica =
             ReplicaId { topic: topic_id, partition: name.partition, broker: self.config.node_id };
-        self.env.witness.saw_trash(replica, &TrashEvent::Restored { path: &entry.path });
+        self.env.observer.saw_trash(replica, &TrashEvent::Restored { path: &entry.path });
         info!(partition = %name, entry = %entry.id, "log restored from the trash");
     }
 
@@ -219,7 +219,7 @@ impl LogManager {
             partition: entry.partition.partition,
             broker: self.config.node_id,
         };
-        self.env.witness.saw_trash(replica, &TrashEvent::Erasing { path: &entry.path, cause });
+        self.env.observer.saw_trash(replica, &TrashEvent::Erasing { path: &entry.path, cause });
         handle.dir.erase_from_trash(entry.id)
     }
 

@@ -10,7 +10,7 @@ const TOPIC_ID: Uuid = Uuid([7; 16]);
 
 /// Checks encoding and decoding of a record and of its tombstone.
 fn check<V: Clone>(
-    record: impl Fn(Option<V>) -> GroupRecord,
+    record: impl Fn(Option<V>) -> CoordinatorRecord,
     value: V,
     key_fields: &[&[u8]],
     value_fields: &[&[u8]],
@@ -18,7 +18,7 @@ fn check<V: Clone>(
     let (key, bytes) = (Bytes::from(key_fields.concat()), Bytes::from(value_fields.concat()));
     for (record, bytes) in [(record(Some(value)), Some(bytes)), (record(None), None)] {
         assert_eq!(record.to_bytes(), (key.clone(), bytes.clone()));
-        assert_eq!(GroupRecord::from_bytes(key.clone(), bytes), Ok(record));
+        assert_eq!(CoordinatorRecord::from_bytes(key.clone(), bytes), Ok(record));
     }
 }
 
@@ -35,7 +35,7 @@ fn offset_commit_is_written_at_version_4() {
     let key =
         OffsetCommitKey { group: "g".into(), topic: "orders".into(), partition: PartitionIndex(3) };
     check(
-        |value| GroupRecord::OffsetCommit(key.clone(), value),
+        |value| CoordinatorRecord::OffsetCommit(key.clone(), value),
         OffsetCommitValue {
             offset: Offset(258),
             leader_epoch: LeaderEpoch(5),
@@ -60,7 +60,7 @@ fn offset_commit_is_written_at_version_4() {
 #[test]
 fn expiring_offset_commit_is_written_at_version_1() {
     check(
-        |value| GroupRecord::OffsetCommit(OffsetCommitKey::default(), value),
+        |value| CoordinatorRecord::OffsetCommit(OffsetCommitKey::default(), value),
         OffsetCommitValue {
             offset: Offset(258),
             metadata: "m".to_owned(),
@@ -92,7 +92,7 @@ fn classic_group_is_written_at_version_3() {
         assignment: Bytes::new(),
     };
     check(
-        |value| GroupRecord::GroupMetadata(GroupMetadataKey { group: "g".into() }, value),
+        |value| CoordinatorRecord::GroupMetadata(GroupMetadataKey { group: "g".into() }, value),
         GroupMetadataValue {
             protocol_type: "consumer".to_owned(),
             generation: GenerationId(4),
@@ -126,7 +126,7 @@ fn classic_group_is_written_at_version_3() {
 fn consumer_group_metadata_matches_kafka() {
     let key = ConsumerGroupMetadataKey { group_id: "g".into() };
     check(
-        |value| GroupRecord::ConsumerGroupMetadata(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupMetadata(key.clone(), value),
         ConsumerGroupMetadataValue { epoch: GroupEpoch(4), metadata_hash: 258 },
         &[b"\0\x03", b"\0\x01g"],
         // Epoch; one tag: 0, of 8 bytes, MetadataHash.
@@ -139,7 +139,7 @@ fn partition_metadata_matches_kafka() {
     let key = ConsumerGroupPartitionMetadataKey { group_id: "g".into() };
     let racks = vec!["r".to_owned()];
     check(
-        |value| GroupRecord::ConsumerGroupPartitionMetadata(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupPartitionMetadata(key.clone(), value),
         ConsumerGroupPartitionMetadataValue {
             topics: vec![TopicMetadata {
                 topic_id: TOPIC_ID,
@@ -168,7 +168,7 @@ fn member_metadata_matches_kafka() {
     let key = ConsumerGroupMemberMetadataKey { group_id: "g".into(), member_id: "a".into() };
     let protocol = ClassicProtocol { name: "range".to_owned(), metadata: Bytes::from_static(b"s") };
     check(
-        |value| GroupRecord::ConsumerGroupMemberMetadata(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupMemberMetadata(key.clone(), value),
         ConsumerGroupMemberMetadataValue {
             instance_id: Some("i".into()),
             rack_id: None,
@@ -209,7 +209,7 @@ fn member_metadata_matches_kafka() {
 fn target_assignment_metadata_matches_kafka() {
     let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: "g".into() };
     check(
-        |value| GroupRecord::ConsumerGroupTargetAssignmentMetadata(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(key.clone(), value),
         ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch: GroupEpoch(4) },
         &[b"\0\x06", b"\0\x01g"],
         &[b"\0\0", b"\0\0\0\x04", b"\0"],
@@ -221,7 +221,7 @@ fn target_assignment_matches_kafka() {
     let key =
         ConsumerGroupTargetAssignmentMemberKey { group_id: "g".into(), member_id: "a".into() };
     check(
-        |value| GroupRecord::ConsumerGroupTargetAssignmentMember(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupTargetAssignmentMember(key.clone(), value),
         ConsumerGroupTargetAssignmentMemberValue { topic_partitions: orders_0_and_2() },
         &[b"\0\x07", b"\0\x01g", b"\0\x01a"],
         &[b"\0\0", &ORDERS_0_AND_2.concat(), b"\0"],
@@ -233,7 +233,7 @@ fn current_assignment_matches_kafka() {
     let key =
         ConsumerGroupCurrentMemberAssignmentKey { group_id: "g".into(), member_id: "a".into() };
     check(
-        |value| GroupRecord::ConsumerGroupCurrentMemberAssignment(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key.clone(), value),
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: MemberEpoch(4),
             previous_member_epoch: MemberEpoch(3),
@@ -261,7 +261,7 @@ fn assignment_epochs_are_a_tagged_field_of_each_topic() {
     let mut assigned_partitions = orders_0_and_2();
     assigned_partitions[0].assignment_epochs = Some(vec![MemberEpoch(1), MemberEpoch(4)]);
     check(
-        |value| GroupRecord::ConsumerGroupCurrentMemberAssignment(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key.clone(), value),
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: MemberEpoch(4),
             previous_member_epoch: MemberEpoch(3),
@@ -291,7 +291,7 @@ fn regular_expression_matches_kafka() {
         regular_expression: "o.*".to_owned(),
     };
     check(
-        |value| GroupRecord::ConsumerGroupRegularExpression(key.clone(), value),
+        |value| CoordinatorRecord::ConsumerGroupRegularExpression(key.clone(), value),
         ConsumerGroupRegularExpressionValue {
             topics: vec!["orders".into()],
             version: 258,
@@ -305,14 +305,14 @@ fn regular_expression_matches_kafka() {
 #[test]
 fn offset_key_of_type_0_is_rewritten_as_type_1() {
     let key = Bytes::from_static(b"\0\0\0\x01g\0\x06orders\0\0\0\x03");
-    let (written, _) = GroupRecord::from_bytes(key.clone(), None).unwrap().to_bytes();
+    let (written, _) = CoordinatorRecord::from_bytes(key.clone(), None).unwrap().to_bytes();
     assert_eq!((&written[..2], &written[2..]), (&b"\0\x01"[..], &key[2..]));
 }
 
 #[test]
 fn unknown_record_type_is_reported() {
     for (key, unknown) in [(&b"\0\x09\0\x01g"[..], 9), (b"\xff\xff", 0xffff)] {
-        let read = GroupRecord::from_bytes(Bytes::from_static(key), None);
+        let read = CoordinatorRecord::from_bytes(Bytes::from_static(key), None);
         assert_eq!(read, Err(DecodeError::UnknownType(unknown)));
     }
 }
