@@ -40,9 +40,6 @@ pub(crate) use detached::spawn_detached;
 use fence_watch::FenceWatch;
 pub use pool::Pool;
 
-#[allow(deprecated)]
-pub use crate::deprecated::cluster::*;
-
 /// Minimum time between two switches of the metadata broker. It grows with each consecutive switch
 /// that brings no new metadata.
 const BROKER_SWITCH_BACKOFF: Backoff =
@@ -226,7 +223,7 @@ impl Cluster {
 
     /// A topic's cached metadata, unless it has expired or was invalidated.
     #[must_use]
-    pub fn cached_topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
+    pub(crate) fn cached_topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
         let age_max = self.shared.options.metadata_age_max;
         self.cache().topic(name, Instant::now(), age_max).cloned()
     }
@@ -375,7 +372,7 @@ impl Cluster {
     }
 
     /// Clears the cached leader of every partition that an unreachable broker leads.
-    pub fn invalidate_broker(&self, id: BrokerId) {
+    pub(crate) fn invalidate_broker(&self, id: BrokerId) {
         self.cache().invalidate_broker(id);
     }
 

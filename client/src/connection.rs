@@ -41,8 +41,6 @@ use crate::{
     net::{Net, Stream},
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::connection::*;
 #[doc(hidden)]
 pub use response_memory::ResponseMemory;
 

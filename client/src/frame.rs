@@ -13,7 +13,7 @@ pub use read_ahead::ReadAhead;
 /// The most that is allocated before a frame's bytes arrive, so a false size costs no more than
 /// this. Beyond it, the buffer doubles as data arrives. Once a connection has delivered a larger
 /// frame, that frame's size becomes its limit.
-pub const RESERVED_BYTES_MAX: usize = 1 << 20;
+const RESERVED_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum number of slices in one vectored write: Linux's `IOV_MAX`.
 const SLICES_PER_WRITE_MAX: usize = 1024;

@@ -48,9 +48,6 @@ pub use self::{
     rebalance::{ListenerFuture, Rebalance, RebalanceListener},
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::group::*;
-
 /// A consumer that shares its subscribed topics with a group and resumes from committed offsets.
 ///
 /// A background task sends heartbeats. Assignment changes take effect only inside

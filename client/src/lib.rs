@@ -10,7 +10,6 @@ pub mod connection;
 pub mod consumer;
 mod coordinator;
 mod deadline;
-mod deprecated;
 pub mod endpoint;
 pub mod env;
 pub mod error;
@@ -51,9 +50,3 @@ pub use share::{
     Acknowledgement, AcknowledgementOutcome, AcknowledgementResult, AcquireMode, ShareConsumer,
     ShareConsumerOptions, ShareRecord,
 };
-
-#[allow(deprecated)]
-pub use crate::deprecated::{cluster::Doors, connection::Answer, group::Told, offsets::Place};
-
-#[allow(deprecated)]
-pub use crate::deprecated::door;

@@ -63,7 +63,7 @@ pub struct Leader {
 
 /// The latest known cluster metadata.
 #[derive(Debug, Default)]
-pub struct MetadataCache {
+pub(crate) struct MetadataCache {
     cluster_id: Option<String>,
     controller_id: Option<BrokerId>,
     brokers: BTreeMap<BrokerId, Broker>,
@@ -80,39 +80,42 @@ struct Entry {
 
 impl MetadataCache {
     /// The cluster's id, once it is known.
-    #[must_use]
-    pub fn cluster_id(&self) -> Option<&str> {
+    pub(crate) fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.as_deref()
     }
 
     /// The broker that requests to the controller are sent to.
-    #[must_use]
-    pub fn controller_id(&self) -> Option<BrokerId> {
+    pub(crate) fn controller_id(&self) -> Option<BrokerId> {
         self.controller_id
     }
 
     /// The brokers, by id.
-    #[must_use]
-    pub fn brokers(&self) -> &BTreeMap<BrokerId, Broker> {
+    pub(crate) fn brokers(&self) -> &BTreeMap<BrokerId, Broker> {
         &self.brokers
     }
 
     /// A topic, unless it is stale or older than `age_max`.
-    #[must_use]
-    pub fn topic(&self, name: &TopicName, now: Instant, age_max: Duration) -> Option<&Arc<Topic>> {
+    pub(crate) fn topic(
+        &self,
+        name: &TopicName,
+        now: Instant,
+        age_max: Duration,
+    ) -> Option<&Arc<Topic>> {
         self.topic_and_age(name, now).filter(|(_, age)| *age <= age_max).map(|(topic, _)| topic)
     }
 
     /// A topic and the time since its last update, unless it is stale.
-    #[must_use]
-    pub fn topic_and_age(&self, name: &TopicName, now: Instant) -> Option<(&Arc<Topic>, Duration)> {
+    pub(crate) fn topic_and_age(
+        &self,
+        name: &TopicName,
+        now: Instant,
+    ) -> Option<(&Arc<Topic>, Duration)> {
         let entry = self.topics.get(name).filter(|entry| !entry.is_stale)?;
         Some((&entry.topic, now.saturating_duration_since(entry.updated_at)))
     }
 
     /// The topics that were last updated more than `age_max` ago.
-    #[must_use]
-    pub fn topics_older_than(&self, now: Instant, age_max: Duration) -> Vec<TopicName> {
+    pub(crate) fn topics_older_than(&self, now: Instant, age_max: Duration) -> Vec<TopicName> {
         let is_old = |entry: &Entry| now.saturating_duration_since(entry.updated_at) > age_max;
         self.topics
             .iter()
@@ -122,32 +125,29 @@ impl MetadataCache {
     }
 
     /// A topic, even if it is old or stale.
-    #[must_use]
-    pub fn latest(&self, name: &TopicName) -> Option<&Arc<Topic>> {
+    pub(crate) fn latest(&self, name: &TopicName) -> Option<&Arc<Topic>> {
         self.topics.get(name).map(|entry| &entry.topic)
     }
 
     /// When a topic was last updated.
-    #[must_use]
-    pub fn updated_at(&self, name: &TopicName) -> Option<Instant> {
+    pub(crate) fn updated_at(&self, name: &TopicName) -> Option<Instant> {
         self.topics.get(name).map(|entry| entry.updated_at)
     }
 
     /// Looks up a topic's name by id, even if its entry is old or stale.
-    #[must_use]
-    pub fn name_of(&self, id: TopicId) -> Option<&TopicName> {
+    pub(crate) fn name_of(&self, id: TopicId) -> Option<&TopicName> {
         self.topics.values().find(|entry| entry.topic.id == Some(id)).map(|entry| &entry.topic.name)
     }
 
     /// Marks a topic as stale.
-    pub fn invalidate(&mut self, name: &TopicName) {
+    pub(crate) fn invalidate(&mut self, name: &TopicName) {
         if let Some(entry) = self.topics.get_mut(name) {
             entry.is_stale = true;
         }
     }
 
     /// Clears a partition's leader if it is still broker `id`. The rest of the topic stays valid.
-    pub fn forget_leader(&mut self, of: &TopicPartition, id: BrokerId) {
+    pub(crate) fn forget_leader(&mut self, of: &TopicPartition, id: BrokerId) {
         if let Some(entry) = self.topics.get_mut(&of.topic)
             && entry.topic.leader(of.partition).is_some_and(|leader| leader.id == id)
         {
@@ -162,7 +162,7 @@ impl MetadataCache {
 
     /// Clears the leader of every partition led by an unreachable broker, as leadership may have
     /// moved.
-    pub fn invalidate_broker(&mut self, id: BrokerId) {
+    pub(crate) fn invalidate_broker(&mut self, id: BrokerId) {
         for entry in self.topics.values_mut() {
             if entry.topic.partitions.values().any(|partition| partition.leader == Some(id)) {
                 let partitions = Arc::make_mut(&mut entry.topic).partitions.values_mut();
@@ -173,7 +173,7 @@ impl MetadataCache {
 
     /// Applies a Metadata response and removes the topics that it reports as unknown. Returns the
     /// error code of each topic that failed.
-    pub fn update(
+    pub(crate) fn update(
         &mut self,
         response: &MetadataResponse,
         now: Instant,
@@ -230,7 +230,7 @@ impl MetadataCache {
     }
 
     /// Applies a leader hint from a response (KIP-951). Returns whether the cache changed.
-    pub fn update_leader(&mut self, of: &TopicPartition, leader: Leader) -> bool {
+    pub(crate) fn update_leader(&mut self, of: &TopicPartition, leader: Leader) -> bool {
         if !self.brokers.contains_key(&leader.id) {
             return false;
         }

@@ -12,9 +12,6 @@ use protocol::{
 
 use crate::{connection::Connection, error::Error};
 
-#[allow(deprecated)]
-pub use crate::deprecated::offsets::*;
-
 /// The first ListOffsets version that supports [`MAX_TIMESTAMP`].
 const MAX_TIMESTAMP_FROM: i16 = 7;
 

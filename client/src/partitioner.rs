@@ -19,9 +19,6 @@ pub use self::{
 };
 use crate::{env::Entropy, metadata_cache::Topic, producer::ProducerRecord};
 
-#[allow(deprecated)]
-pub use crate::deprecated::partitioner::*;
-
 /// Chooses the partition of a record that does not specify one.
 ///
 /// It is called once per record, in queueing order. The choice is final: a record never moves to

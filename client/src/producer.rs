@@ -40,9 +40,6 @@ pub use self::{
     transactional::{TransactionError, TransactionOptions, TransactionalProducer},
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::producer::*;
-
 /// A Kafka producer. Share it by reference or in an `Arc`.
 ///
 /// Dropping it abandons unacknowledged records, so call [`Producer::flush`] first.

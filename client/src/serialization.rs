@@ -33,9 +33,6 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Error;
 
-#[allow(deprecated)]
-pub use crate::deprecated::serialization::*;
-
 /// A codec's error. Any error type or string converts to it with `into()`.
 pub type CodecError = Box<dyn std::error::Error + Send + Sync>;
 

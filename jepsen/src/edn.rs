@@ -106,8 +106,7 @@ impl Edn {
     }
 
     /// The text of a keyword or a string.
-    #[must_use]
-    pub fn as_name(&self) -> Option<&str> {
+    pub(crate) fn as_name(&self) -> Option<&str> {
         match self {
             Self::Keyword(name) => Some(name.as_str()),
             Self::String(text) => Some(text),
@@ -117,8 +116,7 @@ impl Edn {
 
     /// The value as an integer. Strings are parsed too, because JSON object keys are always
     /// strings.
-    #[must_use]
-    pub fn as_int(&self) -> Option<i64> {
+    pub(crate) fn as_int(&self) -> Option<i64> {
         match self {
             Self::Int(int) => Some(*int),
             Self::String(text) => text.parse().ok(),
@@ -127,8 +125,7 @@ impl Edn {
     }
 
     /// The elements of a vector, a list or a set.
-    #[must_use]
-    pub fn as_elements(&self) -> Option<&[Self]> {
+    pub(crate) fn as_elements(&self) -> Option<&[Self]> {
         match self {
             Self::Vector(elements) | Self::List(elements) | Self::Set(elements) => Some(elements),
             _ => None,

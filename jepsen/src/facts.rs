@@ -88,8 +88,7 @@ impl<'h> Facts<'h> {
 
     /// Whether an operation's sends definitely took effect: it is ok, or it is indeterminate and an
     /// ok poll returned one of its values.
-    #[must_use]
-    pub fn must_have_committed(&self, op: &Op) -> bool {
+    pub(crate) fn must_have_committed(&self, op: &Op) -> bool {
         let seen =
             |(key, value, _)| self.partition(key).is_some_and(|partition| partition.is_read(value));
         match op.kind {
@@ -107,8 +106,7 @@ impl<'h> Partition<'h> {
     }
 
     /// The outcome of the operation that sent a value.
-    #[must_use]
-    pub fn writer_of(&self, value: Value) -> Option<&'h Op> {
+    pub(crate) fn writer_of(&self, value: Value) -> Option<&'h Op> {
         let found = self.writers.binary_search_by_key(&value, |(value, _)| *value);
         found.ok().map(|at| self.writers[at].1)
     }
@@ -119,8 +117,7 @@ impl<'h> Partition<'h> {
     }
 
     /// Every operation that polled a value, whatever its outcome.
-    #[must_use]
-    pub fn readers_of(&self, value: Value) -> &[&'h Op] {
+    pub(crate) fn readers_of(&self, value: Value) -> &[&'h Op] {
         &self.readers[self.reads_of(value)]
     }
 
@@ -135,8 +132,7 @@ impl<'h> Partition<'h> {
     }
 
     /// The first ok operation that polled a value.
-    #[must_use]
-    pub fn ok_reader_of(&self, value: Value) -> Option<&'h Op> {
+    pub(crate) fn ok_reader_of(&self, value: Value) -> Option<&'h Op> {
         self.readers_of(value).iter().find(|op| op.is_ok()).copied()
     }
 
@@ -147,7 +143,7 @@ impl<'h> Partition<'h> {
     }
 
     /// Every value that an ok poll returned.
-    pub fn values_read(&self) -> impl Iterator<Item = Value> {
+    pub(crate) fn values_read(&self) -> impl Iterator<Item = Value> {
         let values = self.reads.chunk_by(|a, b| a.0 == b.0).map(|same| same[0].0);
         values.filter(|value| self.is_read(*value))
     }

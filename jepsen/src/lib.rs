@@ -4,7 +4,6 @@ mod analysis;
 pub mod anomaly;
 mod brief;
 mod check;
-mod deprecated;
 pub mod edn;
 mod facts;
 mod history;
@@ -30,7 +29,4 @@ pub use report::{
     AnomalyKind, Counts, Evidence, Example, Occurrences, Report, Validity, WorkloadCounts,
 };
 pub use step::{Nonmonotonic, Skip};
-pub use version_order::{Appearance, VersionOrder};
-
-#[allow(deprecated)]
-pub use crate::deprecated::root::*;
+pub use version_order::VersionOrder;

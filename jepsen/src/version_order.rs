@@ -19,18 +19,17 @@ pub struct VersionOrder {
     by_index: Vec<Value>,
     /// Sorted by value.
     by_value: Vec<(Value, Appearance)>,
-    /// The maps take several times the memory of the lists, so the checkers never build them.
+    /// The map takes several times the memory of the lists, so the checkers never build it.
     log: OnceLock<BTreeMap<Offset, BTreeSet<Value>>>,
-    appearances: OnceLock<BTreeMap<Value, Appearance>>,
 }
 
 /// The indexes at which a value appears in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appearance {
-    pub first_index: usize,
-    pub last_index: usize,
+pub(crate) struct Appearance {
+    pub(crate) first_index: usize,
+    pub(crate) last_index: usize,
     /// The number of offsets; 1 unless the value is duplicated.
-    pub count: usize,
+    pub(crate) count: usize,
 }
 
 impl VersionOrder {
@@ -105,12 +104,6 @@ impl VersionOrder {
         self.offsets.get(index).copied()
     }
 
-    /// The appearances of every value.
-    #[must_use]
-    pub fn appearances(&self) -> &BTreeMap<Value, Appearance> {
-        self.appearances.get_or_init(|| self.by_value.iter().copied().collect())
-    }
-
     /// The index of a value: that of `seen_at` if the value is there, or else of its last
     /// appearance. Jepsen always uses the last appearance. The two differ only for duplicates,
     /// which are a separate anomaly.
@@ -141,15 +134,14 @@ mod tests {
     #[test]
     fn an_empty_log_has_no_order() {
         let order = VersionOrder::new(Vec::new());
-        assert!(order.by_index().is_empty() && order.appearances().is_empty());
+        assert!(order.by_index().is_empty() && order.by_value().is_empty());
         assert_eq!(order.index_of(Value(1), Some(Offset(0))), None);
     }
 
     #[test]
     fn first_and_last_appearances_are_by_dense_index() {
         let order = example();
-        let appearances =
-            order.appearances().iter().map(|(v, a)| (v.0, a.first_index, a.last_index));
+        let appearances = order.by_value().iter().map(|(v, a)| (v.0, a.first_index, a.last_index));
         assert_eq!(appearances.collect::<Vec<_>>(), [(1, 0, 1), (2, 1, 1), (3, 1, 3), (4, 3, 4)]);
         assert_eq!(order.offset_at(3), Some(Offset(5)));
         assert_eq!(order.offset_at(5), None);

@@ -398,8 +398,7 @@ bugs! {
     BackupTrustsTails,
 }
 
-// `--cfg museum` is the deprecated name of `--cfg planted_bugs`.
-#[cfg(not(any(planted_bugs, museum)))]
+#[cfg(not(planted_bugs))]
 impl Bug {
     /// Whether the bug is armed: always false outside the simulation build.
     #[inline(always)]
@@ -409,7 +408,7 @@ impl Bug {
     }
 }
 
-#[cfg(any(planted_bugs, museum))]
+#[cfg(planted_bugs)]
 mod armed {
     use std::cell::Cell;
 
@@ -459,7 +458,7 @@ mod armed {
     }
 }
 
-#[cfg(all(test, not(any(planted_bugs, museum))))]
+#[cfg(all(test, not(planted_bugs)))]
 mod tests {
     use super::Bug;
 

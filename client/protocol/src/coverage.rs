@@ -17,10 +17,10 @@ macro_rules! sometimes {
 }
 
 /// Whether this build reports markers.
-pub const IS_ENABLED: bool = cfg!(any(planted_bugs, museum));
+pub const IS_ENABLED: bool = cfg!(planted_bugs);
 
 // Each simulation run has its own thread.
-#[cfg(any(planted_bugs, museum))]
+#[cfg(planted_bugs)]
 thread_local! {
     static LISTENER: std::cell::Cell<Option<fn(&'static str)>> =
         const { std::cell::Cell::new(None) };
@@ -28,21 +28,21 @@ thread_local! {
 
 /// Sets the function that is told of every marker that this thread reaches. It may be called under
 /// any lock, so it must not call back into a node.
-#[cfg(any(planted_bugs, museum))]
+#[cfg(planted_bugs)]
 pub fn listen(listener: fn(&'static str)) {
     LISTENER.set(Some(listener));
 }
 
 /// Reports a marker to this thread's listener. Use [`sometimes!`] instead.
 pub fn reach(state: &'static str) {
-    #[cfg(any(planted_bugs, museum))]
+    #[cfg(planted_bugs)]
     if let Some(listener) = LISTENER.get() {
         listener(state);
     }
     let _ = state;
 }
 
-#[cfg(all(test, not(any(planted_bugs, museum))))]
+#[cfg(all(test, not(planted_bugs)))]
 mod tests {
     #[test]
     fn condition_is_not_evaluated_outside_simulation() {

@@ -6,7 +6,6 @@ mod api_key;
 mod bug;
 pub mod consumer_protocol;
 pub mod coverage;
-mod deprecated;
 mod error_code;
 #[doc(hidden)]
 pub mod fetching;

@@ -52,7 +52,7 @@ impl Admin {
     ///
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
     /// // Every node runs the new release, so enable its metadata format.
-    /// let levels = BTreeMap::from([("metadata.version".to_owned(), NewLevel::Upgrade(2))]);
+    /// let levels = BTreeMap::from([("transaction.version".to_owned(), NewLevel::Upgrade(2))]);
     /// admin.update_features(&levels, false).await?;
     /// # Ok(())
     /// # }

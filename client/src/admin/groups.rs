@@ -304,7 +304,7 @@ async fn describe_classic(
     let described = described.ok_or_else(|| missing_from_response(subject(group)))?;
     let message = described.error_message.as_deref();
     Error::check(described.error_code, subject(group), message)?;
-    // Older brokers report an unknown group as `Dead`.
+    // Kafka before 4.0 reports an unknown group as `Dead`.
     if described.group_state == "Dead" {
         return Err(Error::from_code(ErrorCode::GroupIdNotFound, subject(group), None));
     }

@@ -177,21 +177,20 @@ async fn admin_is_usable_from_another_task() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);
     let task = tokio::spawn(async move {
-        let counts = BTreeMap::<TopicName, i32>::new();
         let configs = BTreeMap::from([(ConfigResource::EveryBroker, Vec::new())]);
         admin.incremental_alter_configs(&configs, true).await?;
         admin.describe_configs(&ConfigResource::EveryBroker).await?;
         admin.delete_topics(&[]).await?;
-        admin.describe_topic(&"orders".into()).await?;
         admin.create_topics(&[], true).await?;
         admin.list_offsets(&BTreeMap::new(), Isolation::default()).await?;
-        if counts.is_empty() {
-            Ok(())
-        } else {
-            admin.create_partitions(&counts, true).await.map(drop)
-        }
+
+        let orders = TopicName::from("orders");
+        let counts = BTreeMap::from([(orders.clone(), 3)]);
+        let results = admin.create_partitions(&counts, false).await?;
+        assert!(results[&orders].is_ok());
+        admin.describe_topic(&orders).await
     });
-    task.await.unwrap().unwrap();
+    assert_eq!(task.await.unwrap().unwrap().partitions.len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -222,7 +221,7 @@ async fn elections_have_a_result_per_partition() {
 async fn update_features_validates_levels_and_versions() {
     let broker = FakeBroker::default();
     let admin = Admin::new(broker.cluster().await);
-    let levels = |level| BTreeMap::from([("metadata.version".to_owned(), level)]);
+    let levels = |level| BTreeMap::from([("transaction.version".to_owned(), level)]);
     admin.update_features(&levels(NewLevel::Upgrade(2)), true).await.unwrap();
     let error =
         admin.update_features(&levels(NewLevel::SafeDowngrade(1)), false).await.unwrap_err();

@@ -424,12 +424,20 @@ async fn producer_is_usable_from_many_tasks() {
             let producer = producer.clone();
             tokio::spawn(async move {
                 let record = ProducerRecord::new("orders", number.to_string());
-                producer.send(record).await.unwrap().offset.unwrap()
+                producer.send(record).await.unwrap()
             })
         })
         .collect();
-    for task in tasks {
-        task.await.unwrap();
+    let deliveries = join_all(tasks).await;
+
+    // Each task's record is stored once, where its delivery says.
+    let logs = [0, 1, 2, 3].map(|partition| broker.values(&at(partition)));
+    assert_eq!(logs.iter().map(Vec::len).sum::<usize>(), 10);
+    for (number, delivery) in deliveries.into_iter().enumerate() {
+        let delivery = delivery.unwrap();
+        let log = &logs[usize::try_from(delivery.partition.0).unwrap()];
+        let offset = usize::try_from(delivery.offset.unwrap().0).unwrap();
+        assert_eq!(log[offset], number.to_string());
     }
 }
 

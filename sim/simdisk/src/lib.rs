@@ -2,7 +2,6 @@
 
 mod choices;
 mod crash_points;
-mod deprecated;
 mod directory;
 mod disk;
 mod fault;

@@ -21,7 +21,7 @@ crate::api! {
         /// The `next_topic` of the previous page. Null = the first page, which also has everything
         /// that does not belong to a topic.
         first_topic: Option<TopicName> { 0.. },
-        /// Whether to include the record of the cluster's life, which release 0.3.0 cannot decode.
+        /// Whether to include the record of the cluster's life.
         include_life: bool { 0.., tag 0 },
     }
 
@@ -36,7 +36,7 @@ crate::api! {
         /// The `first_topic` of the next request; null after the last page.
         next_topic: Option<TopicName> { 0.. },
         /// On the first page of a request for all topics: [`TOPICS_ALL_VISIBLE`] or
-        /// [`TOPICS_SOME_HIDDEN`]. Otherwise 0, as from release 0.3.0.
+        /// [`TOPICS_SOME_HIDDEN`]. Otherwise 0.
         topic_visibility: i8 { 0.., tag 0 },
         /// The topics of this page that the unfinished restore of a backup keeps closed to clients.
         restoring_topics: Vec<TopicName> { 0.., tag 1 },

@@ -37,7 +37,7 @@ crate::api! {
         topics: Vec<DescribeQuorumTopicResult> { 0.. },
         nodes: Vec<DescribeQuorumNode> { 2.. },
         /// Ottla's extension: the topic defaults in the leader's static configuration that elections
-        /// depend on. Null without DescribeConfigs on the cluster, and from release 0.3.0.
+        /// depend on. Null without DescribeConfigs on the cluster.
         election_defaults: Option<Vec<ElectionDefault>> { 2.., tag 10960 },
     }
 

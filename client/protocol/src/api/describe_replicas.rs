@@ -18,7 +18,6 @@ crate::api! {
         partitions: Vec<PartitionIndex> { 0.. },
         include_epochs: bool { 0.. },
         /// Requests only `tiering_problems`, for all topics, `clock_skew_ms` and `network_problems`.
-        /// An older broker ignores it, and responds with UNKNOWN_TOPIC_ID.
         lists_tiering_problems: bool { 0.., tag 0 },
     }
 

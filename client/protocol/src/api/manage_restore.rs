@@ -23,7 +23,7 @@ crate::api! {
         validate_only: bool { 0.. },
     }
 
-    /// UNSUPPORTED_VERSION means that `metadata.version` is too low.
+    /// An error of the whole request, or one result for each topic.
     response ManageRestoreResponse {
         error_code: ErrorCode { 0.. },
         error_message: Option<String> { 0.. },

@@ -1,5 +1,5 @@
 //! ReportDiskUsage (key 10008, an Ottla extension): a broker's free space and the sizes of the
-//! partitions that it leads, for the active controller. Sent from `metadata.version` 3.
+//! partitions that it leads, for the active controller.
 
 use crate::{BrokerEpoch, BrokerId, ErrorCode, PartitionIndex, TopicId};
 

@@ -29,19 +29,18 @@ crate::api! {
         /// A log start offset for which the full store takes no manifest, or 0.
         log_start_offset: Offset { 0.. },
         /// Requests a new leader epoch of at least this one, because the disks were rolled back and the bucket has
-        /// later records or epochs; -1 = none. From `metadata.version` 7.
+        /// later records or epochs; -1 = none.
         leader_epoch_min: LeaderEpoch { 0.., tag 0 },
         /// Whether the bucket keeps another history of the partition that the operator has not settled. For a
-        /// partition of `_schemas` or `__consumer_offsets`: whether its uploads have content that it has lost. From
-        /// `metadata.version` 7.
+        /// partition of `_schemas` or `__consumer_offsets`: whether its uploads have content that it has lost.
         has_other_history: bool { 0.., tag 1 },
         /// Raises the topic's `retention.ms` to this, because the disks were rolled back and the bucket has a longer
-        /// one; -1 = unlimited, 0 = no change. From `metadata.version` 7.
+        /// one; -1 = unlimited, 0 = no change.
         retention_ms_min: i64 { 0.., tag 2 },
         /// The same for `retention.bytes`.
         retention_bytes_min: i64 { 0.., tag 3 },
         /// Whether the leader serves without having compared its log with the bucket. Such a report says nothing else,
-        /// and needs no access to the store. From `metadata.version` 7.
+        /// and needs no access to the store.
         is_uncompared: bool { 0.., tag 4 },
         /// Whether the leader has confirmed a manifest, which ends that state.
         is_compared: bool { 0.., tag 5 },
