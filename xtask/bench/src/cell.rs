@@ -44,21 +44,7 @@ impl Cell {
     pub(crate) fn matches(&self, words: &[String]) -> bool {
         let name = self.name.to_lowercase();
         words.is_empty()
-            || words
-                .iter()
-                .map(|word| renamed(word))
-                .any(|word| word == self.table || name.contains(&word.to_lowercase()))
-    }
-}
-
-/// The word that selects the remaining cells of a group of 0.2.0.
-fn renamed(word: &str) -> &str {
-    match word {
-        "compare" => "",
-        "cluster" => "failover",
-        "growth" => "idle partitions",
-        "security" => "tls",
-        word => word,
+            || words.iter().any(|word| word == self.table || name.contains(&word.to_lowercase()))
     }
 }
 

@@ -114,7 +114,6 @@ mod tests {
         let count = |word: &str| all().iter().filter(|it| it.matches(&[word.to_owned()])).count();
         assert_eq!(["footprint", "tls", "unknown"].map(count), [2, 1, 0]);
         assert_eq!(["neighbours", "tenfold", "slow readers"].map(count), [12, 8, 2]);
-        assert_eq!(["compare", "cluster", "growth", "security"].map(count), [all().len(), 1, 1, 1]);
     }
 
     #[test]
