@@ -2,7 +2,7 @@
 
 use protocol::{BrokerId, DirectoryId};
 
-use crate::{BrokerRegistration, ClusterImage, MetadataVersion};
+use crate::{BrokerRegistration, ClusterImage};
 
 /// The broker key that lists the cordoned directories; `*` stands for all.
 pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
@@ -45,15 +45,12 @@ impl ClusterImage {
     }
 
     /// The cordoned directories to record for a broker that reports `reported`. `None` if the
-    /// registration already has them, or `metadata.version` cannot store them.
+    /// registration already has them.
     pub(crate) fn changed_cordon(
         &self,
         broker: &BrokerRegistration,
         reported: &[DirectoryId],
     ) -> Option<Vec<DirectoryId>> {
-        if self.metadata_version() < MetadataVersion::CORDONED_LOG_DIRS {
-            return None;
-        }
         let online = broker.log_dirs.iter().copied();
         let cordoned: Vec<_> = online.filter(|dir| reported.contains(dir)).collect();
         (cordoned != broker.cordoned_log_dirs).then_some(cordoned)

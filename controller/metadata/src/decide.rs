@@ -10,9 +10,8 @@
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, Timestamp, Uuid};
 
 use crate::{
-    BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion,
+    BrokerRegistration, ClusterImage, MetadataRecord,
     config::{ConfigDef, InvalidConfig, Overrides},
-    record::FenceReason,
     topic_name::InvalidTopicName,
 };
 
@@ -159,16 +158,6 @@ impl From<InvalidConfig> for Refusal {
 }
 
 impl ClusterImage {
-    /// Returns `reason` if the finalised `metadata.version` can encode it, and the default
-    /// otherwise.
-    fn encodable_fence_reason(&self, reason: FenceReason) -> FenceReason {
-        if self.metadata_version() >= MetadataVersion::FENCE_REASONS {
-            reason
-        } else {
-            FenceReason::default()
-        }
-    }
-
     /// Looks up the registration of the broker that sent a request.
     ///
     /// # Errors

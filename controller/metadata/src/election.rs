@@ -8,16 +8,16 @@
 //! 3. If ISR and ELR are both empty, the last known leader, once it is available.
 //! 4. If unclean election is enabled, any available replica.
 //!
-//! In the last two cases records may be lost, so the leader starts in the recovering state. From
-//! `metadata.version` 5 these cases apply only if there is a single candidate. Otherwise the
-//! partition stays without a leader until [`crate::log_comparison`] has the replicas' reports.
+//! In the last two cases records may be lost, so the leader starts in the recovering state. They
+//! apply only if there is a single candidate. Otherwise the partition stays without a leader
+//! until [`crate::log_comparison`] has the replicas' reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{BrokerId, DirectoryId, LeaderEpoch, PartitionIndex, TopicId, bug};
 
 use crate::{
-    Brokers, ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, Partition, Topic,
+    Brokers, ClusterImage, ConfigResource, MetadataRecord, Partition, Topic,
     config::{Overrides, TopicConfig},
     decide::Settings,
     reassignment::Reassignment,
@@ -170,30 +170,18 @@ impl ClusterImage {
         let may_lead = |id| trigger.may_lead(self.brokers(), before, id);
         let is_electable =
             |id| may_lead(id) && !self.is_passed_over(trigger, (topic_id, index), before, id);
-        let elect = |partition: &Partition| {
-            let isr = without(&partition.isr, trigger.removed_from_isr());
-            let mut record = Election::new(self, partition, config, &is_electable)
-                .elect_leader(isr, trigger.excluded_from_elr())
-                .into_record(topic_id, index, partition)?;
-            self.mark_if_lossy(&mut record, partition, config);
-            Some(record)
-        };
+
+        let isr = without(&before.isr, trigger.removed_from_isr());
+        let election = Election::new(before, config, &is_electable)
+            .elect_leader(isr, trigger.excluded_from_elr())
+            .into_record(topic_id, index, before);
 
         let mut after = before.clone();
         let mut records = Vec::new();
-
-        if let Some(first) = elect(&after) {
-            after.change(&first);
-            records.push(first);
-
-            // If that change emptied the ISR and ELR, a second election can pick the last known
-            // leader.
-            if after.leader.is_none()
-                && let Some(second) = elect(&after)
-            {
-                after.change(&second);
-                records.push(second);
-            }
+        if let Some(mut record) = election {
+            self.mark_if_lossy(&mut record, before);
+            after.change(&record);
+            records.push(record);
         }
 
         // The new ISR may allow a reassignment to complete.
@@ -208,22 +196,9 @@ impl ClusterImage {
     ///
     /// A disaster recovery empties the ISR and the ELR, so each of its elections counts. That is
     /// intended: the recovered metadata may lack an earlier lossy election.
-    pub(crate) fn mark_if_lossy(
-        &self,
-        record: &mut PartitionChangeRecord,
-        before: &Partition,
-        config: &TopicConfig,
-    ) {
-        // A broker without a trash copies the records, and stays out of the ISR until it has the
-        // space. A topic with unclean elections prefers availability.
-        let level_min = if config.unclean_leader_election_enable {
-            MetadataVersion::TRASH
-        } else {
-            MetadataVersion::REPLICA_REPAIR
-        };
-
+    pub(crate) fn mark_if_lossy(&self, record: &mut PartitionChangeRecord, before: &Partition) {
         let is_skipped = bug!(RecoveryElectionNotLossy) && self.awaits_log_reports(before);
-        if before.is_lossy_election(record) && self.metadata_version() >= level_min && !is_skipped {
+        if before.is_lossy_election(record) && !is_skipped {
             record.lossy_epoch = Some(LeaderEpoch(before.leader_epoch.0 + 1));
         }
     }
@@ -263,8 +238,6 @@ pub(crate) struct Election<'a> {
     pub(crate) min_insync_replicas: usize,
     /// Whether unclean leader election is allowed.
     pub(crate) unclean: bool,
-    /// Whether `metadata.version` lets log reports decide between replicas that may lack records.
-    pub(crate) compares_logs: bool,
     pub(crate) may_lead: &'a dyn Fn(BrokerId) -> bool,
 }
 
@@ -282,7 +255,6 @@ pub(crate) struct ElectionResult {
 impl<'a> Election<'a> {
     /// Creates an election with the topic's configuration.
     pub(crate) fn new(
-        image: &ClusterImage,
         partition: &'a Partition,
         config: &TopicConfig,
         may_lead: &'a dyn Fn(BrokerId) -> bool,
@@ -291,7 +263,6 @@ impl<'a> Election<'a> {
             partition,
             min_insync_replicas: partition.effective_min_insync_replicas(config),
             unclean: config.unclean_leader_election_enable,
-            compares_logs: image.compares_logs(),
             may_lead,
         }
     }
@@ -333,7 +304,6 @@ impl<'a> Election<'a> {
         // The excluded replica had all committed records until now. A later comparison of the logs
         // uses that to recognise uncommitted records in the others.
         if let Some(excluded) = excluded_from_elr
-            && self.compares_logs
             && partition.is_electable(excluded)
         {
             outcome.former_elr.push(excluded);
@@ -348,7 +318,7 @@ impl<'a> Election<'a> {
             outcome.elr.retain(|replica| *replica != leader);
             outcome.isr = vec![leader];
             outcome.leader = Some(leader);
-        } else if let Some(leader) = self.pick_unclean_leader(&outcome)
+        } else if let Some(leader) = self.pick_unclean_leader()
             && !self.has_choice()
         {
             // This log becomes the reference, so no other replica counts as complete any more.
@@ -377,16 +347,16 @@ impl<'a> Election<'a> {
         let replicas = self.partition.replicas.iter();
         let is_unclean = self.unclean || bug!(UncleanElectionWhileDisabled);
         let candidates = replicas.filter(|id| !is_unclean || (self.may_lead)(**id)).count();
-        self.compares_logs && candidates > 1
+        candidates > 1
     }
 
     /// Picks a leader that may lack acknowledged records: the last known leader if ISR and ELR are
     /// empty, or any available replica if unclean election is allowed.
-    fn pick_unclean_leader(&self, outcome: &ElectionResult) -> Option<BrokerId> {
+    fn pick_unclean_leader(&self) -> Option<BrokerId> {
         // Use the state before this change. A single record that both elects a leader and clears
         // the ELR would be classified as an unclean election by `ElectionKind`.
         if self.partition.has_no_complete_replica()
-            && let Some(&last_known) = outcome.last_known_elr.first()
+            && let Some(&last_known) = self.partition.last_known_elr.first()
             && (self.may_lead)(last_known)
         {
             return Some(last_known);
@@ -398,7 +368,7 @@ impl<'a> Election<'a> {
         }
 
         // Both lists rank a replica with an empty log last.
-        let last_known = outcome.last_known_elr.iter().copied();
+        let last_known = self.partition.last_known_elr.iter().copied();
         last_known.chain(self.partition.replicas_with_empty_last()).find(|id| (self.may_lead)(*id))
     }
 
@@ -446,6 +416,20 @@ impl<'a> Election<'a> {
                 outcome.last_known_elr = vec![*last_member];
             }
         }
+    }
+}
+
+impl Partition {
+    /// The replica that an unclean ElectLeaders request elects, among those that `may_lead`, if none
+    /// has reported its log.
+    #[must_use]
+    pub fn unclean_election_winner(&self, may_lead: &dyn Fn(BrokerId) -> bool) -> Option<BrokerId> {
+        // The minimum ISR size affects only the resulting ELR, not the leader.
+        let election =
+            Election { partition: self, min_insync_replicas: 1, unclean: true, may_lead };
+
+        let complete = if self.isr.is_empty() { &self.elr } else { &self.isr };
+        election.pick_leader(complete).or_else(|| election.pick_unclean_leader())
     }
 }
 

@@ -21,7 +21,7 @@ impl Feature {
     /// Gates the records written to the metadata log: see [`MetadataVersion`].
     pub const METADATA_VERSION: Self = Self {
         name: MetadataVersion::FEATURE,
-        min_level: MetadataVersion::OLDEST.level(),
+        min_level: MetadataVersion::PREVIOUS.level(),
         max_level: MetadataVersion::CURRENT.level(),
     };
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use protocol::Uuid;
 
 use crate::{
-    ClusterImage, MetadataVersion,
+    ClusterImage,
     record::{HistoryEpoch, HistoryRecord},
 };
 
@@ -24,7 +24,7 @@ protocol::wire_struct! {
     HistoryPosition {
         /// The index in the metadata log.
         index: i64 { 0.. },
-        /// The id of the latest epoch; zero if `metadata.version` has no history.
+        /// The id of the latest epoch; zero if the metadata has no history.
         epoch: Uuid { 0.. },
         /// The length of the history.
         length: i64 { 0.. },
@@ -77,20 +77,14 @@ impl ClusterImage {
     }
 
     /// The record that starts an epoch with the changes from `before`, which is at `index`, to this
-    /// image. `None` if `metadata.version` has no history.
+    /// image.
     #[must_use]
-    pub fn start_history_epoch(
-        &self,
-        id: Uuid,
-        before: &Self,
-        index: i64,
-    ) -> Option<HistoryRecord> {
+    pub fn start_history_epoch(&self, id: Uuid, before: &Self, index: i64) -> HistoryRecord {
         let History { epochs, length } = &self.history;
         let start = before.history.length.min(*length);
         let kept = epochs.iter().skip((epochs.len() + 1).saturating_sub(EPOCHS_MAX)).copied();
         let epochs = kept.chain([HistoryEpoch { id, start, after_index: index }]).collect();
-        (self.metadata_version() >= MetadataVersion::HISTORY)
-            .then_some(HistoryRecord { epochs, length: *length })
+        HistoryRecord { epochs, length: *length }
     }
 }
 
@@ -117,7 +111,7 @@ mod tests {
 
         fn elect(self, id: u8) -> Self {
             let mut next = self.clone().write(1);
-            let record = next.0.start_history_epoch(Uuid([id; 16]), &self.0, self.1).unwrap();
+            let record = next.0.start_history_epoch(Uuid([id; 16]), &self.0, self.1);
             next.0.replay(&record.into());
             next
         }

@@ -15,9 +15,9 @@ use crate::{
     acl::Acls,
     quota::ClientQuotas,
     record::{
-        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, LifeRecord, ProducerIdsRecord,
-        RecoveryRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord, TopicRecord,
-        TrashTopicRecord,
+        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, LifeRecord, PartitionRecord,
+        ProducerIdsRecord, RecoveryRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord,
+        TopicRecord, TrashTopicRecord,
     },
 };
 
@@ -26,6 +26,7 @@ mod config;
 mod credentials;
 mod deleted_topic;
 mod feature;
+mod legacy;
 mod mirror;
 mod partition;
 mod partition_counts;
@@ -142,7 +143,7 @@ impl ClusterImage {
         &self.recovery
     }
 
-    /// The cluster's life. `None` below `metadata.version` 7.
+    /// The cluster's life. `None` only in an empty image, and in one that awaits its migration.
     #[must_use]
     pub fn life(&self) -> Option<&LifeRecord> {
         self.life.as_deref()
@@ -174,10 +175,7 @@ impl ClusterImage {
             MetadataRecord::BrokerRegistrationChange(record) => self.brokers_mut().change(record),
             MetadataRecord::LastBrokerEpoch(record) => self.brokers_mut().restore_epoch(record),
             MetadataRecord::Topic(record) => self.add_topic(record),
-            MetadataRecord::Partition(record) => {
-                let level = self.metadata_version();
-                self.topics_mut().add_partition(record, level);
-            }
+            MetadataRecord::Partition(record) => self.add_partition(record),
             MetadataRecord::PartitionChange(record) => self.topics_mut().change_partition(record),
             MetadataRecord::RemoveTopic(record) => self.remove_topic(record),
             MetadataRecord::RemoteLog(record) => self.set_remote_log(record),
@@ -280,53 +278,20 @@ impl ClusterImage {
         })
     }
 
-    /// Applies a feature level. A downgrade drops the fields that the lower level cannot encode, so
-    /// that a snapshot at that level rebuilds the same image as the log.
     fn replay_feature_level(&mut self, record: &FeatureLevelRecord) {
         Arc::make_mut(&mut self.features).set(record);
-        let level = self.metadata_version();
-        if level < MetadataVersion::CURRENT {
-            self.brokers_mut().downgrade(level);
-            Arc::make_mut(&mut self.configs).downgrade(level);
-        }
-        self.topics_mut().set_level(level);
-        if level < MetadataVersion::TRASH {
-            self.drop_trash();
-        }
-        if level < MetadataVersion::LIVES {
-            self.life = None;
-        }
-        if level < MetadataVersion::LOSS_NOTICES {
-            self.loss_notices = LossNotices::default();
-        }
-        if level < MetadataVersion::MIRROR_DIFFERENCES {
-            self.mirrors_mut().drop_differences();
-        }
-        if level < MetadataVersion::MIRROR_FINDINGS {
-            self.mirrors_mut().drop_findings();
-        }
-        if level < MetadataVersion::HISTORY {
-            self.history = History::default();
-        }
-        if level < MetadataVersion::TIERED_STORAGE {
-            // The downgrade was refused unless all of them were purged.
-            self.remote_logs = Arc::default();
-        } else if level < MetadataVersion::STORE_IDENTITY {
-            Arc::make_mut(&mut self.remote_logs).drop_identities();
-        }
+        self.conform_to_level();
     }
 
-    /// Purges all deleted topics without a trace, for a level that cannot record them.
-    fn drop_trash(&mut self) {
-        let deleted = std::mem::take(&mut self.deleted_topics);
-        for topic in deleted.restorable() {
-            self.drop_state_of_lost_topic(topic.id);
+    fn add_partition(&mut self, record: &PartitionRecord) {
+        let mut partition = Partition::from(record);
+        if self.metadata_version() >= MetadataVersion::PREVIOUS {
+            partition.protect();
+        } else {
+            legacy::conform_new_partition(&mut partition, self.metadata_version());
         }
 
-        self.restorations = Restorations::default();
-        if self.remote_logs.has_trash_state() {
-            Arc::make_mut(&mut self.remote_logs).purge_trashed();
-        }
+        self.topics_mut().add_partition(record.topic_id, record.partition, partition);
     }
 
     fn add_topic(&mut self, record: &TopicRecord) {

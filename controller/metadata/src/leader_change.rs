@@ -115,7 +115,7 @@ mod tests {
     use protocol::BrokerEpoch;
 
     use super::*;
-    use crate::{election::ElectionTrigger, test_cluster::TestCluster};
+    use crate::test_cluster::TestCluster;
 
     /// Commits the records, and returns the leader change of the only partition.
     fn change(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Option<LeaderChange> {
@@ -150,37 +150,21 @@ mod tests {
     #[test]
     fn reports_the_kind_of_each_election() {
         let mut cluster = TestCluster::with_brokers(3);
-        cluster.stop_comparing_logs();
         cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
         assert_eq!(fence(&mut cluster, 3), None);
         assert_eq!(new_leader(fence(&mut cluster, 1)), Some((2, ElectionKind::InSync)));
         let offline = fence(&mut cluster, 2).unwrap();
         assert_eq!((offline.from, offline.to), (Some(BrokerId(2)), None));
         assert_eq!(new_leader(unfence(&mut cluster, 1)), Some((1, ElectionKind::Eligible)));
-        // Broker 2 stays in the ELR until its unclean restart.
-        fence(&mut cluster, 1);
-        cluster.register(1, BrokerEpoch(-1)).unwrap();
-        cluster.register(2, BrokerEpoch(-1)).unwrap();
-        assert_eq!(unfence(&mut cluster, 2), None);
-        assert_eq!(new_leader(unfence(&mut cluster, 1)), Some((1, ElectionKind::LastKnownLeader)));
     }
 
     #[test]
-    fn last_known_leader_is_reported_when_the_elr_empties_after_its_return() {
-        let mut cluster = TestCluster::with_brokers(2);
-        cluster.stop_comparing_logs();
-        cluster.create_with("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
-        fence(&mut cluster, 2);
-        fence(&mut cluster, 1);
+    fn reports_a_crashed_single_replica_as_last_known_leader() {
+        let mut cluster = TestCluster::with_brokers(1);
+        cluster.create_on("t", &[&[1]]);
         cluster.register(1, BrokerEpoch(-1)).unwrap();
-        assert_eq!(unfence(&mut cluster, 1), None);
-        let trigger = ElectionTrigger::UncleanShutdown(BrokerId(2));
-        let mut elected = Vec::new();
-        for record in cluster.image.partition_changes(&trigger, &cluster.settings) {
-            elected.extend(cluster.image.leader_change(&record).map(|change| change.to));
-            cluster.image.replay(&record);
-        }
-        assert_eq!(elected, [Some((BrokerId(1), ElectionKind::LastKnownLeader))]);
+
+        assert_eq!(new_leader(unfence(&mut cluster, 1)), Some((1, ElectionKind::LastKnownLeader)));
     }
 
     #[test]

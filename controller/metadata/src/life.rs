@@ -8,7 +8,7 @@
 use protocol::{Timestamp, Uuid, bug};
 
 use crate::{
-    ClusterImage, MetadataVersion,
+    ClusterImage,
     record::{LifeOrigin, LifeRecord},
 };
 
@@ -16,13 +16,13 @@ use crate::{
 const ANCESTORS_MAX: usize = 100;
 
 impl ClusterImage {
-    /// The id of the life, for the objects that it writes. Zero below `metadata.version` 7.
+    /// The id of the life, for the objects that it writes. Zero if it has none yet.
     #[must_use]
     pub fn life_id(&self) -> Uuid {
         self.life().map_or(Uuid::ZERO, |life| life.id)
     }
 
-    /// The record that gives this image a life, if its `metadata.version` has lives and it has none.
+    /// The record that gives this image a life, if it has none.
     /// `is_new_cluster` says that the metadata log was empty before the current entry.
     #[must_use]
     pub fn start_life(
@@ -31,7 +31,7 @@ impl ClusterImage {
         now: Timestamp,
         new_id: impl FnOnce() -> Uuid,
     ) -> Option<LifeRecord> {
-        if self.life().is_some() || self.metadata_version() < MetadataVersion::LIVES {
+        if self.life().is_some() {
             return None;
         }
 
@@ -49,19 +49,18 @@ impl ClusterImage {
         })
     }
 
-    /// The life that a disaster recovery from this image starts, if `metadata.version` has lives.
-    pub(crate) fn recovered_life(&self, id: Uuid, now: Timestamp) -> Option<LifeRecord> {
+    /// The life that a disaster recovery from this image starts.
+    pub(crate) fn recovered_life(&self, id: Uuid, now: Timestamp) -> LifeRecord {
         let known = self.life().map(|life| life.ancestors.clone()).unwrap_or_default();
         let ancestors = with_ancestors(known, [self.life_id()]);
 
-        let life = LifeRecord {
+        LifeRecord {
             id,
             origin: LifeOrigin::Recovered,
             began_at: now,
             ancestors,
             kept_uploads: Vec::new(),
-        };
-        (self.metadata_version() >= MetadataVersion::LIVES).then_some(life)
+        }
     }
 
     /// The record by which a takeover of the store makes its former users ancestors, if any is new.
@@ -117,20 +116,16 @@ mod tests {
     use super::*;
     use crate::{
         generation::NewGeneration,
-        record::{FeatureLevelRecord, QuorumGeneration, RecoveryRecord},
+        record::{QuorumGeneration, RecoveryRecord},
     };
 
     fn id(byte: u8) -> Uuid {
         Uuid([byte; 16])
     }
 
-    fn set_level(image: &mut ClusterImage, level: i16) {
-        image.replay(&FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level }.into());
-    }
-
     fn with_life(is_new_cluster: bool) -> ClusterImage {
         let mut image = ClusterImage::default();
-        set_level(&mut image, MetadataVersion::LIVES.level());
+        ClusterImage::bootstrap_records().iter().for_each(|record| image.replay(record));
         let life = image.start_life(is_new_cluster, Timestamp(5), || id(1)).unwrap();
         image.replay(&life.into());
         image
@@ -160,17 +155,11 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_keeps_the_life_and_downgrade_drops_it() {
-        let mut image = with_life(true);
+    fn snapshot_keeps_the_life() {
+        let image = with_life(true);
         let mut rebuilt = ClusterImage::default();
         image.to_records().iter().for_each(|record| rebuilt.replay(record));
         assert_eq!(rebuilt.life_id(), id(1));
-
-        set_level(&mut image, 6);
-
-        assert_eq!(image.life(), None);
-        assert_eq!(image.start_life(false, Timestamp(6), || id(2)), None);
-        assert_eq!(recover(&image, 2).life(), None);
     }
 
     #[test]

@@ -35,8 +35,7 @@ use protocol::{
 
 pub use self::timers::{ElectionTimers, Overdue};
 use crate::{
-    ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, MetadataVersion, Partition,
-    Settings,
+    ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, Partition, Settings,
     config::TopicConfig,
     election::{Election, ElectionTrigger},
     generation::{
@@ -383,12 +382,6 @@ impl<'a> Reports<'a> {
 }
 
 impl ClusterImage {
-    /// Whether `metadata.version` lets elections compare logs.
-    #[must_use]
-    pub fn compares_logs(&self) -> bool {
-        self.metadata_version() >= MetadataVersion::REPLICA_REPAIR
-    }
-
     pub(crate) fn may_lead(&self, partition: &Partition, id: BrokerId) -> bool {
         ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id)
     }
@@ -401,9 +394,7 @@ impl ClusterImage {
     ) -> impl Iterator<Item = ((TopicId, PartitionIndex), &'a Partition)> {
         survey.logs.keys().filter_map(|&(topic_id, index)| {
             let partition = self.topics().partition(topic_id, index)?;
-            let needs_election = self.compares_logs()
-                && partition.leader.is_none()
-                && !self.awaits_log_reports(partition);
+            let needs_election = partition.leader.is_none() && !self.awaits_log_reports(partition);
             needs_election.then_some(((topic_id, index), partition))
         })
     }
@@ -493,7 +484,6 @@ impl ClusterImage {
                     self.elect_incomplete(key, partition, &config, leader, comparison)
             {
                 record.is_lossless = comparison == LogComparison::Complete
-                    && self.metadata_version() >= MetadataVersion::LOSS_NOTICES
                     && self.has_intact_log(key, partition, &reports);
 
                 // The election may allow a reassignment to complete.
@@ -540,12 +530,11 @@ impl ClusterImage {
     ) -> Vec<PartitionChangeRecord> {
         let elr = BTreeSet::from_iter(partition.elr.iter().copied().chain([complete]));
         let next_epoch = LeaderEpoch(partition.leader_epoch.0 + 1);
-        let has_trash = self.metadata_version() >= MetadataVersion::TRASH;
         let record = PartitionChangeRecord {
             topic_id,
             partition: index,
             elr: Some(Vec::from_iter(elr)),
-            early_election_epoch: has_trash.then_some(next_epoch),
+            early_election_epoch: Some(next_epoch),
             ..Default::default()
         };
         let mut after = partition.clone();
@@ -561,9 +550,6 @@ impl ClusterImage {
     #[must_use]
     pub fn lacks_reports_of_available_replicas(&self, reports: &LogReports) -> bool {
         let survey = Survey::new(self, reports);
-        if !self.compares_logs() {
-            return false;
-        }
 
         self.topics().iter().any(|topic| {
             let mut leaderless =
@@ -586,8 +572,7 @@ impl ClusterImage {
     ) -> Option<PartitionChangeRecord> {
         // An unclean election with `leader` as its only candidate yields the new ISR and ELR.
         let is_leader = |id| id == leader;
-        let election =
-            Election { unclean: true, ..Election::new(self, partition, config, &is_leader) };
+        let election = Election { unclean: true, ..Election::new(partition, config, &is_leader) };
         let mut outcome = election.elect_leader(partition.isr.clone(), None);
 
         let is_complete = comparison == LogComparison::Complete;
@@ -611,7 +596,7 @@ impl ClusterImage {
 
         let mut record = outcome.into_record(topic_id, index, partition)?;
         record.comparison = comparison;
-        self.mark_if_lossy(&mut record, partition, config);
+        self.mark_if_lossy(&mut record, partition);
         Some(record)
     }
 }

@@ -24,7 +24,7 @@ use protocol::{
 use rpds::RedBlackTreeMapSync as Tree;
 
 use crate::{
-    ClusterImage, Decision, MetadataRecord, MetadataVersion,
+    ClusterImage, Decision, MetadataRecord,
     record::{LogComparison, LossNoticeRecord, PartitionChangeRecord, RemoveLossNoticeRecord},
 };
 
@@ -67,10 +67,6 @@ impl ClusterImage {
         now: Timestamp,
         applied: i64,
     ) -> Vec<MetadataRecord> {
-        if self.metadata_version() < MetadataVersion::LOSS_NOTICES {
-            return Vec::new();
-        }
-
         let mut elected: BTreeMap<TopicId, BTreeSet<PartitionIndex>> = BTreeMap::new();
         for record in records {
             if let MetadataRecord::PartitionChange(change) = record

@@ -25,8 +25,8 @@ use protocol::{
 };
 
 use crate::{
-    BrokerRegistration, Change, ClusterImage, ConfigResource, DeletedTopic, Delta, FeatureUpdate,
-    LeaderRecoveryState, MetadataVersion, Partition, Topic, UpgradeType,
+    BrokerRegistration, Change, ClusterImage, ConfigResource, DeletedTopic, Delta,
+    LeaderRecoveryState, Partition, Topic,
     config::Overrides,
     test_cluster::{TestCluster, directory, no_full_dirs, topic},
 };
@@ -107,8 +107,6 @@ enum Event {
         unclean: bool,
     },
     Balance,
-    /// Upgrades or downgrades `metadata.version`.
-    Level(i16),
     ProducerIds(i32),
     /// Sets the target of partition 0, or cancels its reassignment.
     Reassign {
@@ -157,7 +155,6 @@ fn event() -> impl Strategy<Value = Event> {
         ),
         2 => (which(), any::<bool>()).prop_map(|(topic, unclean)| Event::Elect { topic, unclean }),
         1 => Just(Event::Balance),
-        1 => prop::sample::select(&[1_i16, 2, 3, 4, 4, 5, 6, 7][..]).prop_map(Event::Level),
         5 => (which(), prop::option::weighted(0.75, prop::collection::vec(broker(), 1..4)))
             .prop_map(|(topic, target)| Event::Reassign { topic, target }),
         1 => broker().prop_map(Event::ProducerIds),
@@ -287,21 +284,6 @@ impl History {
                     image.balance_leaders(context.settings, &no_full_dirs(BROKERS))
                 });
             }
-            Event::Level(level) => {
-                let name = MetadataVersion::FEATURE.to_owned();
-                let upgrade_type = if level < cluster.image.metadata_version().level() {
-                    UpgradeType::UnsafeDowngrade
-                } else {
-                    UpgradeType::Upgrade
-                };
-                let update = FeatureUpdate { name, level, upgrade_type };
-                let is_blocked = level < MetadataVersion::REASSIGNMENT.level()
-                    && cluster.image.reassigning_partitions().next().is_some();
-                let result = cluster.decide(|image, context| {
-                    image.finalise_features(&[update], false, context.settings)
-                });
-                assert_eq!(result.is_err(), is_blocked, "{result:?}");
-            }
             Event::Reassign { topic, target } => {
                 reassignments::reassign(cluster, TOPICS[topic], target.as_deref());
             }
@@ -426,8 +408,7 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
                 matches!(event, Event::Alter { members, .. } if members & (1 << leader.0) != 0);
             let is_clean =
                 has_joined || before.isr.contains(&leader) || before.elr.contains(&leader);
-            let no_clean_candidate = before.isr.is_empty()
-                && (before.elr.is_empty() || removes_last_elr_member(before, event));
+            let no_clean_candidate = before.isr.is_empty() && before.elr.is_empty();
             // When a replica restarts with an empty log, the other replicas take its place as last
             // known leader.
             let led_last =
@@ -442,19 +423,6 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
                 assert_eq!(after.isr, [leader], "{before:?} {after:?}");
             }
         }
-    }
-}
-
-/// Whether the event takes the only member out of the ELR. A second record of the same decision
-/// may then elect the last known leader.
-fn removes_last_elr_member(before: &Partition, event: &Event) -> bool {
-    let [member] = before.elr[..] else { return false };
-    match event {
-        Event::Restart { broker, clean, directories } => {
-            let has_log = |it: &u8| before.directory(member) == Some(directory(*broker, *it));
-            *broker == member.0 && !(*clean && directories.iter().any(has_log))
-        }
-        _ => false,
     }
 }
 
@@ -483,24 +451,17 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             if reassignments::takes_a_step(before, after) {
                 continue;
             }
-            // A downgrade clears some fields without a change record.
-            let before = &match event {
-                Event::Level(_) => before.at_level(newer.metadata_version()),
-                _ => before.clone(),
-            };
             let changes = after.partition_epoch.0 - before.partition_epoch.0;
             let elections = after.leader_epoch.0 - before.leader_epoch.0;
             let moves = i32::from(before.directories != after.directories);
             let others = i32::from(after_without_moves(before, after) != *before);
-            let second = i32::from(elections > 0 && removes_last_elr_member(before, event));
             // An unregistration may name the last known leader in a record of its own.
             let has_new_last_known = before.last_known_elr != after.last_known_elr;
             let naming = i32::from(matches!(event, Event::Unregister(_)) && has_new_last_known);
             // The ELR changes for a replica that restarts empty are part of the record that assigns
             // its directory.
             assert!(
-                (moves.max(others)..=rejections.max(moves + others + second + naming))
-                    .contains(&changes),
+                (moves.max(others)..=rejections.max(moves + others + naming)).contains(&changes),
                 "unexpected number of partition epoch bumps: {event:?} {before:?} {after:?}"
             );
             assert_eq!(elections, i32::from(before.leader != after.leader), "{before:?} {after:?}");
@@ -573,27 +534,6 @@ impl ImageModel {
                 self.configs.insert(resource, values);
             }
         }
-    }
-}
-
-#[test]
-fn last_known_leader_is_elected_when_the_last_elr_member_is_removed() {
-    let crash = |broker| Event::Restart { broker, clean: false, directories: vec![1] };
-    let new_disk = Event::Restart { broker: 2, clean: true, directories: vec![2] };
-    for removal in [crash(2), new_disk] {
-        let mut cluster = TestCluster::with_brokers(BROKERS);
-        cluster.stop_comparing_logs();
-        cluster.create_with(TOPICS[0], &[&[1, 2]], &[("min.insync.replicas", "2")]);
-        let mut history = History::default();
-        cluster.fence(2);
-        history.apply(&mut cluster, crash(1));
-        cluster.heartbeat(1, |_| {});
-        assert_eq!(cluster.partition(TOPICS[0], FIRST.0).leader, None);
-        let before = cluster.image.clone();
-        history.apply(&mut cluster, removal.clone());
-        assert_eq!(cluster.partition(TOPICS[0], FIRST.0).leader, Some(BrokerId(1)), "{removal:?}");
-        check_epochs(&before, &cluster.image, &removal);
-        check_elections(&before, &cluster.image, &removal);
     }
 }
 

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use protocol::quota::{EntityName, QuotaEntity, QuotaKey};
 
-use crate::{ClusterImage, MetadataVersion, record::ClientQuotaRecord};
+use crate::{ClusterImage, record::ClientQuotaRecord};
 
 /// The quotas of all entities. No entity is listed without a quota.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -133,15 +133,7 @@ impl ClientQuotas {
     }
 }
 
-impl ClusterImage {
-    /// The reason why the quotas forbid a downgrade of `metadata.version` to `level`.
-    pub(crate) fn quota_downgrade_blocker(&self, level: i16) -> Option<&'static str> {
-        (level < MetadataVersion::SECURITY.level() && !self.client_quotas().is_empty()).then_some(
-            "A lower level cannot store client quotas. Delete them first: `ottla quota list` shows \
-             them.",
-        )
-    }
-}
+impl ClusterImage {}
 
 fn record(entity: &QuotaEntity, key: QuotaKey, value: Option<f64>) -> ClientQuotaRecord {
     ClientQuotaRecord {

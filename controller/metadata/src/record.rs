@@ -60,7 +60,7 @@ pub use trash::{
 };
 
 /// Declares [`MetadataRecord`]. Each line has one record type and its `metadata.version => record
-/// version` steps.
+/// version` steps, from [`MetadataVersion::PREVIOUS`] on. Older versions are only read.
 macro_rules! family {
     ($( $(#[$meta:meta])* $name:ident($record:ty) { $($since:literal => $version:literal),+ } )*) => {
         /// One record of the metadata log.
@@ -81,7 +81,8 @@ macro_rules! family {
             /// The type numbers of all metadata records.
             pub const TYPES: &'static [u32] = &[$(<$record>::TYPE),*];
 
-            /// Encodes the record at the version that `level` selects.
+            /// Encodes the record at the version that `level` selects. A level below
+            /// [`MetadataVersion::PREVIOUS`], of an image that awaits its migration, counts as that one.
             ///
             /// # Panics
             /// If the record type does not exist at that level. Decisions must not produce such
@@ -116,59 +117,59 @@ macro_rules! family {
 
 family! {
     /// Registers a broker or a new incarnation of it.
-    RegisterBroker(RegisterBrokerRecord) { 1 => 0, 2 => 1, 3 => 2, 5 => 3 }
+    RegisterBroker(RegisterBrokerRecord) { 7 => 3 }
     /// Permanently removes a broker.
-    UnregisterBroker(UnregisterBrokerRecord) { 1 => 0 }
+    UnregisterBroker(UnregisterBrokerRecord) { 7 => 0 }
     /// A registered broker is fenced, unfenced, shutting down, or lost a log directory.
-    BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 1 => 0, 2 => 1, 3 => 2, 5 => 3 }
+    BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 7 => 3 }
     /// The highest broker epoch assigned so far. Only in snapshots.
-    LastBrokerEpoch(LastBrokerEpochRecord) { 1 => 0 }
+    LastBrokerEpoch(LastBrokerEpochRecord) { 7 => 0 }
     /// A new topic; its partitions follow.
-    Topic(TopicRecord) { 1 => 0 }
+    Topic(TopicRecord) { 7 => 0 }
     /// A new partition.
-    Partition(PartitionRecord) { 1 => 0, 3 => 1, 5 => 2 }
+    Partition(PartitionRecord) { 7 => 2 }
     /// A change to a partition.
-    PartitionChange(PartitionChangeRecord) { 1 => 0, 3 => 1, 5 => 2 }
+    PartitionChange(PartitionChangeRecord) { 7 => 2 }
     /// Deletes a topic with its partitions and its configuration.
-    RemoveTopic(RemoveTopicRecord) { 1 => 0 }
+    RemoveTopic(RemoveTopicRecord) { 7 => 0 }
     /// The state of a topic's objects in the bucket of tiered storage.
-    RemoteLog(RemoteLogRecord) { 5 => 0 }
+    RemoteLog(RemoteLogRecord) { 7 => 0 }
     /// One dynamic configuration value.
-    Config(ConfigRecord) { 1 => 0 }
+    Config(ConfigRecord) { 7 => 0 }
     /// Sets or removes one client quota.
-    ClientQuota(ClientQuotaRecord) { 4 => 0 }
+    ClientQuota(ClientQuotaRecord) { 7 => 0 }
     /// Adds an ACL.
-    Acl(AclRecord) { 4 => 0 }
+    Acl(AclRecord) { 7 => 0 }
     /// Removes an ACL.
-    RemoveAcl(RemoveAclRecord) { 4 => 0 }
+    RemoveAcl(RemoveAclRecord) { 7 => 0 }
     /// A finalised feature.
-    FeatureLevel(FeatureLevelRecord) { 1 => 0 }
+    FeatureLevel(FeatureLevelRecord) { 7 => 0 }
     /// Allocates a block of producer ids.
-    ProducerIds(ProducerIdsRecord) { 1 => 0 }
+    ProducerIds(ProducerIdsRecord) { 7 => 0 }
     /// Sets a user's credential for one SCRAM mechanism.
-    ScramCredential(ScramCredentialRecord) { 4 => 0 }
+    ScramCredential(ScramCredentialRecord) { 7 => 0 }
     /// Deletes a user's credential for one SCRAM mechanism.
-    RemoveScramCredential(RemoveScramCredentialRecord) { 4 => 0 }
+    RemoveScramCredential(RemoveScramCredentialRecord) { 7 => 0 }
     /// Issues a delegation token, or changes its expiry time.
-    DelegationToken(DelegationTokenRecord) { 4 => 0 }
+    DelegationToken(DelegationTokenRecord) { 7 => 0 }
     /// Deletes a delegation token.
-    RemoveDelegationToken(RemoveDelegationTokenRecord) { 4 => 0 }
+    RemoveDelegationToken(RemoveDelegationTokenRecord) { 7 => 0 }
     /// The quorum generation, and the state of the recovery that started it.
-    Recovery(RecoveryRecord) { 3 => 0 }
+    Recovery(RecoveryRecord) { 7 => 0 }
     /// The history that identifies this metadata log.
-    History(HistoryRecord) { 5 => 0 }
+    History(HistoryRecord) { 7 => 0 }
     /// The life of the cluster.
     Life(LifeRecord) { 7 => 0 }
     /// The state of a mirror.
-    Mirror(MirrorRecord) { 5 => 0 }
+    Mirror(MirrorRecord) { 7 => 0 }
     /// Deletes a mirror.
-    RemoveMirror(RemoveMirrorRecord) { 5 => 0 }
+    RemoveMirror(RemoveMirrorRecord) { 7 => 0 }
     /// The state of a topic that a mirror has created.
-    MirrorTopic(MirrorTopicRecord) { 5 => 0 }
+    MirrorTopic(MirrorTopicRecord) { 7 => 0 }
     /// Whether a mirror has created an ACL.
-    MirrorAcl(MirrorAclRecord) { 5 => 0 }
+    MirrorAcl(MirrorAclRecord) { 7 => 0 }
     /// The findings about a partition that a mirror copies.
-    MirrorPartition(MirrorPartitionRecord) { 6 => 0 }
+    MirrorPartition(MirrorPartitionRecord) { 7 => 0 }
     /// The blocking differences of a mirror's last comparison.
     MirrorDifferences(MirrorDifferencesRecord) { 7 => 0 }
     /// Keeps a topic that is about to be removed, for an undelete.
@@ -188,11 +189,12 @@ family! {
     /// An operator has acknowledged those elections.
     RemoveLossNotice(RemoveLossNoticeRecord) { 7 => 0 }
     /// Has no effect.
-    NoOp(NoOpRecord) { 1 => 0 }
+    NoOp(NoOpRecord) { 7 => 0 }
 }
 
 /// The record version to write: that of the last step at or below `level`.
 fn version_at(level: MetadataVersion, steps: &[(i16, i16)]) -> i16 {
+    let level = level.max(MetadataVersion::PREVIOUS);
     let step = steps.iter().rev().find(|(since, _)| *since <= level.level());
     let (_, version) = step.expect("the record type exists at the finalised metadata.version");
     *version

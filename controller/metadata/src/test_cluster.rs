@@ -20,12 +20,15 @@ use protocol::{
             CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult,
             CreateTopicsRequest, RestoreSource,
         },
+        elect_leaders::{ELECTION_UNCLEAN, ElectLeadersRequest},
     },
 };
 
 use crate::{
     ClusterImage, DecideContext, Decision, DiskUsage, Feature, FullLogDirs, MetadataRecord,
-    Partition, RecordBatch, Refusal, Settings, record::FenceReason,
+    MetadataVersion, Partition, RecordBatch, Refusal, Settings,
+    generation::LogReports,
+    record::{FeatureLevelRecord, FenceReason},
 };
 
 pub(crate) const CLUSTER_ID: &str = "test-cluster";
@@ -65,14 +68,22 @@ impl TestCluster {
         cluster
     }
 
-    /// Lowers `metadata.version` to the last level whose elections compare no logs.
-    pub(crate) fn stop_comparing_logs(&mut self) {
-        self.set_level(crate::MetadataVersion::SECURITY);
+    /// Writes a level of `metadata.version` unchecked, as an older release may have.
+    pub(crate) fn set_level(&mut self, level: i16) {
+        let name = MetadataVersion::FEATURE.to_owned();
+        self.commit(vec![FeatureLevelRecord { name, level }.into()]);
     }
 
-    pub(crate) fn set_level(&mut self, level: crate::MetadataVersion) {
-        let name = crate::MetadataVersion::FEATURE.to_owned();
-        self.commit(vec![crate::record::FeatureLevelRecord { name, level: level.level() }.into()]);
+    /// Holds an unclean election for every offline partition. No replica has reported its log.
+    pub(crate) fn elect_uncleanly(&mut self) {
+        let request = ElectLeadersRequest {
+            election_type: ELECTION_UNCLEAN,
+            topic_partitions: None,
+            ..ElectLeadersRequest::default()
+        };
+        self.decide(|image, context| {
+            image.elect_leaders(&request, &LogReports::default(), context.settings)
+        });
     }
 
     pub(crate) fn enable_tiering(&mut self) {

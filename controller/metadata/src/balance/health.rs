@@ -38,13 +38,12 @@ impl Health {
                 }
             }
         }
-        health.pause = match image.check_reassignment_level() {
+
+        health.pause = if image.recovery().is_open {
             // The replica lists may be older than the logs, and a move would delete one.
-            Ok(()) if image.recovery().is_open => {
-                Some("a disaster recovery is open: see `ottla cluster recovery`".to_owned())
-            }
-            Ok(()) => health.outage(image),
-            Err(_) => Some("metadata.version is too low: run `ottla cluster upgrade`".to_owned()),
+            Some("a disaster recovery is open: see `ottla cluster recovery`".to_owned())
+        } else {
+            health.outage(image)
         };
         health
     }

@@ -3,7 +3,7 @@
 use protocol::Timestamp;
 
 use super::Overrides;
-use crate::{ClusterImage, ConfigResource, MetadataVersion};
+use crate::{ClusterImage, ConfigResource};
 
 /// The key's name.
 pub const DELETED_TOPIC_RETENTION_MS: &str = "ottla.deleted.topic.retention.ms";
@@ -20,13 +20,9 @@ crate::config_keys! {
 
 impl ClusterImage {
     /// How long a deleted topic can be undeleted, in milliseconds: the cluster's dynamic value, or
-    /// else the node's static one. It is 0 below [`MetadataVersion::TRASH`].
+    /// else the node's static one.
     #[must_use]
     pub fn deleted_topic_retention_ms(&self, static_config: &Overrides) -> i64 {
-        if self.metadata_version() < MetadataVersion::TRASH {
-            return 0;
-        }
-
         let values = [
             self.configs().get(&ConfigResource::every_broker(), DELETED_TOPIC_RETENTION_MS),
             static_config.get(DELETED_TOPIC_RETENTION_MS).map(String::as_str),

@@ -11,7 +11,7 @@ use protocol::{
 use super::*;
 use crate::{
     ConfigResource,
-    record::{ConfigRecord, FeatureLevelRecord},
+    record::ConfigRecord,
     test_cluster::{TestCluster, assigned, directory, topic},
 };
 
@@ -95,15 +95,4 @@ fn new_partitions_avoid_a_cordoned_broker_even_while_it_is_down() {
 
     set_dynamic(&mut cluster, 3, None);
     assert_eq!(cluster.create(topic("wide", 1, 3, &[])).error_code, ErrorCode::None);
-}
-
-#[test]
-fn cordons_are_not_stored_below_their_metadata_version() {
-    let mut cluster = TestCluster::with_brokers(1);
-    report(&mut cluster, 1, &[1]);
-    let downgrade = FeatureLevelRecord { name: MetadataVersion::FEATURE.to_owned(), level: 2 };
-    cluster.commit(vec![downgrade.into()]);
-    assert!(!is_cordoned(&cluster, 1));
-    report(&mut cluster, 1, &[1]);
-    assert!(!is_cordoned(&cluster, 1));
 }

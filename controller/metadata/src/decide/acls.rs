@@ -15,7 +15,7 @@ use protocol::{
 
 use super::{Decision, Refusal};
 use crate::{
-    ClusterImage, MetadataVersion,
+    ClusterImage,
     acl::text_bytes,
     record::{AclRecord, MirrorAclRecord, RemoveAclRecord},
 };
@@ -82,14 +82,6 @@ impl ClusterImage {
     }
 
     pub(super) fn valid_acl(&self, creation: AclCreation) -> Result<Acl, Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::SECURITY);
-        if level < needed {
-            let message = format!(
-                "ACLs need metadata.version {needed}, and the cluster is at {level}. Raise it once \
-                 every node is upgraded."
-            );
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
         let acl = Acl::try_from(creation)?;
         let Acl { resource_name, principal, host, .. } = &acl;
         let message = if [resource_name, principal, host].iter().any(|it| is_too_long(it)) {
@@ -130,15 +122,6 @@ impl ClusterImage {
         let records = deletion.acls.into_iter().map(|acl| RemoveAclRecord(acl.clone()).into());
         let response = DeleteAclsResponse { filter_results, ..Default::default() };
         Decision { records: records.collect(), response }
-    }
-
-    /// Why `metadata.version` cannot go down to `level`. Dropping the ACLs instead would open
-    /// resources that a Deny protects, or that `allow.everyone.if.no.acl.found` leaves closed.
-    pub(super) fn acl_downgrade_blocker(&self, level: i16) -> Option<String> {
-        let count = self.acls().len();
-        (level < MetadataVersion::SECURITY.level() && count > 0).then(|| {
-            format!("That level cannot store ACLs, and the cluster has {count}. Remove them first.")
-        })
     }
 }
 

@@ -182,8 +182,8 @@ impl<'a> TopicContext<'a> {
         // An election over the proposed ISR computes the ELR that goes with it (KIP-966).
         let may_lead =
             |id| ElectionTrigger::Reevaluate.may_lead(self.image.brokers(), partition, id);
-        let mut outcome = Election::new(self.image, partition, &self.config, &may_lead)
-            .elect_leader(change.ids(), None);
+        let mut outcome =
+            Election::new(partition, &self.config, &may_lead).elect_leader(change.ids(), None);
         if outcome.leader == partition.leader {
             outcome.leader_recovery_state = leader_recovery_state;
         }

@@ -12,8 +12,8 @@ use protocol::{
 
 use super::{Decision, Settings};
 use crate::{
-    BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion, Partition,
-    election::ElectionTrigger, record::PartitionChangeRecord,
+    BrokerRegistration, ClusterImage, MetadataRecord, Partition, election::ElectionTrigger,
+    record::PartitionChangeRecord,
 };
 
 type Replica = (TopicId, PartitionIndex);
@@ -123,7 +123,6 @@ impl ClusterImage {
         };
         let is_lost = is_lost && !self.awaits_log_reports(partition);
         let elr = &partition.elr;
-        let marks_empty = is_lost && self.metadata_version() >= MetadataVersion::REASSIGNMENT;
         let empty = || [without(&partition.empty_replicas, broker.id), vec![broker.id]].concat();
         Ok(Some(PartitionChangeRecord {
             topic_id,
@@ -132,7 +131,7 @@ impl ClusterImage {
             directories: Some(with_directory(partition, broker.id, directory)),
             elr: (is_lost && elr.contains(&broker.id)).then(|| without(elr, broker.id)),
             last_known_elr: if is_lost { successor_order(partition, broker.id) } else { None },
-            empty_replicas: marks_empty.then(empty),
+            empty_replicas: is_lost.then(empty),
             ..PartitionChangeRecord::default()
         }))
     }

@@ -20,7 +20,7 @@ impl ClusterImage {
     ) -> Decision<()> {
         lag.views.truncate(VIEWS_MAX);
         let broker = self.check_broker_epoch(id, epoch).ok().filter(|broker| !broker.fenced);
-        if !self.compares_logs() || broker.is_none_or(|broker| broker.lag == lag) {
+        if broker.is_none_or(|broker| broker.lag == lag) {
             return Decision::unchanged(());
         }
         let change = BrokerRegistrationChangeRecord {

@@ -45,7 +45,7 @@ impl ClusterImage {
         settings: &Settings,
     ) -> Decision<()> {
         let mut decision = Decision::unchanged(());
-        if !self.compares_logs() || self.check_broker_epoch(id, epoch).is_err() {
+        if self.check_broker_epoch(id, epoch).is_err() {
             return decision;
         }
 
@@ -161,12 +161,7 @@ fn with_damage(
     let own =
         ranges.iter().take(DAMAGED_RANGES_MAX).map(|range| ReplicaDamage { broker, ..*range });
 
-    // Below `metadata.version` 6, not every kind of damage can be recorded.
-    let recordable = |range: ReplicaDamage| {
-        if partition.is_protected() { Some(range) } else { range.unprotected() }
-    };
-
-    let mut damage: Vec<_> = others.chain(own.filter_map(recordable)).collect();
+    let mut damage: Vec<_> = others.chain(own).collect();
     damage.sort_by_key(|range| range.broker);
     damage
 }

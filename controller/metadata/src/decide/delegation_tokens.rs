@@ -9,7 +9,7 @@ use protocol::{ErrorCode, Timestamp};
 
 use super::{DecideContext, Decision};
 use crate::{
-    ClusterImage, MetadataRecord, MetadataVersion,
+    ClusterImage, MetadataRecord,
     record::{DelegationTokenRecord, RemoveDelegationTokenRecord},
 };
 
@@ -55,7 +55,7 @@ pub struct TokenChange {
 }
 
 impl ClusterImage {
-    /// Issues a token. The errors are UNSUPPORTED_VERSION, INVALID_REQUEST and POLICY_VIOLATION.
+    /// Issues a token. The errors are INVALID_REQUEST and POLICY_VIOLATION.
     pub fn create_delegation_token(
         &self,
         token: NewToken,
@@ -64,9 +64,6 @@ impl ClusterImage {
         context: &mut DecideContext<'_>,
     ) -> Decision<Result<DelegationTokenRecord, ErrorCode>> {
         let NewToken { owner, requester, renewers, max_lifetime_ms } = token;
-        if self.metadata_version() < MetadataVersion::SECURITY {
-            return Decision::unchanged(Err(ErrorCode::UnsupportedVersion));
-        }
         let principals = renewers.iter().chain([&owner, &requester]);
         if principals.map(String::len).sum::<usize>() > PRINCIPAL_BYTES_MAX {
             return Decision::unchanged(Err(ErrorCode::InvalidRequest));

@@ -210,7 +210,7 @@ impl ClusterImage {
 
         let (topic_id, index) = key;
         let may_lead = |id| trigger.may_lead(self.brokers(), partition, id);
-        let outcome = Election::new(self, partition, config, &may_lead).elect_preferred();
+        let outcome = Election::new(partition, config, &may_lead).elect_preferred();
         Ok(outcome.and_then(|outcome| outcome.into_record(topic_id, index, partition)))
     }
 

@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 
 use protocol::{
-    ErrorCode, Timestamp,
+    ErrorCode,
     api::update_features::{
         FeatureUpdateResult, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE, UPGRADE, UpdateFeaturesRequest,
         UpdateFeaturesResponse,
     },
 };
 
-use super::{Decision, Refusal, Settings};
-use crate::{ClusterImage, Feature, MetadataRecord, MetadataVersion, record::FeatureLevelRecord};
+use super::{Decision, Refusal};
+use crate::{
+    AUTO_UPGRADE_KEY, ClusterImage, Feature, MetadataRecord, MetadataVersion,
+    record::FeatureLevelRecord,
+};
 
 /// A request to finalise a feature at a level.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,9 +41,6 @@ pub enum UpgradeType {
 /// The last response version that has per-feature results.
 const LAST_VERSION_WITH_RESULTS: i16 = 1;
 
-/// The sentence before the risks of a downgrade.
-const UNSAFE: &str = "The downgrade is unsafe.";
-
 impl ClusterImage {
     /// The first records of a new cluster's log: every feature at its highest level.
     #[must_use]
@@ -58,15 +58,9 @@ impl ClusterImage {
         &self,
         request: &UpdateFeaturesRequest,
         version: i16,
-        now: Timestamp,
-        settings: &Settings,
     ) -> Decision<UpdateFeaturesResponse> {
-        let checked = parse_updates(request, version).and_then(|updates| {
-            updates.iter().try_for_each(|update| self.check_timed_risks(update, now, settings))?;
-            Ok(updates)
-        });
-        let Decision { records, response } = match checked {
-            Ok(updates) => self.finalise_features(&updates, request.validate_only, settings),
+        let Decision { records, response } = match parse_updates(request, version) {
+            Ok(updates) => self.finalise_features(&updates, request.validate_only),
             Err(refusal) => Decision::unchanged(Err(refusal)),
         };
         let mut result_message = UpdateFeaturesResponse::default();
@@ -90,7 +84,6 @@ impl ClusterImage {
         &self,
         updates: &[FeatureUpdate],
         validate_only: bool,
-        settings: &Settings,
     ) -> Decision<Result<(), Refusal>> {
         let mut records = Vec::new();
         for update in updates {
@@ -102,88 +95,11 @@ impl ClusterImage {
                 records.push(record.into());
             }
         }
-        if validate_only || records.is_empty() {
+        if validate_only {
             return Decision::unchanged(Ok(()));
         }
 
-        // A lower level drops conditions for which a reassignment may be waiting.
-        let mut after = self.clone();
-        records.iter().for_each(|record| after.replay(record));
-        records.extend(after.due_completions(settings));
-
         Decision { records, response: Ok(()) }
-    }
-
-    /// Refuses a safe downgrade that would lose records now, although a later one would not.
-    fn check_timed_risks(
-        &self,
-        update: &FeatureUpdate,
-        now: Timestamp,
-        settings: &Settings,
-    ) -> Result<(), Refusal> {
-        let FeatureUpdate { name, level, .. } = update;
-        if self.is_safe_metadata_downgrade(update)
-            && let Some(timed_risk) = self.backup_downgrade_risk(*level, now, settings)
-        {
-            let others = self.downgrade_risks(update).unwrap_or_else(|| UNSAFE.to_owned());
-            let message =
-                format!("Invalid update version {level} for feature {name}. {others} {timed_risk}");
-            return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
-        }
-        Ok(())
-    }
-
-    fn is_safe_metadata_downgrade(&self, update: &FeatureUpdate) -> bool {
-        update.name == MetadataVersion::FEATURE
-            && update.level < self.features().level(&update.name)
-            && update.upgrade_type == UpgradeType::SafeDowngrade
-    }
-
-    /// Every reason why a downgrade of `metadata.version` is unsafe. An unsafe downgrade accepts all
-    /// of them at once, so a refusal must name all.
-    fn downgrade_risks(&self, update: &FeatureUpdate) -> Option<String> {
-        let level = update.level;
-        let risks = [
-            self.validation_downgrade_risk(level),
-            self.restore_downgrade_risk(level),
-            self.trash_downgrade_risk(level),
-            self.other_history_downgrade_risk(level),
-            self.kept_upload_downgrade_risk(level),
-            self.reassignment_downgrade_risk(level),
-        ];
-
-        let summary = if self.loses_metadata(update) {
-            "Refusing to perform the requested downgrade because it might delete metadata information."
-        } else if risks.iter().any(Option::is_some) {
-            UNSAFE
-        } else {
-            return None;
-        };
-        Some(risks.iter().flatten().fold(summary.to_owned(), |all, next| format!("{all} {next}")))
-    }
-
-    /// Whether the update would drop metadata that the new level cannot encode.
-    fn loses_metadata(&self, update: &FeatureUpdate) -> bool {
-        let FeatureUpdate { name, level, .. } = update.clone();
-        if name != MetadataVersion::FEATURE || MetadataVersion::from_level(level).is_none() {
-            return false;
-        }
-        let mut after = self.clone();
-        after.replay(&FeatureLevelRecord { name, level }.into());
-
-        // Heartbeats report the reachability again, so dropping it is no loss.
-        let mut brokers = self.brokers().clone();
-        brokers.forget_reachability();
-        *after.brokers() != brokers || after.configs() != self.configs()
-    }
-
-    /// Every reason why the security state prevents a downgrade of `metadata.version` to `level`, so
-    /// that an operator learns of them before deleting anything.
-    fn security_downgrade_blocker(&self, level: i16) -> Option<String> {
-        let quotas = self.quota_downgrade_blocker(level).map(str::to_owned);
-        let reasons =
-            [self.credentials_downgrade_blocker(level), self.acl_downgrade_blocker(level), quotas];
-        reasons.into_iter().flatten().reduce(|all, next| format!("{all} {next}"))
     }
 
     fn validate_update(&self, update: &FeatureUpdate) -> Result<(), Refusal> {
@@ -197,6 +113,12 @@ impl ClusterImage {
         if *level < 0 {
             return invalid("A feature version cannot be less than 0.");
         }
+        if *level < current && name == MetadataVersion::FEATURE {
+            return invalid(&format!(
+                "metadata.version cannot be lowered. To keep a rollback possible, set \
+                 {AUTO_UPGRADE_KEY}=false before an upgrade."
+            ));
+        }
         if *level < current && *upgrade_type == UpgradeType::Upgrade {
             return invalid(
                 "Can't downgrade the version of this feature without setting the upgrade type to \
@@ -207,45 +129,6 @@ impl ClusterImage {
             return invalid("Can't upgrade the version of this feature by a downgrade.");
         }
 
-        if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.reassignment_downgrade_blocker(*level)
-        {
-            return invalid(&reason);
-        }
-        if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.remote_log_downgrade_blocker(*level)
-        {
-            return invalid(&reason);
-        }
-        if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.mirror_downgrade_blocker(*level)
-        {
-            return invalid(&reason);
-        }
-        if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.backup_downgrade_blocker(*level)
-        {
-            return invalid(&reason);
-        }
-        if name == MetadataVersion::FEATURE
-            && *level < MetadataVersion::QUORUM_GENERATION.level()
-            && self.generation().is_recovered()
-        {
-            return invalid(
-                "The quorum was recovered, and a lower level cannot record the generation that \
-                 keeps the old controllers out.",
-            );
-        }
-        if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.security_downgrade_blocker(*level)
-        {
-            return invalid(&reason);
-        }
-        if self.is_safe_metadata_downgrade(update)
-            && let Some(risks) = self.downgrade_risks(update)
-        {
-            return invalid(&risks);
-        }
         if *level == 0
             && current > 0
             && *name == Feature::TRANSACTION_VERSION.name

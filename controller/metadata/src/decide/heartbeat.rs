@@ -131,7 +131,7 @@ impl ClusterImage {
     ) -> Vec<MetadataRecord> {
         let change = BrokerRegistrationChangeRecord {
             fenced: Some(true),
-            fence_reason: self.encodable_fence_reason(reason),
+            fence_reason: reason,
             ..registration_change(broker)
         };
         self.change_broker(change, &ElectionTrigger::BrokerInactive(broker.id), settings)

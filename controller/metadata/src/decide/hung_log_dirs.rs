@@ -21,7 +21,7 @@ impl ClusterImage {
         settings: &Settings,
     ) -> Decision<usize> {
         let mut decision = Decision::unchanged(0);
-        if !self.compares_logs() || bug!(HungReplicaStaysInIsr) {
+        if bug!(HungReplicaStaysInIsr) {
             return decision;
         }
 

@@ -19,7 +19,7 @@ use protocol::{ErrorCode, LeaderEpoch, TopicId, Uuid};
 
 use super::Refusal;
 use crate::{
-    ClusterImage, MetadataRecord, MetadataVersion, Topic,
+    ClusterImage, MetadataRecord, Topic,
     config::{NamePattern, Overrides},
     generation::advance::advanced_epoch,
     record::{MirrorRecord, MirrorTopicRecord},
@@ -76,23 +76,6 @@ impl ClusterImage {
                 ),
             )),
         }
-    }
-
-    /// Why mirrors prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
-    pub(super) fn mirror_downgrade_blocker(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::MIRRORING.level() {
-            return None;
-        }
-        if let Some(mirror) = self.mirrors().iter().next() {
-            let name = &mirror.name;
-            return Some(format!("A lower level has no mirrors. Delete mirror '{name}' first."));
-        }
-        let topic = self.mirrors().topics().find_map(|it| self.topics().by_id(it.topic_id))?;
-        Some(format!(
-            "A lower level cannot tell the mirrored records of topic '{}' from local ones, and \
-             would confuse their producers. Delete the topics that a mirror or a restore has created first.",
-            topic.name
-        ))
     }
 }
 

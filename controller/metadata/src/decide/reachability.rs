@@ -11,7 +11,7 @@ use super::{
     full_log_dirs::{FullLogDirs, has_free_space},
 };
 use crate::{
-    BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion, Partition,
+    BrokerRegistration, ClusterImage, MetadataRecord, Partition,
     election::{Election, ElectionTrigger},
     record::BrokerRegistrationChangeRecord,
 };
@@ -25,9 +25,6 @@ impl ClusterImage {
         peers: &[UnconfirmedPeer],
     ) -> Decision<Vec<BrokerId>> {
         let mut decision = Decision::unchanged(Vec::new());
-        if self.metadata_version() < MetadataVersion::REACHABILITY {
-            return decision;
-        }
 
         for broker in self.brokers().iter().filter(|broker| broker.id != reporter) {
             let was_unreachable = broker.unreachable_from.contains(&reporter);
@@ -85,7 +82,7 @@ impl ClusterImage {
                 let successor = self.reachable_successor((topic.id, index), before, id, full)?;
                 let config = self.topic_config(topic, settings);
                 let may_lead = |candidate: BrokerId| candidate == successor;
-                let outcome = Election::new(self, before, &config, &may_lead)
+                let outcome = Election::new(before, &config, &may_lead)
                     .elect_leader(before.isr.clone(), None);
 
                 // The ELR no longer counts if the minimum ISR has been lowered to the leader alone.
@@ -287,16 +284,5 @@ mod tests {
         let unchecked = UnconfirmedPeer { has_failed: false, ..failed(&cluster, 1) };
         assert_eq!(cluster.image.record_reachability(BrokerId(2), &[unchecked]).records, []);
         assert_eq!(cluster.image.unreachable_from(BrokerId(1)), brokers(&[2]));
-    }
-
-    #[test]
-    fn level_6_records_nothing() {
-        let mut cluster = cluster(&[1, 2]);
-        report(&mut cluster, 2, &[1]);
-        cluster.set_level(MetadataVersion::PROTECTED_RECORDS);
-        assert!(cluster.image.unreachable_from(BrokerId(1)).is_empty());
-
-        report(&mut cluster, 2, &[1]);
-        assert!(cluster.image.unreachable_from(BrokerId(1)).is_empty());
     }
 }

@@ -19,9 +19,8 @@ use protocol::{
 
 use super::{Decision, FullLogDirs, Refusal, Settings, new_partitions::PARTITIONS_PER_REQUEST_MAX};
 use crate::{
-    ClusterImage, DiskUsage, MetadataRecord, MetadataVersion, Partition, Topic,
-    config::TopicConfig, election::ElectionTrigger, reassignment::Reassignment,
-    record::PartitionChangeRecord,
+    ClusterImage, DiskUsage, MetadataRecord, Partition, Topic, config::TopicConfig,
+    election::ElectionTrigger, reassignment::Reassignment, record::PartitionChangeRecord,
 };
 
 mod targets;
@@ -42,7 +41,7 @@ impl ClusterImage {
             allow_replication_factor_change: request.allow_replication_factor_change,
             ..AlterPartitionReassignmentsResponse::default()
         });
-        if let Err(refusal) = self.check_reassignment_level().and_then(|()| check_size(request)) {
+        if let Err(refusal) = check_size(request) {
             decision.response.error_code = refusal.error;
             decision.response.error_message = Some(refusal.message);
             return decision;
@@ -76,26 +75,6 @@ impl ClusterImage {
             discard_if_any_is_refused(&mut decision);
         }
         decision
-    }
-
-    /// Checks that the finalised `metadata.version` supports reassignment.
-    ///
-    /// # Errors
-    /// UNSUPPORTED_VERSION.
-    pub fn check_reassignment_level(&self) -> Result<(), Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::REASSIGNMENT);
-        if level >= needed {
-            return Ok(());
-        }
-        Err(Refusal::new(
-            ErrorCode::UnsupportedVersion,
-            format!(
-                "Reassignment needs metadata.version {}, and the cluster has {}. Upgrade every \
-                 node, then run `ottla cluster upgrade`.",
-                needed.level(),
-                level.level()
-            ),
-        ))
     }
 
     /// The records that start, change or cancel one partition's reassignment.
@@ -136,30 +115,10 @@ impl ClusterImage {
         let (topic, index) = (self.topics().by_id(change.topic_id)?, change.partition);
         let mut after = topic.partition(index).filter(|before| before.is_reassigning())?.clone();
         after.change(change);
-        self.completion(topic, index, &after, settings)
-    }
 
-    /// The records that complete every reassignment whose conditions are met.
-    pub(super) fn due_completions(&self, settings: &Settings) -> Vec<MetadataRecord> {
-        self.reassigning_partitions()
-            .filter(|(_, _, partition)| !self.awaits_log_reports(partition))
-            .filter_map(|(topic, index, partition)| {
-                self.completion(topic, index, partition, settings)
-            })
-            .map(MetadataRecord::from)
-            .collect()
-    }
-
-    fn completion(
-        &self,
-        topic: &Topic,
-        index: PartitionIndex,
-        partition: &Partition,
-        settings: &Settings,
-    ) -> Option<PartitionChangeRecord> {
         let config = &self.topic_config(topic, settings);
-        let may_lead = &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
-        Reassignment { topic_id: topic.id, index, partition, config, may_lead }.complete()
+        let may_lead = &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), &after, id);
+        Reassignment { topic_id: topic.id, index, partition: &after, config, may_lead }.complete()
     }
 
     /// The partitions that are being reassigned, by topic name and index.
@@ -199,37 +158,6 @@ impl ClusterImage {
             .into_iter()
             .map(|(name, partitions)| OngoingTopicReassignment { name: name.clone(), partitions });
         ListPartitionReassignmentsResponse { topics: topics.collect(), ..Default::default() }
-    }
-
-    /// Why `metadata.version` cannot be lowered to `level`, if a reassignment prevents it. An older
-    /// build would keep the extra replicas for good.
-    pub(super) fn reassignment_downgrade_blocker(&self, level: i16) -> Option<String> {
-        let is_too_low = level < MetadataVersion::REASSIGNMENT.level();
-        let (topic, index, _) = self.reassigning_partitions().next().filter(|_| is_too_low)?;
-        Some(format!(
-            "Partition {}-{index} is being reassigned. Wait for all reassignments, or cancel them.",
-            topic.name
-        ))
-    }
-
-    /// Why lowering `metadata.version` to `level` is unsafe, if a reassignment would then remove a
-    /// replica that may have the only intact copy of some records.
-    pub(super) fn reassignment_downgrade_risk(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::PROTECTED_RECORDS.level() {
-            return None;
-        }
-
-        let (topic, index, _) = self.reassigning_partitions().find(|(_, _, partition)| {
-            let awaits_repair = !partition.removing_replicas.is_empty()
-                && partition.target_replicas().any(|id| partition.is_damaged(id));
-            partition.replica_to_verify().is_some() || (partition.is_protected() && awaits_repair)
-        })?;
-        Some(format!(
-            "The reassignment of partition {}-{index} keeps its old replicas until a remaining log is \
-             known to be intact. A lower level would remove them without that check. Cancel the \
-             reassignment, or wait for it with all of its brokers running.",
-            topic.name
-        ))
     }
 }
 

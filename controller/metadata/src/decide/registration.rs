@@ -59,7 +59,7 @@ impl ClusterImage {
                 record.broker_epoch = BrokerEpoch(self.brokers().last_epoch().0 + 1);
                 record.registered_after = context.applied;
                 record.fenced = true;
-                record.fence_reason = self.encodable_fence_reason(FenceReason::Starting);
+                record.fence_reason = FenceReason::Starting;
             }
         }
         let broker_epoch = record.broker_epoch;
@@ -156,7 +156,7 @@ impl ClusterImage {
     }
 
     /// The records that make broker `id` the last known leader of the offline partitions whose only
-    /// ELR member it is. At every `metadata.version`, elections wait for the last known leader.
+    /// ELR member it is, because elections wait for the last known leader.
     fn last_known_leader_changes(&self, id: BrokerId) -> Vec<MetadataRecord> {
         let needs_change = |partition: &Partition| {
             partition.isr.is_empty()

@@ -23,8 +23,7 @@ pub use self::prefixes::Purge;
 pub(super) use self::restore::Restorer;
 use super::{Refusal, Settings};
 use crate::{
-    ClusterImage, ConfigResource, Decision, MetadataRecord, MetadataVersion, Partition,
-    ResourceType,
+    ClusterImage, ConfigResource, Decision, MetadataRecord, Partition, ResourceType,
     config::{
         InvalidConfig, Layers, Overrides, TopicConfig, affects_remote_limits,
         validate_remote_limits,
@@ -71,13 +70,7 @@ impl ClusterImage {
         name: &TopicName,
         topic_id: TopicId,
     ) -> Result<RemoteLogRecord, Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::TIERED_STORAGE);
-        let message = if level < needed {
-            format!(
-                "The cluster is at metadata.version {level}, and tiered topics need level \
-                 {needed}. Upgrade every node, and then run `ottla cluster upgrade`."
-            )
-        } else if INTERNAL_TOPICS.contains(&name.as_str()) {
+        let message = if INTERNAL_TOPICS.contains(&name.as_str()) {
             format!("The internal topic {name} cannot be tiered: its coordinators read local logs.")
         } else if self.remote_logs().iter().len() >= REMOTE_LOGS_MAX {
             format!(
@@ -89,7 +82,7 @@ impl ClusterImage {
                 topic_id,
                 generation: self.remote_logs().last(topic_id).map_or(0, |log| log.generation + 1),
                 is_since_creation: self.topics().by_id(topic_id).is_none(),
-                has_recorded_manifests: self.records_manifests(),
+                has_recorded_manifests: true,
                 ..RemoteLogRecord::default()
             });
         };
@@ -185,7 +178,6 @@ impl ClusterImage {
     #[must_use]
     pub fn serving_leader(&self, topic_id: TopicId, partition: &Partition) -> Option<BrokerId> {
         let awaits_bucket = partition.leader_recovery_state == LeaderRecoveryState::Recovering
-            && self.records_manifests()
             && self.remote_logs().active(topic_id).is_some();
         partition.leader.filter(|_| !awaits_bucket)
     }
@@ -200,65 +192,6 @@ impl ClusterImage {
             (log.state == RemoteLogState::Deleting).then(|| deleted(log).into())
         };
         purged.into_iter().filter_map(complete).collect()
-    }
-
-    /// Why a restore makes a downgrade of `metadata.version` to `level` unsafe: an older broker rewrites the
-    /// manifest without its `cut_transactions`.
-    pub(super) fn restore_downgrade_risk(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::STORE_IDENTITY.level() {
-            return None;
-        }
-        let log = self.remote_logs().all_active().find(|it| it.source_partitions.is_some())?;
-        let name = &self.topics().by_id(log.topic_id)?.name;
-        Some(format!(
-            "Topic '{name}' was restored, and an older broker would show the transactions that the restore has aborted."
-        ))
-    }
-
-    /// Why a rollback makes a downgrade of `metadata.version` to `level` unsafe: an older broker takes the segments of
-    /// another history for orphans.
-    pub(super) fn other_history_downgrade_risk(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::LIVES.level() {
-            return None;
-        }
-        self.topics().iter().find_map(|topic| {
-            let (index, _) =
-                topic.partitions().find(|(index, _)| self.has_other_history((topic.id, *index)))?;
-            Some(format!(
-                "The bucket keeps another history of partition {}-{index}, which an older broker would delete. \
-                 Settle it first: `ottla topic explain {}` names it.",
-                topic.name, topic.name
-            ))
-        })
-    }
-
-    /// Why remote logs prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
-    pub(super) fn remote_log_downgrade_blocker(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::TIERED_STORAGE.level() {
-            return None;
-        }
-        let logs = self.remote_logs();
-        if let Some(topic) = logs.all_active().find_map(|log| self.topics().by_id(log.topic_id)) {
-            return Some(format!(
-                "A lower level has no tiered storage, and topic '{}' is tiered. Delete the tiered \
-                 topics, or set `remote.storage.enable=false,remote.log.delete.on.disable=true`.",
-                topic.name
-            ));
-        }
-        if let Some(log) = logs.all_trashed().next() {
-            return Some(format!(
-                "A lower level has no tiered storage, and the deleted topic with id {} is tiered. \
-                 Give it up with `ottla trash purge`.",
-                log.topic_id
-            ));
-        }
-        logs.deleting().next().map(|log| {
-            format!(
-                "A lower level has no tiered storage, and the objects of topic id {} are still \
-                 being deleted. That takes at least ottla.remote.orphan.grace.ms.",
-                log.topic_id
-            )
-        })
     }
 }
 

@@ -6,7 +6,7 @@ use protocol::{BrokerId, ErrorCode, TopicName, Uuid};
 
 use super::Refusal;
 use crate::{
-    ClusterImage, ConfigResource, MetadataVersion, Topic,
+    BrokerRegistration, ClusterImage, ConfigResource, Topic,
     config::{Layers, Overrides, TopicConfig},
     generation::reports::INTERNAL_TOPICS,
 };
@@ -27,11 +27,10 @@ impl ClusterImage {
     /// The first of the brokers that turn the registry on.
     #[must_use]
     pub fn registry_broker(&self) -> Option<BrokerId> {
-        let found = self
-            .brokers()
-            .iter()
-            .find(|it| it.features.iter().any(|it| it.name == REGISTRY_FEATURE))?;
-        (self.metadata_version() >= MetadataVersion::SCHEMA_REGISTRY).then_some(found.id)
+        let offers_registry = |broker: &&BrokerRegistration| {
+            broker.features.iter().any(|feature| feature.name == REGISTRY_FEATURE)
+        };
+        self.brokers().iter().find(offers_registry).map(|broker| broker.id)
     }
 
     /// The reason why the registry cannot write to its topic, which another program may have created.
@@ -100,16 +99,6 @@ impl ClusterImage {
         }
     }
 
-    /// Why validation makes a downgrade of `metadata.version` to `level` unsafe.
-    pub(super) fn validation_downgrade_risk(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::SCHEMA_REGISTRY.level() || !self.has_registry() {
-            return None;
-        }
-        let mut names = self.topics().iter().map(|it| it.name.as_str());
-        let name = names.find(|name| validates(self.configs().of(&ConfigResource::topic(name))))?;
-        Some(format!("Topic '{name}' validates schemas, and would take records with any schema."))
-    }
-
     /// Checks the new overrides of a topic, which have passed `validate_topic`.
     pub(super) fn check_schema_configs(
         &self,
@@ -134,10 +123,8 @@ impl ClusterImage {
         } else if is_schemas || INTERNAL_TOPICS.contains(&name.as_str()) {
             format!("The records of {name} have no schemas to validate.")
         } else if !self.has_registry() {
-            format!(
-                "Schema validation needs the cluster's registry: ottla.registry.listener on a broker, and metadata.version {}.",
-                MetadataVersion::SCHEMA_REGISTRY
-            )
+            "Schema validation needs the cluster's registry: ottla.registry.listener on a broker."
+                .to_owned()
         } else {
             return Ok(());
         };

@@ -21,7 +21,7 @@ use protocol::{
 
 use super::{Decision, Refusal};
 use crate::{
-    ClusterImage, MetadataRecord, MetadataVersion,
+    ClusterImage, MetadataRecord,
     record::{RemoveScramCredentialRecord, ScramCredentialRecord},
 };
 
@@ -70,7 +70,6 @@ impl ClusterImage {
                     ErrorCode::PolicyViolation,
                     format!("A request may alter at most {CHANGES_PER_REQUEST_MAX} users"),
                 )),
-                _ if self.metadata_version() < MetadataVersion::SECURITY => Err(level_too_low()),
                 Change::Duplicate => Err(Refusal::new(
                     ErrorCode::DuplicateResource,
                     "A user credential cannot be altered twice in the same request",
@@ -144,25 +143,6 @@ impl ClusterImage {
         let results = is_duplicate.into_iter().map(result).collect();
         DescribeUserScramCredentialsResponse { results, ..Default::default() }
     }
-
-    /// Why `metadata.version` cannot be lowered to `level`. Not even an unsafe downgrade drops
-    /// credentials: that could lock out every client, and the brokers too.
-    pub(super) fn credentials_downgrade_blocker(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::SECURITY.level() {
-            return None;
-        }
-        let kinds = [
-            (self.scram_users().len(), "SCRAM users", "ottla user delete"),
-            (self.delegation_tokens().len(), "delegation tokens", "ottla token expire"),
-        ];
-        let reasons = kinds.into_iter().filter(|kind| kind.0 > 0).map(|(count, kind, command)| {
-            format!(
-                "A lower level cannot store {kind}, and the cluster has {count}. Delete them \
-                 first, with `{command}`."
-            )
-        });
-        reasons.reduce(|all, next| format!("{all} {next}"))
-    }
 }
 
 /// Validates a new credential, and converts it to its record.
@@ -209,15 +189,6 @@ fn check_iterations(iterations: i32) -> Result<(), Refusal> {
 
 fn unacceptable<T>(message: String) -> Result<T, Refusal> {
     Err(Refusal::new(ErrorCode::UnacceptableCredential, message))
-}
-
-fn level_too_low() -> Refusal {
-    let message = format!(
-        "The current metadata.version does not support SCRAM. It needs level {}: \
-         run `ottla cluster upgrade`.",
-        MetadataVersion::SECURITY
-    );
-    Refusal::new(ErrorCode::UnsupportedVersion, message)
 }
 
 fn check_name_and_mechanism(name: &str, mechanism: i8) -> Result<ScramMechanism, Refusal> {

@@ -11,7 +11,7 @@ use super::{
     full_log_dirs::{FullLogDirs, has_free_space},
 };
 use crate::{
-    ClusterImage, MetadataRecord, MetadataVersion, Partition,
+    ClusterImage, MetadataRecord, Partition,
     election::ElectionTrigger,
     record::{BrokerRegistrationChangeRecord, PartitionChangeRecord},
 };
@@ -33,8 +33,7 @@ impl ClusterImage {
         slow.retain(|directory| broker.log_dirs.contains(directory));
         slow.sort();
         slow.dedup();
-        if self.metadata_version() < MetadataVersion::FAST_FAILOVER || slow == broker.slow_log_dirs
-        {
+        if slow == broker.slow_log_dirs {
             return Decision::unchanged(None);
         }
 
@@ -153,7 +152,6 @@ mod tests {
     use super::*;
     use crate::{
         Event,
-        record::FeatureLevelRecord,
         test_cluster::{TestCluster, directory, no_full_dirs},
     };
 
@@ -218,8 +216,8 @@ mod tests {
     }
 
     #[test]
-    fn unknown_directory_stale_epoch_and_level_2_change_nothing() {
-        let mut cluster = cluster(&[1, 2]);
+    fn unknown_directory_and_stale_epoch_change_nothing() {
+        let cluster = cluster(&[1, 2]);
         let (epoch, full) = (cluster.epoch(1), no_full_dirs(3));
         let set = |epoch, slow| cluster.image.set_slow_log_dirs(BrokerId(1), epoch, slow, &full);
         assert_eq!(set(epoch, vec![directory(2, 1)]).records, []);
@@ -227,9 +225,5 @@ mod tests {
         let marked = set(epoch, vec![directory(1, 1)]).records;
         let event = Event::SlowDirectories { broker: BrokerId(1), before: 0, after: 1 };
         assert_eq!(cluster.image.event(&marked[0]), Some(event));
-
-        let name = MetadataVersion::FEATURE.to_owned();
-        cluster.commit(vec![FeatureLevelRecord { name, level: 2 }.into()]);
-        assert_eq!(mark(&mut cluster, 1, true), None);
     }
 }

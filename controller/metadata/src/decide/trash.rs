@@ -4,8 +4,6 @@
 //! |---|---|---|---|
 //! | restorable | the topic's last state | keep its logs in the trash | an undelete, a purge, or its expiry |
 //! | purged | its id, name and brokers | erase its logs | all of those brokers being active |
-//!
-//! Below [`MetadataVersion::TRASH`] a deletion leaves nothing in the metadata.
 
 mod describe;
 mod expiry;
@@ -26,7 +24,7 @@ use protocol::{
 pub use self::{expiry::ExpiredTrash, outcomes::MissedPartition};
 use super::{DecideContext, Decision, Refusal};
 use crate::{
-    ClusterImage, DeletedTopic, MetadataRecord, MetadataVersion, Topic,
+    ClusterImage, DeletedTopic, MetadataRecord, Topic,
     generation::reports::INTERNAL_TOPICS,
     record::{
         PurgeReason, PurgedTopicRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord,
@@ -66,17 +64,16 @@ impl ClusterImage {
 
         records.extend(remote_log.map(|log| log.in_state(RemoteLogState::Deleting).into()));
         records.push(RemoveTopicRecord { topic_id }.into());
-        if self.metadata_version() >= MetadataVersion::TRASH {
-            let purged = PurgedTopicRecord {
-                topic_id,
-                name: topic.name.clone(),
-                deleted_at: now,
-                purged_at: now,
-                brokers: topic.brokers(),
-                reason: PurgeReason::Requested,
-            };
-            records.push(purged.into());
-        }
+
+        let purged = PurgedTopicRecord {
+            topic_id,
+            name: topic.name.clone(),
+            deleted_at: now,
+            purged_at: now,
+            brokers: topic.brokers(),
+            reason: PurgeReason::Requested,
+        };
+        records.push(purged.into());
         records
     }
 
@@ -167,59 +164,19 @@ impl ClusterImage {
         topics.sort_by_key(|topic| std::cmp::Reverse((topic.deleted_at, topic.id)));
         topics
     }
-
-    /// Refuses to give a topic from the trash the name of an internal topic, and any such topic
-    /// below the level that can record it.
-    fn check_may_restore_as(&self, name: &str) -> Result<(), Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::TRASH);
-        if level < needed {
-            let message = format!(
-                "The cluster is at metadata.version {level}, and a restore from the trash needs \
-                 level {needed}. Upgrade every node, and then run `ottla cluster upgrade`."
-            );
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
-
-        if INTERNAL_TOPICS.contains(&name) {
-            let message = format!("The name '{name}' belongs to an internal topic.");
-            return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
-        }
-        Ok(())
-    }
-
-    /// Why the trash makes a downgrade of `metadata.version` to `level` unsafe.
-    pub(super) fn trash_downgrade_risk(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::TRASH.level() {
-            return None;
-        }
-
-        if self.recovery().is_open && self.metadata_version() >= MetadataVersion::TRASH {
-            return Some(
-                "A disaster recovery is open, and an older release would not find its kept logs. \
-                 Finish it first."
-                    .to_owned(),
-            );
-        }
-
-        if let Some(topic) = self.deleted_topics().restorable().next_back() {
-            return Some(format!(
-                "{} deleted topic(s), such as '{}', could no longer be undeleted. Undelete them, \
-                 or give them up with `ottla trash purge`.",
-                self.deleted_topics().restorable_count(),
-                topic.name
-            ));
-        }
-
-        let restored = self.restorations().iter().map(|restored| restored.topic_id);
-        let waiting = restored.filter_map(|id| self.topics().by_id(id)).find(|topic| {
-            topic.partitions().any(|(index, _)| self.awaits_restored_logs((topic.id, index)))
-        })?;
-        Some(format!("The undelete of topic '{}' is not complete.", waiting.name))
-    }
 }
 
 fn invalid(message: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::InvalidRequest, message)
+}
+
+/// Refuses to give a topic from the trash the name of an internal topic.
+fn check_may_restore_as(name: &str) -> Result<(), Refusal> {
+    if INTERNAL_TOPICS.contains(&name) {
+        let message = format!("The name '{name}' belongs to an internal topic.");
+        return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

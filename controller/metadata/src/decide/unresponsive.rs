@@ -8,16 +8,14 @@ use std::collections::BTreeSet;
 use protocol::{BrokerEpoch, BrokerId};
 
 use super::{Decision, Settings};
-use crate::{
-    ClusterImage, LeaderChange, MetadataVersion, election::ElectionTrigger, record::FenceReason,
-};
+use crate::{ClusterImage, LeaderChange, election::ElectionTrigger, record::FenceReason};
 
 /// The outcome of [`ClusterImage::fence_unresponsive_broker`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EarlyFencing {
     /// The records fence the broker.
     Fenced,
-    /// The broker is already fenced or replaced, or `metadata.version` is too low.
+    /// The broker is already fenced or replaced.
     NotApplicable,
     /// Fencing would start an unclean election, so the broker gets its whole session to return.
     WouldLoseRecords,
@@ -41,10 +39,6 @@ impl ClusterImage {
         epoch: BrokerEpoch,
         settings: &Settings,
     ) -> Decision<EarlyFencing> {
-        // A lower level admits brokers whose leases last a whole session.
-        if self.metadata_version() < MetadataVersion::FAST_FAILOVER {
-            return Decision::unchanged(EarlyFencing::NotApplicable);
-        }
         let records = self.fence_broker(id, epoch, FenceReason::Unresponsive, settings).records;
         if records.is_empty() {
             return Decision::unchanged(EarlyFencing::NotApplicable);
@@ -79,7 +73,7 @@ impl ClusterImage {
 mod tests {
     use super::*;
     use crate::{
-        record::{ConfigRecord, FeatureLevelRecord},
+        record::ConfigRecord,
         test_cluster::{TestCluster, brokers},
     };
 
@@ -88,11 +82,6 @@ mod tests {
         cluster.decide(|image, context| {
             image.fence_unresponsive_broker(BrokerId(id), epoch, context.settings)
         })
-    }
-
-    fn set_level(cluster: &mut TestCluster, level: i16) {
-        let name = MetadataVersion::FEATURE.to_owned();
-        cluster.commit(vec![FeatureLevelRecord { name, level }.into()]);
     }
 
     fn reason(cluster: &TestCluster, id: i32) -> FenceReason {
@@ -109,16 +98,6 @@ mod tests {
         assert_eq!(cluster.partition("t", 0).leader, Some(BrokerId(2)));
         assert_eq!(cluster.partition("t", 1).isr, brokers(&[3]));
         assert_eq!(fence(&mut cluster, 1), EarlyFencing::NotApplicable);
-    }
-
-    #[test]
-    fn level_2_has_no_early_fencing_and_no_such_reason() {
-        let mut cluster = TestCluster::with_brokers(3);
-        fence(&mut cluster, 1);
-        set_level(&mut cluster, 2);
-        assert_eq!(reason(&cluster, 1), FenceReason::Silent);
-        assert_eq!(fence(&mut cluster, 2), EarlyFencing::NotApplicable);
-        assert!(cluster.image.brokers().is_active(BrokerId(2)));
     }
 
     #[test]

@@ -83,9 +83,9 @@ fn election_results_match_the_table() {
         Case { name: "last leader shuts down uncleanly and is still down",
             before: p(&[1], &[], &[], Some(1)), isr: &[], excluded_from_elr: Some(1), available: &[2, 3], min: 2, unclean: false,
             expected: (&[], &[], &[1], None), recovering: false },
-        Case { name: "last known leader returns, ISR and ELR are empty: it is elected",
+        Case { name: "last known leader returns, ISR and ELR are empty: the logs are compared first",
             before: p(&[], &[], &[1], None), isr: &[], excluded_from_elr: None, available: &[1], min: 2, unclean: false,
-            expected: (&[1], &[], &[1], Some(1)), recovering: true },
+            expected: (&[], &[], &[1], None), recovering: false },
         Case { name: "last known leader returns, ELR is not empty: no leader",
             before: p(&[], &[2], &[1], None), isr: &[], excluded_from_elr: None, available: &[1], min: 2, unclean: false,
             expected: (&[], &[2], &[1], None), recovering: false },
@@ -102,7 +102,6 @@ fn election_results_match_the_table() {
             partition: &case.before,
             min_insync_replicas: case.min,
             unclean: case.unclean,
-            compares_logs: false,
             may_lead: &may_lead,
         };
         let outcome = election.elect_leader(brokers(case.isr), case.excluded_from_elr.map(BrokerId));
@@ -111,7 +110,7 @@ fn election_results_match_the_table() {
             isr: brokers(isr),
             elr: brokers(elr),
             last_known_elr: brokers(last_known),
-            former_elr: Vec::new(),
+            former_elr: Vec::from_iter(case.excluded_from_elr.map(BrokerId)),
             leader: leader.map(BrokerId),
             leader_recovery_state: if case.recovering {
                 LeaderRecoveryState::Recovering

@@ -3,11 +3,8 @@
 use protocol::{BrokerId, Timestamp, Uuid, bug};
 
 use crate::{
-    ClusterImage, LeaderRecoveryState, MetadataRecord, MetadataVersion,
-    record::{
-        FeatureLevelRecord, FenceReason, PartitionRecord, QuorumGeneration, RecoveryRecord,
-        TxnOutcomesRecord,
-    },
+    ClusterImage, LeaderRecoveryState, MetadataRecord,
+    record::{FenceReason, PartitionRecord, QuorumGeneration, RecoveryRecord, TxnOutcomesRecord},
 };
 
 /// How far leader and partition epochs advance in each generation. A coordinator epoch is a leader
@@ -52,7 +49,7 @@ pub enum AdvanceError {
 impl ClusterImage {
     /// The first image of a new generation. Every broker is fenced and must register again, and
     /// every partition [awaits log reports](Self::awaits_log_reports). Mirrors are paused.
-    /// `metadata.version` rises to the level that can record this.
+    /// An image of an older release is [migrated](Self::migration_records) first.
     ///
     /// The margins apply once for each generation since the image's own, because each of the
     /// generations in between has applied them too.
@@ -60,6 +57,10 @@ impl ClusterImage {
     /// # Errors
     /// [`AdvanceError`].
     pub fn start_generation(&self, new: &NewGeneration) -> Result<Self, AdvanceError> {
+        self.migrated().advance(new)
+    }
+
+    fn advance(&self, new: &NewGeneration) -> Result<Self, AdvanceError> {
         let (current, number) = (self.generation().number, new.generation.number);
         let steps = number.checked_sub(current).filter(|steps| *steps > 0);
         let steps = steps.ok_or(AdvanceError::NotNewer { current, new: number })?;
@@ -124,12 +125,8 @@ impl ClusterImage {
             image.replay(&TxnOutcomesRecord { topic_id, outcomes, is_incomplete: true }.into());
         }
 
-        let level = self.metadata_version().max(MetadataVersion::QUORUM_GENERATION).level();
-        image.replay(&FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level }.into());
         image.replay(&self.first_recovery_record(new).into());
-        if let Some(life) = self.recovered_life(new.generation.id, new.now) {
-            image.replay(&life.into());
-        }
+        image.replay(&self.recovered_life(new.generation.id, new.now).into());
         Ok(image)
     }
 

@@ -7,7 +7,7 @@ use protocol::{TopicId, Uuid, bug};
 
 use super::{LogReports, actions::KEEP_ALL_RECORDS};
 use crate::{
-    ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, Settings,
+    ClusterImage, ConfigResource, MetadataRecord, Settings,
     config::{Overrides, REMOTE_STORAGE_ENABLE},
     record::{RemoteLogRecord, RemoteLogState},
 };
@@ -29,9 +29,7 @@ impl ClusterImage {
         reports: &LogReports,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        if self.metadata_version() < MetadataVersion::TIERED_STORAGE
-            || bug!(RecoverySkipsRemoteLogs)
-        {
+        if bug!(RecoverySkipsRemoteLogs) {
             return Vec::new();
         }
 
@@ -67,7 +65,7 @@ impl ClusterImage {
             topic_id,
             generation,
             store_id: self.remote_logs().store_id().unwrap_or(Uuid::ZERO),
-            has_recorded_manifests: self.records_manifests(),
+            has_recorded_manifests: true,
             ..RemoteLogRecord::default()
         };
 

@@ -253,9 +253,8 @@ impl ClusterImage {
             let mut changes =
                 election(change, partition, holders, &best, &survey.reporters, needs_bucket);
 
-            let config = self.topic_config(topic, settings);
             let elected = changes.iter_mut().find(|change| change.leader.is_some())?;
-            self.mark_if_lossy(elected, partition, &config);
+            self.mark_if_lossy(elected, partition);
 
             // The new assignment and leader together may allow a reassignment to complete.
             let leader = changes.last()?.leader;

@@ -70,11 +70,11 @@ impl ClusterImage {
     /// generation and describes itself as `responder`, is that broker.
     ///
     /// A spare node with the broker's id has other disks, and a copy of its disks has another address.
-    /// Before 0.4.0, a broker does not describe itself.
+    /// A broker that is still starting gives no description, and is asked again.
     #[must_use]
     pub fn confirms_move(&self, asked: BrokerId, responder: Option<&JoinedBroker>) -> bool {
         let registered = self.brokers().get(asked);
-        registered.is_some_and(|broker| responder.is_none_or(|joined| joined.has_disk_of(broker)))
+        registered.zip(responder).is_some_and(|(broker, joined)| joined.has_disk_of(broker))
     }
 }
 
@@ -285,7 +285,7 @@ mod tests {
         let spare = JoinedBroker { log_dirs: vec![Uuid([250; 16])], ..joined[0].clone() };
 
         assert!(image.confirms_move(BrokerId(1), Some(&joined[0])));
-        assert!(image.confirms_move(BrokerId(1), None), "an older broker gives no description");
+        assert!(!image.confirms_move(BrokerId(1), None));
         assert!(!image.confirms_move(BrokerId(1), Some(&spare)));
         assert!(!image.confirms_move(BrokerId(2), Some(&joined[0])));
         assert!(!image.confirms_move(BrokerId(9), None));

@@ -5,9 +5,7 @@ use protocol::{
 
 use super::*;
 use crate::{
-    ConfigResource, ElectionKind, FeatureUpdate, LeaderRecoveryState, MetadataVersion, RecordBatch,
-    Settings, UpgradeType,
-    record::FeatureLevelRecord,
+    ConfigResource, ElectionKind, LeaderRecoveryState, RecordBatch, Settings,
     test_cluster::{TestCluster, assigned, brokers, directory, restored},
 };
 
@@ -140,19 +138,6 @@ fn overflow_and_an_old_generation_are_refused() {
     assert_eq!(error(2147), Some(AdvanceError::Overflow("a leader epoch")));
     assert_eq!(error(i32::MAX), Some(AdvanceError::Overflow("a leader epoch")));
     assert_eq!(error(1), Some(AdvanceError::NotNewer { current: 1, new: 1 }));
-}
-
-#[test]
-fn recovery_raises_metadata_version_for_good() {
-    let mut cluster = TestCluster::with_brokers(1);
-    let name = MetadataVersion::FEATURE.to_owned();
-    cluster.commit(vec![FeatureLevelRecord { name: name.clone(), level: 2 }.into()]);
-    let image = cluster.image.start_generation(&generation(1)).unwrap();
-    assert_eq!(image.metadata_version(), MetadataVersion::QUORUM_GENERATION);
-    let update = FeatureUpdate { name, level: 2, upgrade_type: UpgradeType::UnsafeDowngrade };
-    let refusal =
-        image.finalise_features(&[update], false, &Settings::default()).response.unwrap_err();
-    assert!(refusal.message.contains("recovered"), "{refusal:?}");
 }
 
 #[test]

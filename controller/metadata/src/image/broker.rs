@@ -4,18 +4,15 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use protocol::{BrokerEpoch, BrokerId, DirectoryId, Uuid};
 
-use crate::{
-    MetadataVersion,
-    record::{
-        BrokerEndpoint, BrokerFeature, BrokerLag, BrokerRegistrationChangeRecord, FenceReason,
-        LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
-    },
+use crate::record::{
+    BrokerEndpoint, BrokerFeature, BrokerLag, BrokerRegistrationChangeRecord, FenceReason,
+    LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
 };
 
 /// The broker registrations by id, and the highest broker epoch assigned so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Brokers {
-    by_id: BTreeMap<BrokerId, Arc<BrokerRegistration>>,
+    pub(super) by_id: BTreeMap<BrokerId, Arc<BrokerRegistration>>,
     /// -1 if no epoch has been assigned.
     last_epoch: BrokerEpoch,
 }
@@ -219,40 +216,6 @@ impl Brokers {
         }
         if let Some(unreachable_from) = &record.unreachable_from {
             broker.unreachable_from.clone_from(unreachable_from);
-        }
-    }
-
-    /// Clears the fields that `level` cannot encode, after a downgrade.
-    pub(super) fn downgrade(&mut self, level: MetadataVersion) {
-        for broker in self.by_id.values_mut() {
-            if level < MetadataVersion::FENCE_REASONS && broker.fence_reason != FenceReason::Unknown
-            {
-                Arc::make_mut(broker).fence_reason = FenceReason::Unknown;
-            }
-            if level < MetadataVersion::CORDONED_LOG_DIRS && !broker.cordoned_log_dirs.is_empty() {
-                Arc::make_mut(broker).cordoned_log_dirs.clear();
-            }
-            if level < MetadataVersion::FAST_FAILOVER
-                && broker.fence_reason == FenceReason::Unresponsive
-            {
-                Arc::make_mut(broker).fence_reason = FenceReason::Silent;
-            }
-            if level < MetadataVersion::FAST_FAILOVER && !broker.slow_log_dirs.is_empty() {
-                Arc::make_mut(broker).slow_log_dirs.clear();
-            }
-            if level < MetadataVersion::REPLICA_REPAIR && broker.lag != BrokerLag::default() {
-                Arc::make_mut(broker).lag = BrokerLag::default();
-            }
-        }
-        if level < MetadataVersion::REACHABILITY {
-            self.forget_reachability();
-        }
-    }
-
-    /// Clears every broker's `unreachable_from`.
-    pub(crate) fn forget_reachability(&mut self) {
-        for broker in self.by_id.values_mut().filter(|broker| !broker.unreachable_from.is_empty()) {
-            Arc::make_mut(broker).unreachable_from.clear();
         }
     }
 

@@ -4,7 +4,6 @@
 use protocol::BrokerId;
 
 use crate::{
-    MetadataVersion,
     config::{Layers, Overrides},
     record::ConfigRecord,
     shared_map::SharedMap,
@@ -44,15 +43,6 @@ impl ResourceType {
             Self::Broker => 4,
             Self::ClientMetrics => 16,
             Self::Group => 32,
-        }
-    }
-
-    /// The lowest `metadata.version` at which resources of this type can be stored.
-    #[must_use]
-    pub fn since(self) -> MetadataVersion {
-        match self {
-            Self::Topic | Self::Broker => MetadataVersion::OLDEST,
-            Self::ClientMetrics | Self::Group => MetadataVersion::GROUP_AND_CLIENT_CONFIGS,
         }
     }
 }
@@ -168,14 +158,6 @@ impl Configs {
         from_first
             .take_while(move |(resource, _)| resource.kind == kind)
             .map(|(resource, values)| (resource.name.as_str(), values))
-    }
-
-    /// Drops the resources that `level` cannot store.
-    pub(super) fn downgrade(&mut self, level: MetadataVersion) {
-        let too_new = self.resources().filter(|resource| resource.kind.since() > level);
-        for resource in too_new.cloned().collect::<Vec<_>>() {
-            self.by_resource.remove(&resource);
-        }
     }
 
     pub(super) fn set(&mut self, record: &ConfigRecord) {

@@ -18,7 +18,7 @@ use crate::{
     record::{DeletedTopicRecord, MirrorTopicRecord, PurgeReason, PurgedTopicRecord},
 };
 
-/// A topic that was deleted at `metadata.version` 7 or later.
+/// A topic that was deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeletedTopic {
     /// The topic's id, which an undelete keeps.

@@ -25,8 +25,7 @@ impl Features {
     /// The finalised `metadata.version`, which determines the record versions that are written.
     #[must_use]
     pub fn metadata_version(&self) -> MetadataVersion {
-        MetadataVersion::from_level(self.level(MetadataVersion::FEATURE))
-            .unwrap_or(MetadataVersion::OLDEST)
+        MetadataVersion::of_image(self.level(MetadataVersion::FEATURE))
     }
 
     pub(super) fn set(&mut self, record: &FeatureLevelRecord) {

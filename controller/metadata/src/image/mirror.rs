@@ -22,13 +22,13 @@ use crate::{
 /// The mirrors by name, and their topics by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mirrors {
-    by_name: BTreeMap<String, Arc<MirrorRecord>>,
+    pub(super) by_name: BTreeMap<String, Arc<MirrorRecord>>,
     topics: Arc<BTreeMap<TopicId, Arc<MirrorTopicRecord>>>,
-    partitions: Arc<BTreeMap<(TopicId, PartitionIndex), MirrorPartitionRecord>>,
+    pub(super) partitions: Arc<BTreeMap<(TopicId, PartitionIndex), MirrorPartitionRecord>>,
     /// By mirror id. No set is empty, and the cluster has each of the ACLs.
     acls: BTreeMap<Uuid, Arc<BTreeSet<Acl>>>,
     /// By mirror id.
-    differences: BTreeMap<Uuid, Arc<MirrorDifferencesRecord>>,
+    pub(super) differences: BTreeMap<Uuid, Arc<MirrorDifferencesRecord>>,
 }
 
 impl Mirrors {
@@ -152,19 +152,6 @@ impl Mirrors {
 
     pub(super) fn set_differences(&mut self, record: &MirrorDifferencesRecord) {
         self.differences.insert(record.mirror_id, Arc::new(record.clone()));
-    }
-
-    /// After a downgrade.
-    pub(super) fn drop_differences(&mut self) {
-        self.differences.clear();
-    }
-
-    /// After a downgrade. The leaders then compare the keys again.
-    pub(super) fn drop_findings(&mut self) {
-        self.partitions = Arc::default();
-        for mirror in self.by_name.values_mut().map(Arc::make_mut) {
-            (mirror.accepted, mirror.promoted) = Default::default();
-        }
     }
 
     pub(super) fn set_acl(&mut self, record: &MirrorAclRecord) {

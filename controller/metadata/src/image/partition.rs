@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use protocol::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
 use crate::{
-    MetadataVersion,
     config::TopicConfig,
     record::{
         DamageKind, LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord,
@@ -45,14 +44,13 @@ pub struct Partition {
     /// The records that replicas know they lack, ordered by broker.
     pub damage: Vec<ReplicaDamage>,
     /// The epoch of the last leader that was elected although it may lack records; -1 if none. A
-    /// replica that truncates older records sets them aside. Below `metadata.version` 7, topics with
-    /// unclean election enabled do not record it.
+    /// replica that truncates older records sets them aside.
     pub lossy_epoch: LeaderEpoch,
     /// The leader epoch of the last lossy election, disaster recovery or upgrade to `metadata.version` 6;
     /// -1 below that level. No committed record of this or a later epoch may be truncated.
     pub protected_from: LeaderEpoch,
     /// The epoch of the last leader that was elected without a missing replica's report, because a
-    /// synced log proved it complete; -1 if none, and below `metadata.version` 7. A disk that was rolled
+    /// synced log proved it complete; -1 if none. A disk that was rolled
     /// back voids that proof unnoticed, so a replica that truncates older records sets them aside.
     pub early_election_epoch: LeaderEpoch,
     /// Set before any replica relies on a manifest of tiered storage.
@@ -153,7 +151,7 @@ impl Partition {
         self.isr.contains(&broker) || self.elr.contains(&broker)
     }
 
-    /// Whether the rules of [`MetadataVersion::PROTECTED_RECORDS`] apply.
+    /// Whether a replica may drop committed records only for a recorded reason: see `protected_from`.
     #[must_use]
     pub fn is_protected(&self) -> bool {
         self.protected_from >= LeaderEpoch(0)
@@ -278,37 +276,11 @@ impl Partition {
         self.check();
     }
 
-    /// The partition after a change of `metadata.version`, without the fields that `level` cannot encode.
-    #[must_use]
-    pub fn at_level(&self, level: MetadataVersion) -> Self {
-        let mut partition = self.clone();
-        if level < MetadataVersion::REASSIGNMENT {
-            partition.empty_replicas.clear();
+    /// Protects the records of the current leader epoch and later ones, unless earlier ones already are.
+    pub(super) fn protect(&mut self) {
+        if !self.is_protected() {
+            self.protected_from = self.leader_epoch;
         }
-        if level < MetadataVersion::PROTECTED_RECORDS {
-            partition.protected_from = LeaderEpoch::default();
-            partition.damage = self.damage.iter().filter_map(|it| it.unprotected()).collect();
-        } else if !self.is_protected() {
-            partition.protected_from = self.leader_epoch;
-        }
-        partition.manifest.take_if(|_| level < MetadataVersion::STORE_IDENTITY);
-        if level < MetadataVersion::LIVES
-            && let Some(manifest) = &mut partition.manifest
-        {
-            manifest.has_other_history = false;
-            manifest.uncompared_from = LeaderEpoch::default();
-        }
-        if level < MetadataVersion::TRASH {
-            // The replica that an early election left out may still be down.
-            partition.lossy_epoch = self.set_aside_before();
-            partition.early_election_epoch = LeaderEpoch::default();
-        }
-        if level < MetadataVersion::REPLICA_REPAIR {
-            partition.former_elr.clear();
-            partition.damage.clear();
-            partition.lossy_epoch = LeaderEpoch::default();
-        }
-        partition
     }
 
     /// Asserts the partition's invariants.

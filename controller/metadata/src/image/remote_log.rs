@@ -12,7 +12,7 @@ use crate::{
 /// The remote logs, by topic and generation. Only a topic's last one can be active or trashed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteLogs {
-    logs: BTreeMap<(TopicId, i32), Arc<RemoteLogRecord>>,
+    pub(super) logs: BTreeMap<(TopicId, i32), Arc<RemoteLogRecord>>,
 }
 
 impl RemoteLogs {
@@ -66,29 +66,6 @@ impl RemoteLogs {
         self.store_id().is_none() && self.all_active().any(|log| !log.has_recorded_manifests)
     }
 
-    /// Drops the fields that a level below `STORE_IDENTITY` does not maintain.
-    pub(super) fn drop_identities(&mut self) {
-        for log in self.logs.values_mut().map(Arc::make_mut) {
-            (log.store_id, log.has_recorded_manifests, log.source_partitions) =
-                (Uuid::ZERO, false, None);
-        }
-    }
-
-    /// Starts the purge of the trashed remote logs, for a level that has no deleted topics.
-    pub(super) fn purge_trashed(&mut self) {
-        for log in self.logs.values_mut().filter(|log| has_trash_state(log)).map(Arc::make_mut) {
-            log.trashed_in.clear();
-            if log.state == RemoteLogState::Trashed {
-                log.state = RemoteLogState::Deleting;
-            }
-        }
-    }
-
-    /// Whether [`Self::purge_trashed`] changes anything.
-    pub(super) fn has_trash_state(&self) -> bool {
-        self.iter().any(|log| has_trash_state(log))
-    }
-
     /// The topic's remote log with the highest generation.
     pub(crate) fn last(&self, topic_id: TopicId) -> Option<&Arc<RemoteLogRecord>> {
         self.logs.range((topic_id, 0)..=(topic_id, i32::MAX)).next_back().map(|(_, log)| log)
@@ -117,8 +94,4 @@ impl RemoteLogs {
             self.logs.remove(&(topic_id, generation));
         }
     }
-}
-
-fn has_trash_state(log: &RemoteLogRecord) -> bool {
-    log.state == RemoteLogState::Trashed || !log.trashed_in.is_empty()
 }

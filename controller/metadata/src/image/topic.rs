@@ -145,21 +145,13 @@ impl Topics {
 
     pub(super) fn add_partition(
         &mut self,
-        record: &PartitionRecord,
-        level: crate::MetadataVersion,
+        id: TopicId,
+        index: PartitionIndex,
+        partition: Partition,
     ) {
-        let (topic, counts) = self.topic_mut(record.topic_id);
-        let mut partition = Partition::from(record);
-        if level >= crate::MetadataVersion::PROTECTED_RECORDS {
-            partition = partition.at_level(level);
-        }
+        let (topic, counts) = self.topic_mut(id);
         let next = i32::try_from(topic.partitions.len());
-        assert_eq!(
-            Ok(record.partition.0),
-            next,
-            "partition of topic {} added out of order",
-            topic.name
-        );
+        assert_eq!(Ok(index.0), next, "partition of topic {} added out of order", topic.name);
         partition.check();
         counts.add(&partition);
         topic.partitions.push(Arc::new(partition));
@@ -177,15 +169,16 @@ impl Topics {
         counts.add(partition);
     }
 
-    /// See [`Partition::at_level`].
-    pub(super) fn set_level(&mut self, level: crate::MetadataVersion) {
-        let changes = |partition: &Arc<Partition>| partition.at_level(level) != **partition;
+    /// Replaces every partition with `updated` of it. A topic that stays the same remains shared.
+    pub(super) fn update_partitions(&mut self, updated: impl Fn(&Partition) -> Partition) {
+        let changes = |partition: &Arc<Partition>| updated(partition) != **partition;
         let changing = self.iter().filter(|topic| topic.partitions.iter().any(changes));
+
         for id in changing.map(|topic| topic.id).collect::<Vec<_>>() {
             let (topic, counts) = self.topic_mut(id);
-            for partition in topic.partitions.iter_mut().filter(|of| changes(of)) {
+            for partition in topic.partitions.iter_mut().filter(|partition| changes(partition)) {
                 counts.remove(partition);
-                *partition = Arc::new(partition.at_level(level));
+                *partition = Arc::new(updated(partition));
                 counts.add(partition);
             }
         }

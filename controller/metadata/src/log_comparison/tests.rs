@@ -74,9 +74,10 @@ impl Case {
         case
     }
 
-    fn at_level_5() -> Self {
+    /// The partition has no `protected_from`.
+    fn unprotected() -> Self {
         let mut case = Self::new("false");
-        case.cluster.set_level(MetadataVersion::REPLICA_REPAIR);
+        case.cluster.set_level(5);
         case
     }
 
@@ -201,25 +202,18 @@ fn broker_is_pending_until_it_has_reported_and_is_unfenced() {
 }
 
 #[test]
-fn unclean_topic_records_a_lossy_election_only_if_all_brokers_have_a_trash() {
-    for level in [MetadataVersion::PROTECTED_RECORDS, MetadataVersion::TRASH] {
-        // A single candidate is elected at once, and one of two after their reports.
-        for replicas in [&[1, 2][..], &[1, 2, 3]] {
-            let mut case = Case::on(replicas, &[("unclean.leader.election.enable", "true")]);
-            case.cluster.set_level(level);
-            case.cluster.propose_isr("t", &[1]);
-            case.cluster.fence(1);
-            (2..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
-            case.elect(false);
+fn unclean_topic_records_a_lossy_election() {
+    // A single candidate is elected at once, and one of two after their reports.
+    for replicas in [&[1, 2][..], &[1, 2, 3]] {
+        let mut case = Case::on(replicas, &[("unclean.leader.election.enable", "true")]);
+        case.cluster.propose_isr("t", &[1]);
+        case.cluster.fence(1);
+        (2..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
+        case.elect(false);
 
-            let Partition { leader, lossy_epoch, leader_epoch, .. } = case.partition();
-            assert_eq!(*leader, Some(BrokerId(2)));
-            assert_eq!(
-                lossy_epoch == leader_epoch,
-                level == MetadataVersion::TRASH,
-                "{replicas:?}"
-            );
-        }
+        let Partition { leader, lossy_epoch, leader_epoch, .. } = case.partition();
+        assert_eq!(*leader, Some(BrokerId(2)));
+        assert_eq!(lossy_epoch, leader_epoch, "{replicas:?}");
     }
 }
 
@@ -332,7 +326,7 @@ fn unclean_election_picks_the_most_complete_available_log() {
 
 #[test]
 fn unprotected_damaged_leader_hands_over_and_rejoins_only_after_its_repair() {
-    let mut case = Case::at_level_5();
+    let mut case = Case::unprotected();
     case.damage(1, Some(DamageKind::Hole));
     assert_eq!(
         (case.partition().leader, &case.partition().isr),
@@ -345,7 +339,7 @@ fn unprotected_damaged_leader_hands_over_and_rejoins_only_after_its_repair() {
 
 #[test]
 fn last_isr_member_leads_with_a_hole_but_not_with_a_lost_end() {
-    let mut case = Case::at_level_5();
+    let mut case = Case::unprotected();
     (1..=3).for_each(|id| case.damage(id, Some(DamageKind::Hole)));
     assert_eq!(
         (case.partition().leader, &case.partition().elr),
@@ -479,13 +473,6 @@ fn return_to_the_log_that_an_early_election_left_out_is_lossy() {
         assert_eq!(case.elect(false).map(|(leader, _)| leader), Some(winner));
         assert_eq!(case.partition().lossy_epoch == case.partition().leader_epoch, is_lossy);
     }
-}
-
-#[test]
-fn downgrade_keeps_the_epoch_of_an_early_election() {
-    let mut case = Case::after_early_election();
-    case.cluster.set_level(MetadataVersion::PROTECTED_RECORDS);
-    assert_eq!(case.partition().lossy_epoch, case.partition().leader_epoch);
 }
 
 #[test]

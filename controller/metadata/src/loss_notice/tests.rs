@@ -1,7 +1,7 @@
 use protocol::{BrokerEpoch, LeaderEpoch};
 
 use super::*;
-use crate::{RecordBatch, record::RemoveTopicRecord, test_cluster::TestCluster};
+use crate::{MetadataVersion, RecordBatch, record::RemoveTopicRecord, test_cluster::TestCluster};
 
 /// One broker, with topic `a` of two partitions and topic `b` of one.
 fn single_broker() -> TestCluster {
@@ -87,17 +87,6 @@ fn notice_is_in_the_snapshot_and_goes_with_its_topic() {
 
     assert_eq!(rebuilt, cluster.image);
     assert_eq!(rebuilt.loss_notices.iter().count(), 1);
-}
-
-#[test]
-fn level_6_drops_the_notices_and_raises_none() {
-    let mut cluster = single_broker();
-    restart(&mut cluster, false);
-    cluster.set_level(MetadataVersion::PROTECTED_RECORDS);
-    assert_eq!(describe(&cluster).topic_count, 0);
-
-    restart(&mut cluster, false);
-    assert_eq!(describe(&cluster).topic_count, 0);
 }
 
 #[test]

@@ -89,7 +89,6 @@ fn event() -> impl Strategy<Value = Event> {
 #[test]
 fn reassignment_completes_when_the_only_original_replica_restarts_empty() {
     let mut cluster = TestCluster::with_brokers(BROKERS);
-    cluster.stop_comparing_logs();
     cluster.create_with(TOPICS[0], &[&[1]], &[]);
     let mut history = History::default();
     for event in [
@@ -100,6 +99,7 @@ fn reassignment_completes_when_the_only_original_replica_restarts_empty() {
     }
     assert_eq!(cluster.partition(TOPICS[0], FIRST.0).leader, None);
     history.apply(&mut cluster, Event::Assign { broker: 1, topic: 0, directory: 3 });
+    cluster.elect_uncleanly();
     let after = cluster.partition(TOPICS[0], FIRST.0);
     assert_eq!((after.leader, &after.replicas), (Some(BrokerId(2)), &brokers(&[2])));
 }

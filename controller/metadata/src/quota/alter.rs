@@ -14,7 +14,7 @@ use protocol::{
 };
 
 use super::record;
-use crate::{ClusterImage, Decision, MetadataRecord, MetadataVersion, Refusal};
+use crate::{ClusterImage, Decision, MetadataRecord, Refusal};
 
 /// The most changes in one request, as in Kafka. They are written as one log entry.
 const CHANGES_PER_REQUEST_MAX: usize = 10_000;
@@ -87,17 +87,6 @@ impl ClusterImage {
             if self.client_quotas().get(entity, key) != value {
                 records.push(record(entity, key, value).into());
             }
-        }
-        let level = self.metadata_version();
-        if !records.is_empty() && level < MetadataVersion::SECURITY {
-            return Err(Refusal::new(
-                ErrorCode::UnsupportedVersion,
-                format!(
-                    "Client quotas need metadata.version {}, and the cluster is at {level}. Raise \
-                     it once every node is upgraded.",
-                    MetadataVersion::SECURITY
-                ),
-            ));
         }
         Ok(records)
     }

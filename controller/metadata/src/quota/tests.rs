@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use super::*;
-use crate::{FeatureUpdate, UpgradeType, test_cluster::TestCluster};
+use crate::test_cluster::TestCluster;
 
 const PRODUCE: QuotaKey = QuotaKey::ProducerByteRate;
 
@@ -39,12 +39,6 @@ fn alter(cluster: &mut TestCluster, entries: Vec<EntryData>) -> Vec<ErrorCode> {
 
 fn set(cluster: &mut TestCluster, parts: Parts<'_>, key: &str, value: Option<f64>) -> ErrorCode {
     alter(cluster, vec![entry(parts, &[(key, value)])])[0]
-}
-
-fn downgrade(cluster: &mut TestCluster) -> Result<(), crate::Refusal> {
-    let name = MetadataVersion::FEATURE.to_owned();
-    let update = FeatureUpdate { name, level: 3, upgrade_type: UpgradeType::UnsafeDowngrade };
-    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 /// The order of Kafka's documentation, each with its budget.
@@ -202,16 +196,10 @@ fn filters_select_as_in_kafka() {
 }
 
 #[test]
-fn quotas_are_in_snapshots_and_need_their_metadata_version() {
+fn quotas_are_in_snapshots() {
     let mut cluster = TestCluster::empty();
     assert_eq!(set(&mut cluster, ALICE, "producer_byte_rate", Some(5.0)), ErrorCode::None);
     let mut rebuilt = ClusterImage::default();
     cluster.image.to_records().iter().for_each(|record| rebuilt.replay(record));
     assert_eq!(rebuilt.client_quotas().get(&QuotaEntity::user("alice"), PRODUCE), Some(5.0));
-
-    assert!(downgrade(&mut cluster).unwrap_err().message.contains("client quotas"));
-    assert_eq!(set(&mut cluster, ALICE, "producer_byte_rate", None), ErrorCode::None);
-    assert_eq!(downgrade(&mut cluster), Ok(()));
-    let error = set(&mut cluster, ALICE, "producer_byte_rate", Some(5.0));
-    assert_eq!(error, ErrorCode::UnsupportedVersion);
 }

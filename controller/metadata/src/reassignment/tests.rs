@@ -222,7 +222,6 @@ fn return_to_the_original_replicas_waits_like_a_cancellation() {
 #[test]
 fn replica_with_records_is_elected_before_two_emptied_ones() {
     let mut cluster = cluster(&[1, 2, 3], "2");
-    cluster.stop_comparing_logs();
     cluster.register(3, BrokerEpoch(-1)).unwrap();
     let topic_id = cluster.image.topics().get("t").unwrap().id;
     for id in [2, 1] {
@@ -240,6 +239,7 @@ fn replica_with_records_is_elected_before_two_emptied_ones() {
     assert_eq!(cluster.partition("t", 0).last_known_elr, brokers(&[3, 2, 1]));
     assert_eq!(state(&cluster), "123 + -, none, /");
     cluster.unfence(3);
+    cluster.elect_uncleanly();
     cluster.propose_isr("t", &[3, 2]);
     assert_eq!(state(&cluster), "123 + -, 3, 32/");
     assert_eq!(cluster.partition("t", 0).empty_replicas, brokers(&[1]));

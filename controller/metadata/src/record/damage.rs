@@ -42,18 +42,6 @@ impl DamageKind {
     }
 }
 
-impl ReplicaDamage {
-    /// The same damage below `metadata.version` 6, if those levels know it.
-    #[must_use]
-    pub fn unprotected(self) -> Option<Self> {
-        match self.kind {
-            DamageKind::Hole | DamageKind::LostTail | DamageKind::NoCopy => Some(self),
-            DamageKind::NoSpace => Some(Self { kind: DamageKind::Hole, ..self }),
-            DamageKind::MissingOnLeader | DamageKind::Unwritable => None,
-        }
-    }
-}
-
 impl Wire for DamageKind {
     fn encode(&self, out: &mut impl Sink, cx: Context) {
         (*self as i8).encode(out, cx);

@@ -138,11 +138,13 @@ fn bytes_of(record: &MetadataRecord) -> Bytes {
 }
 
 #[test]
-fn every_record_round_trips() {
+fn every_record_round_trips_at_both_levels() {
     let records = samples();
-    let batch = RecordBatch::pack(&records, MetadataVersion::CURRENT);
-    let batch = RecordBatch::from_bytes(batch.to_bytes()).unwrap();
-    assert_eq!(batch.unpack().unwrap(), records);
+    for level in [MetadataVersion::PREVIOUS, MetadataVersion::CURRENT] {
+        let batch = RecordBatch::pack(&records, level);
+        let batch = RecordBatch::from_bytes(batch.to_bytes()).unwrap();
+        assert_eq!(batch.unpack().unwrap(), records, "level {level}");
+    }
 }
 
 #[test]
@@ -153,23 +155,74 @@ fn no_two_records_share_a_type() {
 }
 
 #[test]
-fn every_record_can_be_written_at_every_level() {
-    for level in MetadataVersion::OLDEST.level()..=MetadataVersion::CURRENT.level() {
-        let level = MetadataVersion::from_level(level).unwrap();
-        let exists = |record: &_| {
-            level >= MetadataVersion::HISTORY
-                || !matches!(record, MetadataRecord::History(_) | MetadataRecord::RemoteLog(_))
-        };
-        for record in samples().into_iter().filter(exists) {
-            record.write(level, &mut BytesMut::new());
-        }
+fn image_below_level_7_is_written_as_at_level_7() {
+    let records = samples();
+    let expected = RecordBatch::pack(&records, MetadataVersion::PREVIOUS);
+
+    for level in 1..MetadataVersion::PREVIOUS.level() {
+        assert_eq!(RecordBatch::pack(&records, level_of(level)), expected, "level {level}");
     }
 }
 
 #[test]
+fn level_7_writes_the_record_versions_of_0_4_0() {
+    let version_of = |record: &MetadataRecord| {
+        let mut bytes = BytesMut::new();
+        record.write(MetadataVersion::PREVIOUS, &mut bytes);
+        bytes[1]
+    };
+
+    let versions: Vec<u8> = samples().iter().map(version_of).collect();
+    assert_eq!(versions, [3, 0, 3, 0, 0, 2, 2, 2, 0, 0, 0, 0, 0, 0, 0]);
+}
+
+/// Writes a record at each of its versions, and expects to read it back.
+fn assert_round_trips_at_every_version<R: Stored + Clone + Into<MetadataRecord>>(record: &R) {
+    for version in R::VERSIONS {
+        let mut bytes = BytesMut::new();
+        record.store(version, &mut bytes);
+
+        let read = MetadataRecord::read(bytes.freeze());
+        assert_eq!(read, Ok(record.clone().into()), "version {version}");
+    }
+}
+
+#[test]
+fn old_record_versions_are_read() {
+    let (broker_id, broker_epoch) = (BrokerId(1), BrokerEpoch(5));
+    let replicas = vec![BrokerId(1), BrokerId(2)];
+
+    assert_round_trips_at_every_version(&RegisterBrokerRecord {
+        broker_id,
+        broker_epoch,
+        fenced: true,
+        log_dirs: vec![ID],
+        ..RegisterBrokerRecord::default()
+    });
+    assert_round_trips_at_every_version(&BrokerRegistrationChangeRecord {
+        broker_id,
+        broker_epoch,
+        fenced: Some(true),
+        ..BrokerRegistrationChangeRecord::default()
+    });
+    assert_round_trips_at_every_version(&PartitionRecord {
+        topic_id: ID,
+        replicas: replicas.clone(),
+        elr: replicas.clone(),
+        ..PartitionRecord::default()
+    });
+    assert_round_trips_at_every_version(&PartitionChangeRecord {
+        topic_id: ID,
+        isr: Some(replicas),
+        leader: Some(broker_id),
+        ..PartitionChangeRecord::default()
+    });
+}
+
+#[test]
 fn record_version_is_the_last_step_at_or_below_the_level() {
-    const STEPS: &[(i16, i16)] = &[(1, 0), (4, 1), (6, 2)];
-    let versions = [1, 3, 4, 5, 6, 9].map(|level| version_at(level_of(level), STEPS));
+    const STEPS: &[(i16, i16)] = &[(7, 0), (10, 1), (12, 2)];
+    let versions = [7, 9, 10, 11, 12, 15].map(|level| version_at(level_of(level), STEPS));
     assert_eq!(versions, [0, 0, 1, 1, 2, 2]);
 }
 

@@ -549,15 +549,16 @@ fn bad_targets_and_bad_records_are_refused() {
 }
 
 /// Rehearses every loss of 30 brokers with four disks each, in three zones.
-fn rehearse_large_cluster(topic_count: u32, partitions_per_topic: i32) {
+#[test]
+fn large_cluster_survives_every_loss() {
     let mut records = cluster_with_disks(&"abc".repeat(10), 4).image.to_records();
     let mut disks = (1..=4).cycle();
     let mut first_brokers = (0..30).cycle();
 
-    for number in 1..=topic_count {
+    for number in 1..=6_u32 {
         let topic_id = Uuid(u128::from(number).to_le_bytes());
         records.push(TopicRecord { name: format!("topic-{number}").into(), topic_id }.into());
-        for (index, first) in (0..partitions_per_topic).zip(&mut first_brokers) {
+        for (index, first) in (0..20).zip(&mut first_brokers) {
             let ids: [i32; 3] = [0, 1, 2].map(|step| (first + step) % 30 + 1);
             let partition = PartitionRecord {
                 topic_id,
@@ -580,16 +581,4 @@ fn rehearse_large_cluster(topic_count: u32, partitions_per_topic: i32) {
     inputs.set_quorum(voters(&[1, 2, 3]), Vec::new(), Overrides::new());
     let report = rehearse(&inputs, &Plan::Each).unwrap();
     assert_eq!((report.survives, report.losses.len()), (true, 30 + 3 + 120));
-}
-
-#[test]
-#[ignore = "for timing in an optimised build"]
-fn scale_of_500_topics_with_100_partitions() {
-    rehearse_large_cluster(500, 100);
-}
-
-#[test]
-#[ignore = "for timing in an optimised build"]
-fn scale_of_50000_topics_with_one_partition() {
-    rehearse_large_cluster(50_000, 1);
 }

@@ -1,4 +1,4 @@
-//! Creating and deleting ACLs, their limits, and their effect on snapshots and downgrades.
+//! Creating and deleting ACLs, their limits, and their effect on snapshots.
 
 use bytes::BytesMut;
 use protocol::{
@@ -7,7 +7,7 @@ use protocol::{
 };
 
 use super::*;
-use crate::{FeatureUpdate, MetadataRecord, UpgradeType, test_cluster::TestCluster};
+use crate::{MetadataRecord, MetadataVersion, test_cluster::TestCluster};
 
 fn read(name: &str) -> Acl {
     Acl::allow("User:a", Read, Topic, name)
@@ -28,12 +28,6 @@ fn delete(cluster: &mut TestCluster, filters: Vec<AclFilter>) -> Vec<Result<usiz
         error => Err(error),
     };
     response.filter_results.iter().map(result).collect()
-}
-
-fn downgrade(cluster: &mut TestCluster) -> Result<(), Refusal> {
-    let (name, upgrade_type) = (MetadataVersion::FEATURE.to_owned(), UpgradeType::UnsafeDowngrade);
-    let update = FeatureUpdate { name, level: 3, upgrade_type };
-    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]
@@ -100,21 +94,9 @@ fn a_full_cluster_refuses_new_acls_until_one_is_deleted() {
 }
 
 #[test]
-fn acls_need_level_4_and_prevent_a_downgrade() {
-    let mut cluster = TestCluster::empty();
-    create(&mut cluster, [read("t")]);
-    let refusal = downgrade(&mut cluster).unwrap_err();
-    assert!(refusal.message.contains("cannot store ACLs, and the cluster has 1"), "{refusal:?}");
-    delete(&mut cluster, vec![AclFilter::default()]);
-    downgrade(&mut cluster).unwrap();
-    assert_eq!(create(&mut cluster, [read("t")]), [ErrorCode::UnsupportedVersion]);
-    assert_eq!(delete(&mut cluster, vec![AclFilter::default()]), [Ok(0)]);
-}
-
-#[test]
 fn a_record_with_an_unknown_code_does_not_decode() {
     let mut bytes = BytesMut::new();
-    MetadataRecord::from(AclRecord(read("t"))).write(MetadataVersion::SECURITY, &mut bytes);
+    MetadataRecord::from(AclRecord(read("t"))).write(MetadataVersion::PREVIOUS, &mut bytes);
     assert_eq!(&bytes[..], b"\x4b\0\x02\x02t\x03\x07User:a\x02*\x03\x03\0");
     let operation = bytes.len() - 3;
     bytes[operation] = 16;

@@ -39,13 +39,7 @@ impl ClusterImage {
         kind: ResourceType,
         name: &str,
     ) -> Result<ConfigResource, Refusal> {
-        let (level, needed) = (self.metadata_version(), kind.since());
         let message = match (kind, name.len()) {
-            _ if level < needed => format!(
-                "The cluster is at metadata.version {level}, and {} need level {needed}. Upgrade \
-                 every node, and then run `ottla cluster upgrade`.",
-                name_and_limit(kind).0
-            ),
             (ResourceType::Group, 0) => "Default group resources are not allowed.".to_owned(),
             (_, 0) => "Subscription name can't be empty".to_owned(),
             (_, 1..=NAME_BYTES_MAX) => return Ok(ConfigResource { kind, name: name.to_owned() }),

@@ -327,26 +327,6 @@ fn subscription_limit_counts_those_of_the_same_request() {
 }
 
 #[test]
-fn downgrade_is_refused_or_drops_groups_and_subscriptions() {
-    use crate::{FeatureUpdate, MetadataVersion, UpgradeType};
-    for (kind, key, value) in [(32, SESSION, "50000"), (16, "metrics", "*")] {
-        let mut cluster = cluster();
-        let before = cluster.image.configs().clone();
-        set(&mut cluster, kind, "x", key, value);
-        let mut downgrade = |upgrade_type| {
-            let name = MetadataVersion::FEATURE.to_owned();
-            let update = [FeatureUpdate { name, level: 2, upgrade_type }];
-            cluster
-                .decide(|image, context| image.finalise_features(&update, false, context.settings))
-        };
-        assert!(downgrade(UpgradeType::SafeDowngrade).is_err());
-        assert_eq!(downgrade(UpgradeType::UnsafeDowngrade), Ok(()));
-        assert_eq!(*cluster.image.configs(), before);
-        assert_eq!(error_of(&mut cluster, kind, "x", key, value), ErrorCode::InvalidRequest);
-    }
-}
-
-#[test]
 fn limits_that_lock_everyone_out_or_stop_compaction_are_refused() {
     let mut cluster = cluster();
     let (per_ip, overrides) = ("max.connections.per.ip", "max.connections.per.ip.overrides");

@@ -80,7 +80,6 @@ fn replica_on_a_replaced_disk_leads_only_as_last_known_leader() {
 #[test]
 fn last_leader_on_a_replaced_disk_yields_to_replicas_with_a_log() {
     let (mut cluster, _) = cluster();
-    cluster.stop_comparing_logs();
     cluster.join(2);
     let topic = cluster.create_on("shared", &[&[1, 2]]);
     assign(&mut cluster, topic, &[(0, 2)]).unwrap();
@@ -93,6 +92,7 @@ fn last_leader_on_a_replaced_disk_yields_to_replicas_with_a_log() {
     let partition = cluster.partition("shared", 0);
     assert_eq!((partition.leader, &partition.last_known_elr), (None, &brokers(&[2, 1])));
     cluster.unfence(2);
+    cluster.elect_uncleanly();
     assert_eq!(cluster.partition("shared", 0).leader, Some(BrokerId(2)));
     cluster.check();
 }
@@ -100,7 +100,6 @@ fn last_leader_on_a_replaced_disk_yields_to_replicas_with_a_log() {
 #[test]
 fn recreated_lost_replica_yields_to_replicas_with_a_log() {
     let (mut cluster, _) = cluster();
-    cluster.stop_comparing_logs();
     cluster.join(2);
     let topic = cluster.create_on("shared", &[&[1, 2]]);
     assign(&mut cluster, topic, &[(0, 2)]).unwrap();
@@ -120,6 +119,7 @@ fn recreated_lost_replica_yields_to_replicas_with_a_log() {
         assert_eq!((partition.leader, &partition.last_known_elr), (None, &successors));
     }
     cluster.unfence(2);
+    cluster.elect_uncleanly();
     assert_eq!(cluster.partition("shared", 0).leader, Some(BrokerId(2)));
     cluster.check();
 }

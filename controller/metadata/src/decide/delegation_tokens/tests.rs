@@ -1,5 +1,5 @@
 use super::*;
-use crate::{FeatureUpdate, Refusal, UpgradeType, test_cluster::TestCluster};
+use crate::test_cluster::TestCluster;
 
 const LIFETIMES: TokenLifetimes =
     TokenLifetimes { max: Duration::from_millis(700), renewal: Duration::from_millis(100) };
@@ -42,12 +42,6 @@ fn renew(cluster: &mut TestCluster, change: &TokenChange, now: i64) -> Result<i6
 
 fn expire(cluster: &mut TestCluster, change: &TokenChange, now: i64) -> Result<i64, ErrorCode> {
     cluster.decide(|image, _| image.expire_delegation_token(change, Timestamp(now))).map(|at| at.0)
-}
-
-fn downgrade(cluster: &mut TestCluster) -> Result<(), Refusal> {
-    let name = MetadataVersion::FEATURE.to_owned();
-    let update = FeatureUpdate { name, level: 3, upgrade_type: UpgradeType::UnsafeDowngrade };
-    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]
@@ -130,14 +124,4 @@ fn requester_has_a_limited_number_of_tokens() {
 fn principals_of_a_token_have_a_size_limit() {
     let token = NewToken { renewers: vec!["User:bob".to_owned(); 1000], ..new_token(-1) };
     assert_eq!(create(&mut TestCluster::empty(), token, 0), Err(ErrorCode::InvalidRequest));
-}
-
-#[test]
-fn level_3_has_no_tokens() {
-    let (mut cluster, id) = with_token();
-    let refusal = downgrade(&mut cluster).unwrap_err();
-    assert!(refusal.message.contains("ottla token expire"), "{refusal:?}");
-    expire(&mut cluster, &change(&id, "alice", -1), 1).unwrap();
-    downgrade(&mut cluster).unwrap();
-    assert_eq!(create(&mut cluster, new_token(-1), 2), Err(ErrorCode::UnsupportedVersion));
 }

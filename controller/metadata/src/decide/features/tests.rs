@@ -1,5 +1,5 @@
 use super::*;
-use crate::{record::FenceReason, test_cluster::TestCluster};
+use crate::test_cluster::TestCluster;
 
 fn update_error(
     cluster: &TestCluster,
@@ -8,8 +8,7 @@ fn update_error(
     upgrade_type: UpgradeType,
 ) -> String {
     let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-    let refusal =
-        cluster.image.finalise_features(&[update], false, &cluster.settings).response.unwrap_err();
+    let refusal = cluster.image.finalise_features(&[update], false).response.unwrap_err();
     assert_eq!(refusal.error, ErrorCode::InvalidUpdateVersion);
     refusal.message
 }
@@ -18,7 +17,6 @@ fn update_error(
 fn new_cluster_starts_at_the_latest_level() {
     let cluster = TestCluster::empty();
     assert_eq!(cluster.image.metadata_version(), MetadataVersion::CURRENT);
-    assert_eq!(ClusterImage::default().metadata_version(), MetadataVersion::OLDEST);
 }
 
 #[test]
@@ -28,7 +26,7 @@ fn unsupported_level_is_rejected() {
     assert_eq!(
         update_error(&cluster, "metadata.version", 9, upgrade),
         "Invalid update version 9 for feature metadata.version. The controller only supports \
-         versions 1-7"
+         versions 7-8"
     );
     for cluster in [&cluster, &TestCluster::empty()] {
         assert_eq!(
@@ -46,10 +44,8 @@ fn unsupported_level_is_rejected() {
 #[test]
 fn downgrade_requires_a_downgrade_type() {
     let cluster = TestCluster::with_brokers(1);
-    let message = update_error(&cluster, "metadata.version", 0, UpgradeType::Upgrade);
+    let message = update_error(&cluster, "group.version", 0, UpgradeType::Upgrade);
     assert!(message.contains("without setting the upgrade type"), "{message}");
-    let message = update_error(&cluster, "metadata.version", 0, UpgradeType::UnsafeDowngrade);
-    assert!(message.contains("only supports versions 1-7"), "{message}");
     let message = update_error(&cluster, "kraft.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("by a downgrade"), "{message}");
 }
@@ -64,14 +60,12 @@ fn feature_can_be_disabled_and_enabled_again() {
     };
     assert_eq!(cluster.image.features().level("group.version"), 1, "enabled in a new cluster");
     let down = [update(0, UpgradeType::SafeDowngrade)];
-    let validated = cluster.image.finalise_features(&down, true, &cluster.settings);
+    let validated = cluster.image.finalise_features(&down, true);
     assert_eq!((validated.records.len(), validated.response), (0, Ok(())));
-    cluster
-        .decide(|image, context| image.finalise_features(&down, false, context.settings))
-        .unwrap();
+    cluster.decide(|image, _| image.finalise_features(&down, false)).unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 0);
     let up = [update(1, UpgradeType::Upgrade)];
-    cluster.decide(|image, context| image.finalise_features(&up, false, context.settings)).unwrap();
+    cluster.decide(|image, _| image.finalise_features(&up, false)).unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 1);
 }
 
@@ -81,9 +75,7 @@ fn disabling_transactions_is_an_unsafe_downgrade() {
     let name = Feature::TRANSACTION_VERSION.name;
     let set = |cluster: &mut TestCluster, level, upgrade_type| {
         let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-        cluster
-            .decide(|image, context| image.finalise_features(&[update], false, context.settings))
-            .unwrap();
+        cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
         assert_eq!(cluster.image.features().level(name), level);
     };
     assert_eq!(cluster.image.features().level(name), 2, "both protocols in a new cluster");
@@ -94,51 +86,28 @@ fn disabling_transactions_is_an_unsafe_downgrade() {
     set(&mut cluster, 2, UpgradeType::Upgrade);
 }
 
-fn set_level(cluster: &mut TestCluster, level: i16, upgrade_type: UpgradeType) {
-    let update = FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level, upgrade_type };
-    cluster
-        .decide(|image, context| image.finalise_features(&[update], false, context.settings))
-        .unwrap();
-    assert_eq!(cluster.image.metadata_version().level(), level);
-}
-
-fn reason(cluster: &TestCluster, id: i32) -> FenceReason {
-    cluster.image.brokers().get(protocol::BrokerId(id)).unwrap().fence_reason
-}
-
 #[test]
-fn metadata_version_can_be_downgraded_and_upgraded_again() {
-    let mut cluster = TestCluster::with_brokers(2);
-    cluster.fence(2);
-    assert_eq!(reason(&cluster, 2), FenceReason::Silent);
-    // The downgrade would drop the fence reason of broker 2.
-    let message = update_error(&cluster, "metadata.version", 1, UpgradeType::SafeDowngrade);
-    assert!(message.contains("might delete metadata"), "{message}");
-    set_level(&mut cluster, 1, UpgradeType::UnsafeDowngrade);
-    assert_eq!(reason(&cluster, 2), FenceReason::Unknown);
+fn metadata_version_rises_and_is_never_lowered() {
+    let (name, previous) = (MetadataVersion::FEATURE, MetadataVersion::PREVIOUS.level());
+    let mut cluster = TestCluster::with_brokers(1);
+    cluster.set_level(previous);
 
-    // Records are now written at level 1, which has no fence reasons.
-    cluster.unfence(2);
-    cluster.fence(1);
-    assert_eq!(reason(&cluster, 1), FenceReason::Unknown);
-    set_level(&mut cluster, 2, UpgradeType::Upgrade);
-    cluster.unfence(1);
-    cluster.fence(1);
-    assert_eq!(reason(&cluster, 1), FenceReason::Silent);
-    cluster.unfence(1);
-    set_level(&mut cluster, 1, UpgradeType::SafeDowngrade);
-}
+    let raise = FeatureUpdate {
+        name: name.to_owned(),
+        level: MetadataVersion::CURRENT.level(),
+        upgrade_type: UpgradeType::Upgrade,
+    };
+    cluster.decide(|image, _| image.finalise_features(&[raise], false)).unwrap();
+    assert_eq!(cluster.image.metadata_version(), MetadataVersion::CURRENT);
 
-#[test]
-fn snapshot_after_a_downgrade_rebuilds_the_same_image() {
-    let mut cluster = TestCluster::with_brokers(2);
-    cluster.fence(2);
-    set_level(&mut cluster, 1, UpgradeType::UnsafeDowngrade);
-    let batch =
-        crate::RecordBatch::pack(&cluster.image.to_records(), cluster.image.metadata_version());
-    let mut rebuilt = ClusterImage::default();
-    batch.unpack().unwrap().iter().for_each(|record| rebuilt.replay(record));
-    assert_eq!(rebuilt, cluster.image);
+    let types = [UpgradeType::Upgrade, UpgradeType::SafeDowngrade, UpgradeType::UnsafeDowngrade];
+    for upgrade_type in types {
+        for level in [0, previous - 1, previous] {
+            let message = update_error(&cluster, name, level, upgrade_type);
+            assert!(message.contains("cannot be lowered"), "{message}");
+            assert!(message.contains("ottla.metadata.version.auto.upgrade=false"), "{message}");
+        }
+    }
 }
 
 #[test]
@@ -147,7 +116,7 @@ fn request_and_response_follow_the_api_version() {
     let cluster = TestCluster::with_brokers(1);
     let send = |version, level, upgrade_type, allow_downgrade| {
         let update = Asked {
-            feature: MetadataVersion::FEATURE.to_owned(),
+            feature: Feature::SHARE_VERSION.name.to_owned(),
             max_version_level: level,
             upgrade_type,
             allow_downgrade,
@@ -156,8 +125,7 @@ fn request_and_response_follow_the_api_version() {
             feature_updates: vec![update],
             ..UpdateFeaturesRequest::default()
         };
-        let Decision { records, response } =
-            cluster.image.update_features(&request, version, cluster.now, &cluster.settings);
+        let Decision { records, response } = cluster.image.update_features(&request, version);
         (records.len(), response.error_code, response.results.len())
     };
     assert_eq!(send(0, 1, UPGRADE, true), (1, ErrorCode::None, 1));
@@ -165,6 +133,6 @@ fn request_and_response_follow_the_api_version() {
     assert_eq!(send(1, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 1));
     assert_eq!(send(2, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
     assert_eq!(send(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
-    assert_eq!(send(2, MetadataVersion::CURRENT.level(), UPGRADE, false), (0, ErrorCode::None, 0));
+    assert_eq!(send(2, 2, UPGRADE, false), (0, ErrorCode::None, 0));
     assert_eq!(send(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
 }

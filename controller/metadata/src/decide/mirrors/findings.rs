@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use protocol::{
-    ErrorCode, PartitionIndex, TopicId,
+    PartitionIndex, TopicId,
     api::{
         describe_mirrors::{MirrorDifference, MirrorFindings},
         update_mirror::PartitionFindings,
@@ -13,7 +13,7 @@ use protocol::{
 
 use super::{invalid, update::outdated};
 use crate::{
-    ClusterImage, MetadataRecord, MetadataVersion, Refusal,
+    ClusterImage, MetadataRecord, Refusal,
     record::{MirrorDifferencesRecord, MirrorPartitionRecord, MirrorRecord},
 };
 
@@ -21,20 +21,7 @@ use crate::{
 const ACCEPTED_BYTES_MAX: usize = 256 << 10;
 
 impl ClusterImage {
-    /// Whether `metadata.version` can store a mirror's findings and accepted differences.
-    #[must_use]
-    pub fn stores_mirror_findings(&self) -> bool {
-        self.metadata_version() >= MetadataVersion::MIRROR_FINDINGS
-    }
-
-    /// Whether `metadata.version` can store the differences of a mirror's last comparison.
-    #[must_use]
-    pub fn stores_mirror_differences(&self) -> bool {
-        self.metadata_version() >= MetadataVersion::MIRROR_DIFFERENCES
-    }
-
-    /// The record that replaces a mirror's stored differences, if they change. A request that a downgrade has
-    /// overtaken stores nothing.
+    /// The record that replaces a mirror's stored differences, if they change.
     pub(super) fn store_differences(
         &self,
         mirror: &MirrorRecord,
@@ -46,7 +33,7 @@ impl ClusterImage {
         }
 
         let has_changed = self.mirrors().differences(mirror.id) != Some(differences);
-        Ok((has_changed && self.stores_mirror_differences()).then(|| {
+        Ok(has_changed.then(|| {
             MirrorDifferencesRecord { mirror_id: mirror.id, differences: differences.to_vec() }
                 .into()
         }))
@@ -59,7 +46,6 @@ impl ClusterImage {
         changes: &[PartitionFindings],
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let store = |change: &PartitionFindings| {
-            self.check_findings_level()?;
             let key = (change.topic_id, change.partition);
             let is_current = self.mirrors().copier_of(key.0).is_some_and(|it| it.id == mirror.id)
                 && self
@@ -83,7 +69,6 @@ impl ClusterImage {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let (mut image, mut records) = (self.clone(), Vec::new());
         for name in BTreeSet::from_iter(names) {
-            self.check_findings_level()?;
             let (kind, topic) = name.split_once(':').unwrap_or_default();
             let unknown = || {
                 invalid(format!(
@@ -120,7 +105,6 @@ impl ClusterImage {
         if all.len() == mirror.accepted.len() {
             return Ok(false);
         }
-        self.check_findings_level()?;
         if all.iter().map(|name| name.len() + 1).sum::<usize>() > ACCEPTED_BYTES_MAX {
             return Err(invalid(format!(
                 "The accepted names can have at most {ACCEPTED_BYTES_MAX} bytes."
@@ -128,18 +112,6 @@ impl ClusterImage {
         }
         mirror.accepted = all.into_iter().collect();
         Ok(true)
-    }
-
-    fn check_findings_level(&self) -> Result<(), Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::MIRROR_FINDINGS);
-        if level >= needed {
-            return Ok(());
-        }
-        let message = format!(
-            "The cluster is at metadata.version {level}, and accepting a difference needs level {needed}. \
-             Upgrade every node, and then run `ottla cluster upgrade`."
-        );
-        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 }
 

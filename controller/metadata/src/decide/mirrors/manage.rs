@@ -16,8 +16,7 @@ use protocol::{
 
 use super::{invalid, matching, next_epoch};
 use crate::{
-    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, SCHEMAS_TOPIC,
-    Settings, Topic,
+    ClusterImage, DecideContext, Decision, MetadataRecord, Refusal, SCHEMAS_TOPIC, Settings, Topic,
     config::{
         DELETED_TOPIC_RETENTION_MS, Layers, MirrorConfig, check_mirror_entries,
         is_mirror_connection_key, validate_topic,
@@ -117,14 +116,6 @@ impl ClusterImage {
         request: &ManageMirrorRequest,
         context: &mut DecideContext<'_>,
     ) -> Result<MirrorRecord, Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::MIRRORING);
-        if level < needed {
-            let message = format!(
-                "The cluster is at metadata.version {level}, and mirrors need level {needed}. \
-                 Upgrade every node, and then run `ottla cluster upgrade`."
-            );
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
         if self.mirrors().get(&request.name).is_some() {
             let message = format!("Mirror '{}' already exists.", request.name);
             return Err(Refusal::new(ErrorCode::DuplicateResource, message));
@@ -188,14 +179,7 @@ impl ClusterImage {
     /// Moves this cluster's own `_schemas` to the trash. The registry cannot create it again, because the mirror selects
     /// the name.
     fn replace_schemas(&self, mirror: &MirrorRecord, context: &DecideContext<'_>) -> Outcome<'_> {
-        let (name, level, needed) = (&mirror.name, self.metadata_version(), MetadataVersion::TRASH);
-        if level < needed {
-            let message = format!(
-                "The cluster is at metadata.version {level}, and needs level {needed} to keep the \
-                 replaced schemas in the trash. Upgrade every node, and then run `ottla cluster upgrade`."
-            );
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
+        let name = &mirror.name;
         if !mirror.config().selects_topic(SCHEMAS_TOPIC) {
             return Err(invalid(format!(
                 "Mirror '{name}' leaves out {SCHEMAS_TOPIC}. Select it first, with `ottla mirror alter \

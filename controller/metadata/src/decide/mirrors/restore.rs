@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, LeaderEpoch, Timestamp, TopicId, TopicName, Uuid,
+    ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid,
     api::{
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
@@ -16,7 +16,7 @@ use protocol::{
 
 use super::{as_mirror_topics, first_local_epoch, invalid};
 use crate::{
-    ClusterImage, DecideContext, Decision, MetadataRecord, MetadataVersion, Refusal, Settings,
+    ClusterImage, DecideContext, Decision, MetadataRecord, Refusal,
     generation::reports::INTERNAL_TOPICS, record::MirrorTopicRecord, validate_topic_name,
 };
 
@@ -58,15 +58,6 @@ impl ClusterImage {
     }
 
     fn check_restore_request(&self, request: &ManageRestoreRequest) -> Result<(), Refusal> {
-        let (level, needed) = (self.metadata_version(), MetadataVersion::BACKUP_RESTORE);
-        if level < needed {
-            let message = format!(
-                "The cluster is at metadata.version {level}, and the restore of a backup needs level \
-                 {needed}. Upgrade every node, and then run `ottla cluster upgrade`."
-            );
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
-
         // A mirror would take the topics for its own.
         let id = request.restore_id;
         if id == Uuid::ZERO || self.mirrors().iter().any(|mirror| mirror.id == id) {
@@ -233,47 +224,6 @@ impl ClusterImage {
         let topic_id = self.topics().get(name.as_str())?.id;
         let state: &MirrorTopicRecord = self.mirrors().topic(topic_id)?;
         (state.is_restore() && state.mirror_id == restore_id).then_some(state)
-    }
-
-    /// Why a restore prevents a downgrade of `metadata.version` to `level`, even an unsafe one.
-    pub(in crate::decide) fn backup_downgrade_blocker(&self, level: i16) -> Option<String> {
-        if level >= MetadataVersion::BACKUP_RESTORE.level() {
-            return None;
-        }
-
-        let mut restoring = self.mirrors().topics().filter(|state| state.is_restoring());
-        let topic = restoring.find_map(|state| self.topics().by_id(state.topic_id))?;
-        Some(format!(
-            "A backup is being restored into topic '{}', and a lower level would serve its incomplete \
-             records. Complete the restore, or delete its topics, first.",
-            topic.name
-        ))
-    }
-
-    /// Why a finished restore makes a downgrade of `metadata.version` to `level` unsafe at `now`.
-    pub(in crate::decide) fn backup_downgrade_risk(
-        &self,
-        level: i16,
-        now: Timestamp,
-        settings: &Settings,
-    ) -> Option<String> {
-        if level >= MetadataVersion::BACKUP_RESTORE.level() {
-            return None;
-        }
-
-        let mut finished =
-            self.mirrors().topics().filter(|state| state.is_restore() && state.is_stopped);
-        let topic = finished.find_map(|state| {
-            let topic = self.topics().by_id(state.topic_id)?;
-            let config = self.topic_config(topic, settings);
-            let retention_ms = config.retention_ms.filter(|_| config.cleanup_policy.delete)?;
-            (now.0.saturating_sub(state.created_at.0) <= retention_ms).then_some(topic)
-        })?;
-        Some(format!(
-            "Topic '{}' was restored from a backup less than its retention.ms ago, and an older broker would \
-             delete its old records at once. Wait that long, or set retention.ms=-1 on it.",
-            topic.name
-        ))
     }
 }
 

@@ -104,10 +104,8 @@ impl ClusterImage {
             return Err(outdated("The topics or partitions of the promotion have changed."));
         }
         let mut completed = MirrorRecord { promotion: None, ..mirror.clone() };
-        if self.stores_mirror_findings() {
-            completed.promoted = comparison.clone();
-            completed.promoted.differences.truncate(STORED_DIFFERENCES_MAX);
-        }
+        completed.promoted = comparison.clone();
+        completed.promoted.differences.truncate(STORED_DIFFERENCES_MAX);
         Ok(self.stop_topics(completed, pattern, &topics))
     }
 }

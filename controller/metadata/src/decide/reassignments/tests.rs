@@ -1,14 +1,13 @@
-//! Tests of the reassignment requests: bad input, listing, events and the format gate.
+//! Tests of the reassignment requests: bad input, listing and events.
 
 use protocol::api::{
     create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
-    delete_topics::DeleteTopicsRequest,
     list_partition_reassignments::ListPartitionReassignmentsTopics,
 };
 
 use super::*;
 use crate::{
-    CORDONED_LOG_DIRS, ConfigResource, Event, FeatureUpdate, UpgradeType,
+    CORDONED_LOG_DIRS, ConfigResource, Event,
     record::ConfigRecord,
     test_cluster::{TestCluster, brokers, directory, reassignment},
 };
@@ -38,16 +37,6 @@ fn errors(
     request: &AlterPartitionReassignmentsRequest,
 ) -> Vec<ErrorCode> {
     decide(cluster, request, &DiskUsage::default(), &FullLogDirs::new())
-}
-
-fn downgrade(
-    cluster: &mut TestCluster,
-    level: i16,
-    upgrade_type: UpgradeType,
-) -> Result<(), Refusal> {
-    let name = MetadataVersion::FEATURE.to_owned();
-    let update = FeatureUpdate { name, level, upgrade_type };
-    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]
@@ -148,22 +137,6 @@ fn full_broker_keeps_its_replicas_and_gains_none() {
 }
 
 #[test]
-fn reassignment_and_the_old_metadata_version_exclude_each_other() {
-    let mut cluster = cluster();
-    cluster.reassign("t", Some(&[3, 4])).unwrap();
-    assert!(
-        downgrade(&mut cluster, 2, UpgradeType::UnsafeDowngrade)
-            .unwrap_err()
-            .message
-            .contains("t-0 is being reassigned")
-    );
-    cluster.reassign("t", None).unwrap();
-    downgrade(&mut cluster, 2, UpgradeType::UnsafeDowngrade).unwrap();
-    let refusal = cluster.reassign("t", Some(&[3, 4])).unwrap_err();
-    assert_eq!(refusal.error, ErrorCode::UnsupportedVersion);
-}
-
-#[test]
 fn list_has_the_requested_partitions_that_are_moving() {
     let mut cluster = cluster();
     cluster.reassign("t", Some(&[3, 2])).unwrap();
@@ -201,10 +174,10 @@ fn new_partitions_get_the_replication_factor_of_the_target() {
 
 #[test]
 fn events_name_each_stage() {
-    let mut cluster = cluster();
-    cluster.stop_comparing_logs();
+    let mut cluster = TestCluster::with_brokers(4);
+    cluster.create_on("t", &[&[1, 2, 3]]);
     let mut events = Vec::new();
-    let targets: [Option<&[i32]>; 3] = [Some(&[3, 4]), None, Some(&[2])];
+    let targets: [Option<&[i32]>; 3] = [Some(&[3, 4]), None, Some(&[2, 3])];
     for target in targets {
         let (request, usage) = (reassignment("t", &[target]), DiskUsage::default());
         let image = &mut cluster.image;
@@ -224,40 +197,11 @@ fn events_name_each_stage() {
         }
     }
     let expected = [
-        "Started t-0 from 1,2 to 3,4",
-        "Cancelled t-0 from 1,2 to 3,4",
-        "Started t-0 from 1,2 to 2",
-        "Completed t-0 from 1,2 to 2",
+        "Started t-0 from 1,2,3 to 3,4",
+        "Cancelled t-0 from 1,2,3 to 3,4",
+        "Started t-0 from 1,2,3 to 2,3",
+        "Completed t-0 from 1,2,3 to 2,3",
         "leader epoch 2",
     ];
     assert_eq!(events, expected);
-}
-
-#[test]
-fn only_an_unsafe_downgrade_completes_a_reassignment_that_awaits_a_verification() {
-    let mut cluster = cluster();
-    cluster.reassign("t", Some(&[1])).unwrap();
-    assert_eq!(cluster.partition("t", 0).replica_to_verify(), Some(BrokerId(1)));
-
-    downgrade(&mut cluster, 6, UpgradeType::SafeDowngrade).unwrap();
-    let refusal = downgrade(&mut cluster, 5, UpgradeType::SafeDowngrade).unwrap_err();
-    assert!(refusal.message.contains("reassignment of partition t-0"), "{refusal:?}");
-    assert_eq!(cluster.partition("t", 0).replicas, brokers(&[1, 2]));
-
-    downgrade(&mut cluster, 5, UpgradeType::UnsafeDowngrade).unwrap();
-    assert_eq!(cluster.partition("t", 0).replicas, brokers(&[1]));
-    assert!(!cluster.partition("t", 0).is_reassigning());
-}
-
-#[test]
-fn refused_downgrade_names_the_reassignment_beside_other_risks() {
-    let mut cluster = cluster();
-    cluster.reassign("t", Some(&[1])).unwrap();
-    cluster.create_on("junk", &[&[1, 2]]);
-    let request = DeleteTopicsRequest { topic_names: vec!["junk".into()], ..Default::default() };
-    cluster.decide(|image, context| image.delete_topics(&request, context));
-
-    let message = downgrade(&mut cluster, 5, UpgradeType::SafeDowngrade).unwrap_err().message;
-
-    assert!(message.contains("'junk'") && message.contains("partition t-0"), "{message}");
 }

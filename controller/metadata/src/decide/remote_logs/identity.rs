@@ -10,19 +10,13 @@ use protocol::{
 
 use super::deleted;
 use crate::{
-    ClusterImage, ConfigResource, Decision, MetadataRecord, MetadataVersion,
+    ClusterImage, ConfigResource, Decision, MetadataRecord,
     config::Overrides,
     generation::advance::advanced_epoch,
     record::{PartitionChangeRecord, RecordedManifest, RemoteLogRecord},
 };
 
 impl ClusterImage {
-    /// Whether `metadata.version` has these records.
-    #[must_use]
-    pub fn records_manifests(&self) -> bool {
-        self.metadata_version() >= MetadataVersion::STORE_IDENTITY
-    }
-
     /// `None` unless a manifest of the partition's active remote log is recorded. Otherwise the lowest log start offset.
     #[must_use]
     pub fn recorded_log_start(&self, key: (TopicId, PartitionIndex)) -> Option<Offset> {
@@ -45,11 +39,9 @@ impl ClusterImage {
     fn reported_manifest(&self, report: &ManifestReport) -> Option<RecordedManifest> {
         let key = (report.topic_id, report.partition_index);
         let (recorded, uncompared_from) = (self.recorded_manifest(key), self.uncompared_from(key));
-        let has_lives = self.metadata_version() >= MetadataVersion::LIVES;
 
         if report.is_uncompared {
-            let first = uncompared_from.or_else(|| has_lives.then_some(report.leader_epoch));
-            let uncompared_from = first.unwrap_or_default();
+            let uncompared_from = uncompared_from.unwrap_or(report.leader_epoch);
             return recorded.map(|known| RecordedManifest { uncompared_from, ..known });
         }
 
@@ -57,7 +49,7 @@ impl ClusterImage {
         Some(RecordedManifest {
             generation: report.generation,
             log_start_offset: recorded.map_or(start, |known| known.log_start_offset.max(start)),
-            has_other_history: report.has_other_history && has_lives,
+            has_other_history: report.has_other_history,
             uncompared_from: uncompared_from.filter(|_| !report.is_compared).unwrap_or_default(),
         })
     }
@@ -80,7 +72,7 @@ impl ClusterImage {
         let error_code = self.check_broker_epoch(broker_id, broker_epoch).err().unwrap_or_default();
         let mut decision = Decision::unchanged(ReportManifestsResponse { error_code });
         let is_own_store = self.remote_logs().store_id().is_none_or(|id| id == store_id);
-        if !error_code.is_none() || !is_own_store || !self.records_manifests() {
+        if !error_code.is_none() || !is_own_store {
             return decision;
         }
         decision.records.extend(self.kept_uploads_change(request).map(MetadataRecord::from));
@@ -162,11 +154,6 @@ impl ClusterImage {
     /// Ends all remote logs without a purge, and gives each tiered topic a new one.
     pub(super) fn forget_store(&self, store_id: Uuid) -> Result<Vec<MetadataRecord>, String> {
         let logs = self.remote_logs();
-        if !self.records_manifests() {
-            return Err(
-                "The cluster records no object store until `ottla cluster upgrade`.".to_owned()
-            );
-        }
         if logs.store_id() != Some(store_id) && !logs.has_unidentified_store() {
             return Err("The cluster has no tiered records in that object store.".to_owned());
         }

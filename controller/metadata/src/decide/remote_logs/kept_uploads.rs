@@ -1,10 +1,12 @@
-//! The record of the uploads that have schemas or offsets which the cluster has lost. Release 0.3.0 deletes every
-//! upload before its own, so they refuse a safe downgrade.
+//! The record of the uploads that have schemas or offsets which the cluster has lost.
+//!
+//! A broker of 0.4.0 repeats its report until the image has this record, and a controller of that release relies on it
+//! after a rollback.
 
 use protocol::{PartitionIndex, TopicId, api::report_manifests::ReportManifestsRequest};
 
 use crate::{
-    ClusterImage, MetadataVersion, SCHEMAS_TOPIC,
+    ClusterImage, SCHEMAS_TOPIC,
     record::{LifeRecord, UploadShard},
 };
 
@@ -49,26 +51,5 @@ impl ClusterImage {
 
         (kept_uploads != life.kept_uploads)
             .then(|| LifeRecord { kept_uploads, ..LifeRecord::clone(life) })
-    }
-
-    /// Why such uploads make a downgrade of `metadata.version` to `level` unsafe.
-    pub(in crate::decide) fn kept_upload_downgrade_risk(&self, level: i16) -> Option<String> {
-        let life = self.life().filter(|_| level < MetadataVersion::LIVES.level())?;
-        let has_kept = |name: &str| {
-            let topic = self.topics().get(name);
-            topic
-                .is_some_and(|topic| life.kept_uploads.iter().any(|kept| kept.topic_id == topic.id))
-        };
-
-        let offsets = has_kept(OFFSETS_TOPIC).then_some(
-            "The bucket has committed offsets that the cluster has lost, which an older broker would delete. Read \
-             them with `ottla restore --dry-run`, and set them with `ottla group reset-offsets`.",
-        );
-        let schemas = has_kept(SCHEMAS_TOPIC).then_some(
-            "The bucket keeps a snapshot of schemas that the cluster has lost, which an older broker would delete. \
-             Copy the objects under CLUSTER_ID/schemas/, and then downgrade with --unsafe.",
-        );
-        let reasons = [offsets, schemas].into_iter().flatten().map(str::to_owned);
-        reasons.reduce(|all, next| format!("{all} {next}"))
     }
 }

@@ -54,8 +54,7 @@ impl<'a> Restorer<'a> {
             .and_then(|()| check_prefixes(restore, uses, image, cluster_id))
             .map_err(|message| Refusal::new(ErrorCode::InvalidRequest, message))?;
         log.source = Some(restore.source.clone());
-        log.source_partitions =
-            restore.source_partitions.clone().filter(|_| image.records_manifests());
+        log.source_partitions.clone_from(&restore.source_partitions);
         log.owned.clone_from(&restore.owned);
         log.owned.sort();
         log.owned.dedup();
@@ -92,7 +91,7 @@ impl ClusterImage {
             .zip(self.topics().by_id(topic_id))
             .ok_or("The topic was not restored from these prefixes.")?;
         let is_restored = |(index, _)| self.recorded_log_start((topic_id, index)).is_some();
-        if self.records_manifests() && !topic.partitions().all(is_restored) {
+        if !topic.partitions().all(is_restored) {
             return Err(format!("The restore of topic {} is not complete.", topic.name));
         }
 

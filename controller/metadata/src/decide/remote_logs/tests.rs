@@ -16,7 +16,7 @@ use protocol::{
 
 use super::*;
 use crate::{
-    FeatureUpdate, LeaderRecoveryState, UpgradeType,
+    LeaderRecoveryState,
     config::DELETED_TOPIC_RETENTION_MS,
     record::RecoveryRecord,
     test_cluster::{CLUSTER_ID, TestCluster, assigned, brokers, restored},
@@ -124,14 +124,6 @@ fn prefix(topic_id: TopicId) -> String {
     format!("{CLUSTER_ID}/{topic_id}")
 }
 
-fn downgrade(cluster: &mut TestCluster) -> Result<(), String> {
-    let (name, upgrade_type) = (MetadataVersion::FEATURE.to_owned(), UpgradeType::UnsafeDowngrade);
-    let update = [FeatureUpdate { name, level: 4, upgrade_type }];
-    cluster
-        .decide(|image, context| image.finalise_features(&update, false, context.settings))
-        .map_err(|it| it.message)
-}
-
 #[test]
 fn creation_and_enabling_start_a_remote_log() {
     let mut cluster = cluster();
@@ -151,20 +143,17 @@ fn creation_and_enabling_start_a_remote_log() {
 }
 
 #[test]
-fn tiering_needs_the_system_the_level_and_a_user_topic() {
+fn tiering_needs_the_system_and_a_user_topic() {
     let mut cluster = TestCluster::with_brokers(2);
     create(&mut cluster, "t", "local.retention.ms=5");
-    let assert_all_refused = |cluster: &mut TestCluster, part| {
-        assert_refused(cluster, (TOPIC, "t", ENABLE), part);
-        let (code, message) = creation_error(cluster, assigned("new", &[&[1]], &pairs(ENABLE)));
-        assert!(code == ErrorCode::InvalidConfig && message.contains(part), "{message}");
-    };
-    assert_all_refused(&mut cluster, "disabled in the broker");
+    let reason = "disabled in the broker";
+    assert_refused(&mut cluster, (TOPIC, "t", ENABLE), reason);
+    let (code, message) = creation_error(&mut cluster, assigned("new", &[&[1]], &pairs(ENABLE)));
+    assert!(code == ErrorCode::InvalidConfig && message.contains(reason), "{message}");
+
     cluster.enable_tiering();
     create(&mut cluster, "__share_group_state", "");
     assert_refused(&mut cluster, (TOPIC, "__share_group_state", ENABLE), "internal topic");
-    downgrade(&mut cluster).unwrap();
-    assert_all_refused(&mut cluster, "need level 5");
 }
 
 #[test]
@@ -238,18 +227,6 @@ fn open_recovery_suspends_purges() {
         cluster.commit(vec![RecoveryRecord { is_open, ..RecoveryRecord::default() }.into()]);
         assert_eq!(purges(&cluster).is_empty(), is_open);
     }
-}
-
-#[test]
-fn downgrade_waits_for_the_last_purge() {
-    let mut cluster = cluster();
-    let id = create(&mut cluster, "t", ENABLE);
-    assert!(downgrade(&mut cluster).unwrap_err().contains("topic 't' is tiered"));
-    alter(&mut cluster, TOPIC, "t", DISABLE);
-    assert!(downgrade(&mut cluster).unwrap_err().contains("still being deleted"));
-    report(&mut cluster, id, 0);
-    assert_eq!(downgrade(&mut cluster), Ok(()));
-    assert_eq!(logs(&cluster), []);
 }
 
 #[test]
@@ -551,24 +528,6 @@ fn source_is_owned_only_after_the_restore_and_by_its_only_reader() {
 }
 
 #[test]
-fn downgrade_after_a_restore_is_unsafe() {
-    let (mut cluster, mut topic) = (cluster(), restored("t", OLD, &[]));
-    topic.restore.source_partitions = Some(Vec::new());
-    assert_eq!(cluster.create(topic).error_message, None);
-    let lower = |upgrade_type| {
-        let update =
-            FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 5, upgrade_type };
-        cluster
-            .image
-            .finalise_features(&[update], true, &cluster.settings)
-            .response
-            .map_err(|it| it.message)
-    };
-    assert!(lower(UpgradeType::SafeDowngrade).unwrap_err().contains("'t' was restored"));
-    assert_eq!(lower(UpgradeType::UnsafeDowngrade), Ok(()));
-}
-
-#[test]
 fn purge_from_the_trash_knows_the_epochs_that_only_an_undelete_can_have_used() {
     let mut cluster = cluster();
     cluster.settings.static_config.remove(DELETED_TOPIC_RETENTION_MS);
@@ -592,54 +551,18 @@ fn purge_from_the_trash_knows_the_epochs_that_only_an_undelete_can_have_used() {
     };
     let writers = [(0, last), (0, last + 1), (1, 0)];
     assert_eq!(writers.map(|writer| is_later(&cluster, writer)), [false, true, true]);
-
-    cluster.set_level(MetadataVersion::STORE_IDENTITY);
-    assert_eq!(writers.map(|writer| is_later(&cluster, writer)), [false; 3]);
 }
 
 #[test]
-fn downgrade_is_unsafe_until_another_history_is_settled() {
+fn other_history_is_recorded_until_it_is_settled() {
     let mut cluster = cluster();
     let key = (create(&mut cluster, "t", ENABLE), protocol::PartitionIndex(0));
-    let report_history = |cluster: &mut TestCluster, has_other_history| {
-        let report = ManifestReport {
-            topic_id: key.0,
-            partition_index: key.1,
-            leader_epoch: LeaderEpoch(0),
-            log_start_offset: protocol::Offset(0),
-            has_other_history,
-            ..ManifestReport::default()
-        };
-        let request = ReportManifestsRequest {
-            broker_id: BrokerId(1),
-            broker_epoch: cluster.epoch(1),
-            store_id: Uuid([1; 16]),
-            partitions: vec![report],
-        };
-        cluster.decide(|image, _| image.report_manifests(&request));
-    };
-    let lower = |cluster: &TestCluster, upgrade_type| {
-        let update =
-            FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
-        cluster
-            .image
-            .finalise_features(&[update], true, &cluster.settings)
-            .response
-            .map_err(|it| it.message)
-    };
 
-    report_history(&mut cluster, true);
-    let refusal = lower(&cluster, UpgradeType::SafeDowngrade).unwrap_err();
-    assert!(refusal.contains("another history of partition t-0"), "{refusal}");
-    assert_eq!(lower(&cluster, UpgradeType::UnsafeDowngrade), Ok(()));
-    report_history(&mut cluster, false);
-    assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()));
+    send_report(&mut cluster, ManifestReport { has_other_history: true, ..first_report(key.0) });
+    assert!(cluster.image.has_other_history(key));
 
-    report_history(&mut cluster, true);
-    cluster.set_level(MetadataVersion::STORE_IDENTITY);
+    send_report(&mut cluster, first_report(key.0));
     assert!(!cluster.image.has_other_history(key));
-    report_history(&mut cluster, true);
-    assert!(!cluster.image.has_other_history(key), "level 6 does not record it");
 }
 
 /// Sends a report of broker 1.
@@ -685,41 +608,30 @@ fn first_uncompared_epoch_is_recorded_until_a_leader_has_compared() {
     assert_eq!(cluster.image.uncompared_from(key), None);
     send_report(&mut cluster, uncompared(5));
     assert_eq!(cluster.image.uncompared_from(key), Some(LeaderEpoch(5)));
-
-    cluster.set_level(MetadataVersion::STORE_IDENTITY);
-    send_report(&mut cluster, uncompared(5));
-    assert_eq!(cluster.image.uncompared_from(key), None, "level 6 does not record it");
 }
 
 #[test]
-fn downgrade_is_unsafe_while_an_upload_has_lost_content() {
-    for (name, advice) in [("__consumer_offsets", "reset-offsets"), ("_schemas", "--unsafe")] {
+fn upload_with_lost_content_is_recorded_until_it_is_settled() {
+    for name in ["__consumer_offsets", "_schemas"] {
         let mut cluster = cluster();
         if let Some(life) = cluster.image.start_life(true, protocol::Timestamp(0), || Uuid([7; 16]))
         {
             cluster.commit(vec![life.into()]);
         }
-        let settled = first_report(create(&mut cluster, name, "cleanup.policy=compact"));
+        let topic_id = create(&mut cluster, name, "cleanup.policy=compact");
+        let settled = first_report(topic_id);
         let kept = ManifestReport { has_other_history: true, ..settled.clone() };
-        let lower = |cluster: &TestCluster, upgrade_type| {
-            let update =
-                FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level: 6, upgrade_type };
-            cluster
-                .image
-                .finalise_features(&[update], true, &cluster.settings)
-                .response
-                .map_err(|error| error.message)
+        let is_recorded = |cluster: &TestCluster| {
+            cluster.image.has_kept_upload(topic_id, protocol::PartitionIndex(0))
         };
 
         send_report(&mut cluster, ManifestReport { leader_epoch: LeaderEpoch(9), ..kept.clone() });
-        assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()), "only the leader counts");
+        assert!(!is_recorded(&cluster), "only the leader counts");
 
         send_report(&mut cluster, kept);
-        let refusal = lower(&cluster, UpgradeType::SafeDowngrade).unwrap_err();
-        assert!(refusal.contains(advice), "{refusal}");
-        assert_eq!(lower(&cluster, UpgradeType::UnsafeDowngrade), Ok(()));
+        assert!(is_recorded(&cluster));
 
         send_report(&mut cluster, settled);
-        assert_eq!(lower(&cluster, UpgradeType::SafeDowngrade), Ok(()));
+        assert!(!is_recorded(&cluster));
     }
 }

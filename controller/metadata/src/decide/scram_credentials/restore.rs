@@ -11,11 +11,9 @@ use protocol::{
 
 use super::{
     CHANGES_PER_REQUEST_MAX, SALT_BYTES_MAX, check_iterations, check_name_and_mechanism,
-    level_too_low, unacceptable,
+    unacceptable,
 };
-use crate::{
-    ClusterImage, Decision, MetadataRecord, MetadataVersion, Refusal, record::ScramCredentialRecord,
-};
+use crate::{ClusterImage, Decision, MetadataRecord, Refusal, record::ScramCredentialRecord};
 
 /// A request's credentials, by user name and mechanism code.
 type Requested<'a> = BTreeMap<(&'a str, i8), ScramCredentialRecord>;
@@ -54,9 +52,6 @@ impl ClusterImage {
         &self,
         request: &'a RestoreUsersRequest,
     ) -> Result<Requested<'a>, Refusal> {
-        if self.metadata_version() < MetadataVersion::SECURITY {
-            return Err(level_too_low());
-        }
         if request.credentials.len() > CHANGES_PER_REQUEST_MAX {
             let message =
                 format!("A request may restore at most {CHANGES_PER_REQUEST_MAX} credentials");

@@ -1,7 +1,7 @@
 use protocol::api::describe_user_scram_credentials::UserName;
 
 use super::*;
-use crate::{FeatureUpdate, RecordBatch, UpgradeType, test_cluster::TestCluster};
+use crate::{MetadataVersion, RecordBatch, test_cluster::TestCluster};
 
 const SHA_256: i8 = ScramMechanism::Sha256.code();
 const SHA_512: i8 = ScramMechanism::Sha512.code();
@@ -43,12 +43,6 @@ fn describe(cluster: &TestCluster, names: &[&str]) -> Vec<(String, ErrorCode, Ve
     let results = cluster.image.describe_user_scram_credentials(&request).results.into_iter();
     let mechanisms = |infos: &[CredentialInfo]| infos.iter().map(|it| it.mechanism).collect();
     results.map(|it| (it.user, it.error_code, mechanisms(&it.credential_infos))).collect()
-}
-
-fn downgrade(cluster: &mut TestCluster) -> Result<(), Refusal> {
-    let name = MetadataVersion::FEATURE.to_owned();
-    let update = FeatureUpdate { name, level: 3, upgrade_type: UpgradeType::UnsafeDowngrade };
-    cluster.decide(|image, context| image.finalise_features(&[update], false, context.settings))
 }
 
 #[test]
@@ -143,17 +137,4 @@ fn snapshot_has_the_credentials_and_nothing_prints_them() {
     for text in [format!("{rebuilt:?} {batch:?}"), String::from_utf8_lossy(&served).into_owned()] {
         assert!(!text.contains("hunter2") && !text.contains("pepper"), "{text}");
     }
-}
-
-#[test]
-fn level_3_has_no_credentials() {
-    let mut cluster = TestCluster::empty();
-    alter(&mut cluster, &[], &[upsertion("a", SHA_256, "p")]);
-    let refusal = downgrade(&mut cluster).unwrap_err();
-    assert!(refusal.message.contains("ottla user delete"), "{refusal:?}");
-
-    alter(&mut cluster, &[deletion("a", SHA_256)], &[]);
-    downgrade(&mut cluster).unwrap();
-    let results = alter(&mut cluster, &[], &[upsertion("a", SHA_256, "p")]);
-    assert_eq!(results, [ErrorCode::UnsupportedVersion]);
 }

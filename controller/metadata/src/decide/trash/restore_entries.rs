@@ -29,7 +29,7 @@ impl ClusterImage {
         context: &mut DecideContext<'_>,
     ) -> TrashDecision {
         let name = request.name.as_ref().ok_or_else(|| invalid("The new topic needs a name."))?;
-        self.check_may_restore_as(name.as_str())?;
+        super::check_may_restore_as(name.as_str())?;
         let partitions = self.partitions_of_entries(&request.entries)?;
 
         let assignments =

@@ -15,8 +15,7 @@ use super::{
     *,
 };
 use crate::{
-    ConfigResource, ElectionKind, Event, FeatureUpdate, LeaderRecoveryState, RecordBatch,
-    UpgradeType,
+    ConfigResource, ElectionKind, Event, LeaderRecoveryState, RecordBatch,
     config::DELETED_TOPIC_RETENTION_MS,
     generation::{
         EPOCH_MARGIN, LogPosition, LogReports, NewGeneration, RecoveryAction, ReportedLog,
@@ -190,15 +189,6 @@ impl TestCluster {
     fn remote_log_states(&self) -> Vec<RemoteLogState> {
         self.image.remote_logs().iter().map(|log| log.state).collect()
     }
-
-    fn downgrade(&mut self, upgrade_type: UpgradeType) -> Result<(), Refusal> {
-        let update =
-            FeatureUpdate { name: MetadataVersion::FEATURE.into(), level: 6, upgrade_type };
-        let result = self
-            .decide(|image, context| image.finalise_features(&[update], false, context.settings));
-        self.check_snapshot();
-        result
-    }
 }
 
 fn request(action: i8, id: TopicId) -> ManageTrashRequest {
@@ -367,7 +357,7 @@ fn objects_stay_until_the_purge() {
 }
 
 #[test]
-fn internal_topics_zero_retention_and_old_levels_skip_the_trash() {
+fn internal_topics_and_zero_retention_skip_the_trash() {
     let mut cluster = TestCluster::with_brokers(3);
     let internal = cluster.create_and_delete("__consumer_offsets", &[]);
     assert_eq!(cluster.stage(internal), Some(false));
@@ -375,13 +365,6 @@ fn internal_topics_zero_retention_and_old_levels_skip_the_trash() {
     cluster.settings.static_config.insert(DELETED_TOPIC_RETENTION_MS.into(), "0".into());
     let skipped = cluster.create_and_delete("t", &[]);
     assert_eq!(cluster.stage(skipped), Some(false));
-
-    cluster.settings.static_config.clear();
-    cluster.set_level(MetadataVersion::PROTECTED_RECORDS);
-    let old = cluster.create_and_delete("t", &[]);
-    assert_eq!(cluster.stage(old), None);
-    assert_eq!(cluster.manage_trash(&request(DESCRIBE, old)).retention_ms, 0);
-    assert_eq!(cluster.undelete(old, None), ErrorCode::UnsupportedVersion);
 }
 
 #[test]
@@ -589,32 +572,6 @@ fn entries_become_partitions_on_their_brokers() {
         cluster.image.configs().get(&ConfigResource::topic("r"), "retention.ms"),
         Some("-1")
     );
-}
-
-#[test]
-fn only_an_unsafe_downgrade_gives_up_deleted_topics() {
-    let mut cluster = TestCluster::with_brokers(3);
-    cluster.enable_tiering();
-    let id = cluster.create_and_delete("t", TIERED);
-    cluster.end_transactions(id, &[7], true);
-
-    let refusal = cluster.downgrade(UpgradeType::SafeDowngrade).unwrap_err();
-    assert!(refusal.message.contains("ottla trash purge"), "{refusal:?}");
-    cluster.downgrade(UpgradeType::UnsafeDowngrade).unwrap();
-    assert_eq!(cluster.stage(id), None);
-    assert_eq!(cluster.remote_log_states(), [RemoteLogState::Deleting]);
-}
-
-#[test]
-fn safe_downgrade_waits_for_the_end_of_a_recovery() {
-    let mut cluster = TestCluster::with_brokers(3);
-    let generation = QuorumGeneration { number: 1, id: Uuid([9; 16]) };
-    cluster.commit(vec![
-        RecoveryRecord { generation, is_open: true, ..RecoveryRecord::default() }.into(),
-    ]);
-
-    let refusal = cluster.downgrade(UpgradeType::SafeDowngrade).unwrap_err();
-    assert!(refusal.message.contains("kept logs"), "{refusal:?}");
 }
 
 /// A recovered cluster, whose trash has the tiered topic `t`.

@@ -37,7 +37,10 @@ impl ClusterImage {
         let &[topic_id] = request.topic_ids.as_slice() else {
             return Err(invalid("An undelete takes exactly one topic id."));
         };
-        self.check_may_restore_as(request.name.as_ref().map_or("", TopicName::as_str))?;
+        if let Some(name) = &request.name {
+            super::check_may_restore_as(name.as_str())?;
+        }
+
         let (deleted, state) = self.topic_to_undelete(topic_id)?;
         let name = request.name.as_ref().unwrap_or(&deleted.name);
 

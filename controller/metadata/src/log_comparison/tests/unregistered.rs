@@ -135,19 +135,6 @@ fn move_keeps_an_unregistered_adding_replica_that_may_be_the_best() {
 }
 
 #[test]
-fn last_elr_member_is_awaited_at_a_level_that_compares_no_logs() {
-    let mut case = Case::on(&[1, 2], &[("min.insync.replicas", "2")]);
-    case.cluster.stop_comparing_logs();
-    case.cluster.fence(2);
-    case.cluster.join(1);
-    case.cluster.unregister(2);
-    assert_eq!(case.partition().leader, None);
-
-    case.cluster.join(2);
-    assert_eq!(case.partition().leader, Some(BrokerId(2)));
-}
-
-#[test]
 fn topic_with_unclean_elections_does_not_wait() {
     let mut case = Case::new("true");
     case.cluster.propose_isr("t", &[1]);

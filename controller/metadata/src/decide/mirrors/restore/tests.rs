@@ -1,15 +1,14 @@
 use protocol::{
-    ProducerId,
+    ProducerId, Timestamp,
     api::{
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
         manage_restore::RestorableConfig,
         manage_trash::{ManageTrashRequest, UNDELETE},
-        update_features::{self, SAFE_DOWNGRADE, UpdateFeaturesRequest},
     },
 };
 
 use super::*;
-use crate::{Event, FeatureUpdate, UpgradeType, test_cluster::TestCluster};
+use crate::{Event, test_cluster::TestCluster};
 
 const RESTORE_ID: Uuid = Uuid([250; 16]);
 
@@ -172,64 +171,4 @@ fn restoring_topic_stays_closed_through_the_trash_and_gets_no_partitions() {
     let response = cluster.decide(|image, context| image.manage_trash(&undelete, context));
     assert_eq!(response.topics[0].mirror, None);
     assert!(cluster.image.mirrors().is_restoring(topic_id));
-}
-
-#[test]
-fn restore_and_a_lower_level_exclude_each_other() {
-    let mut cluster = TestCluster::with_brokers(1);
-    let restoring = begin(&mut cluster, "t");
-    let downgrade = [FeatureUpdate {
-        name: MetadataVersion::FEATURE.to_owned(),
-        level: MetadataVersion::BACKUP_RESTORE.level() - 1,
-        upgrade_type: UpgradeType::UnsafeDowngrade,
-    }];
-
-    let refusal = cluster
-        .decide(|image, context| image.finalise_features(&downgrade, false, context.settings));
-    assert!(refusal.unwrap_err().message.contains("restored into topic 't'"));
-
-    send(&mut cluster, &request(FINISH, vec![restoring]));
-    assert_eq!(
-        cluster.decide(|image, context| image.finalise_features(
-            &downgrade,
-            false,
-            context.settings
-        )),
-        Ok(())
-    );
-    let refused = send(&mut cluster, &request(BEGIN, vec![topic("u")]));
-    assert_eq!(refused.error_code, ErrorCode::UnsupportedVersion);
-}
-
-#[test]
-fn safe_downgrade_waits_until_the_restored_records_may_expire() {
-    let mut cluster = TestCluster::with_brokers(1);
-    for (name, key, value) in [
-        ("hourly", "retention.ms", "3600000"),
-        ("endless", "retention.ms", "-1"),
-        ("compacted", "cleanup.policy", "compact"),
-    ] {
-        let configs = vec![RestorableConfig { name: key.to_owned(), value: value.to_owned() }];
-        let begun =
-            send(&mut cluster, &request(BEGIN, vec![RestorableTopic { configs, ..topic(name) }]));
-        let restoring = RestorableTopic { topic_id: begun.topics[0].topic_id, ..topic(name) };
-        assert_eq!(
-            send(&mut cluster, &request(FINISH, vec![restoring])).error_code,
-            ErrorCode::None
-        );
-    }
-
-    let feature_updates = vec![update_features::FeatureUpdate {
-        feature: MetadataVersion::FEATURE.to_owned(),
-        max_version_level: MetadataVersion::BACKUP_RESTORE.level() - 1,
-        upgrade_type: SAFE_DOWNGRADE,
-        allow_downgrade: false,
-    }];
-    let downgrade = UpdateFeaturesRequest { feature_updates, ..Default::default() };
-    let refusal_after = |elapsed_ms: i64| {
-        let now = Timestamp(cluster.now.0 + elapsed_ms);
-        cluster.image.update_features(&downgrade, 2, now, &cluster.settings).response.error_message
-    };
-    assert!(refusal_after(3_600_000).unwrap().contains("Topic 'hourly' was restored"));
-    assert_eq!(refusal_after(3_600_001), None);
 }

@@ -2,18 +2,17 @@
 
 use protocol::ErrorCode::{
     DuplicateResource, InvalidConfig, InvalidRequest, InvalidUpdateVersion, PolicyViolation,
-    ResourceNotFound, TopicDeletionDisabled, UnsupportedVersion,
+    ResourceNotFound, TopicDeletionDisabled,
 };
 
 use super::*;
 use crate::{
-    FeatureUpdate, MetadataRecord, MetadataVersion, SCHEMAS_TOPIC, UpgradeType,
-    config::DELETED_TOPIC_RETENTION_MS, generation::NewGeneration, record::QuorumGeneration,
-    test_cluster::CLUSTER_ID,
+    MetadataRecord, SCHEMAS_TOPIC, config::DELETED_TOPIC_RETENTION_MS, generation::NewGeneration,
+    record::QuorumGeneration, test_cluster::CLUSTER_ID,
 };
 
 #[test]
-fn creation_needs_the_level_a_free_name_and_another_cluster() {
+fn creation_needs_a_free_name_and_another_cluster() {
     let mut cluster = TestCluster::with_brokers(1);
     let from = |id: Option<&str>| ManageMirrorRequest {
         source_cluster_id: id.map(str::to_owned),
@@ -35,10 +34,6 @@ fn creation_needs_the_level_a_free_name_and_another_cluster() {
     cluster.refuse(&action(DELETE_WITH_TOPICS, Some("a")), InvalidRequest, "takes a pattern");
     (1..64).for_each(|number| drop(cluster.succeed(&named(&number.to_string()))));
     cluster.refuse(&named("more"), PolicyViolation, "at most 64");
-
-    let mut older = TestCluster::with_brokers(1);
-    older.stop_comparing_logs();
-    older.refuse(&creation(&[]), UnsupportedVersion, "ottla cluster upgrade");
 }
 
 #[test]
@@ -215,20 +210,11 @@ fn whole_mirror_can_be_stopped_beyond_the_limit_of_patterns() {
 }
 
 #[test]
-fn deletion_leaves_stopped_topics_which_block_a_downgrade() {
+fn deletion_leaves_stopped_topics() {
     let mut cluster = mirroring(&["a"]);
     cluster.enable_tiering();
     let configs = entries(&[("remote.storage.enable", "true")]);
     assert_eq!(cluster.copy(vec![SourceTopic { configs, ..source("b", 1, 0) }]), []);
-    let downgrade = |cluster: &TestCluster| {
-        let (name, upgrade_type) = (MetadataVersion::FEATURE.into(), UpgradeType::UnsafeDowngrade);
-        let update = FeatureUpdate { name, level: 4, upgrade_type };
-        cluster
-            .image
-            .finalise_features(&[update], true, &cluster.settings)
-            .response
-            .map_err(|it| it.message)
-    };
     cluster.succeed(&action(FAIL_OVER, Some("a")));
     cluster.refuse(&action(DELETE, None), InvalidRequest, "1 read-only topic(s), such as 'b'");
     cluster.settings.delete_topic_enable = false;
@@ -238,14 +224,6 @@ fn deletion_leaves_stopped_topics_which_block_a_downgrade() {
     assert!(cluster.image.mirrors().is_empty() && cluster.mirror_topic("a").is_stopped);
     assert_eq!(cluster.image.topics().len(), 1);
     assert_eq!(cluster.image.remote_logs().all_trashed().count(), 1);
-
-    let mut cluster = mirroring(&["a"]);
-    cluster.succeed(&action(FAIL_OVER, None));
-    assert!(downgrade(&cluster).unwrap_err().contains("Delete mirror 'm'"));
-    cluster.succeed(&action(DELETE, None));
-    assert!(downgrade(&cluster).unwrap_err().contains("topic 'a'"));
-    cluster.delete_topic("a");
-    assert_eq!(downgrade(&cluster), Ok(()));
 }
 
 #[test]
@@ -293,8 +271,6 @@ fn own_schemas_topic_is_replaced_only_for_a_mirror_that_will_copy_it() {
 
     cluster.succeed(&action(FAIL_OVER, Some(SCHEMAS_TOPIC)));
     cluster.refuse(&replace, InvalidRequest, "has ended the copying");
-    cluster.set_level(MetadataVersion::MIRROR_FINDINGS);
-    cluster.refuse(&by_other, UnsupportedVersion, "ottla cluster upgrade");
 }
 
 #[test]
