@@ -51,7 +51,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     build(toolchain.cargo(BuildMode::Real, "build").args([
         "--profile=production",
         "--package",
-        "bench",
+        "ottla-bench",
     ]))?;
     let program = project.target.join("production/bench");
     if options.words == ["list"] {

@@ -43,7 +43,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let mut build = Toolchain::prepare(&project)?.cargo(BuildMode::Real, "build");
     build.env("RUSTFLAGS", INSTRUMENTATION).env("CARGO_TARGET_DIR", &output);
     build.args(
-        UNOPTIMISED.map(|name| format!("--config=profile.release.package.{name}.opt-level=0")),
+        UNOPTIMISED
+            .map(|name| format!("--config=profile.release.package.ottla-{name}.opt-level=0")),
     );
     // With `--target`, build scripts and macros are not instrumented.
     build.args(["--locked", "--release", "--target", &host, "--package", "*-fuzz"]);

@@ -12,7 +12,7 @@ pub(crate) fn compare_with_kafka(context: &mut StepContext<'_>) -> Result<Outcom
     };
     let mut command = context.cargo(BuildMode::Real, "test");
     // The packages are those of the step `tests`, so that nothing is built twice.
-    command.args(["--workspace", "--exclude", "ottla-sim", "--test", "it"]);
+    command.args(BuildMode::Real.packages()).args(["--test", "it"]);
     command.args(["--", "--ignored", "permissions::kafka"]);
     context.tests(command.env("KAFKA_CLASS_PATH", kafka.class_path()))
 }

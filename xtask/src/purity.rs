@@ -4,51 +4,68 @@
 use crate::step::{Outcome, StepContext};
 use crate::toolchain::BuildMode;
 use crate::{clients, dist};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The crates that perform no I/O.
 const PURE: [&str; 12] = [
-    "properties",
-    "protocol",
-    "sasl",
-    "metadata",
-    "replica",
-    "coordinator",
-    "storage",
-    "tiering",
-    "archive",
-    "registry",
-    "simdisk",
-    "jepsen",
+    "ottla-properties",
+    "ottla-protocol",
+    "ottla-sasl",
+    "ottla-metadata",
+    "ottla-replica",
+    "ottla-coordinator",
+    "ottla-storage",
+    "ottla-tiering",
+    "ottla-archive",
+    "ottla-registry",
+    "ottla-simdisk",
+    "ottla-jepsen",
 ];
 
-/// The crates that provide I/O. `madsim-tokio` re-exports tokio.
-const IMPURE: [&str; 7] =
-    ["tokio", "madsim-tokio", "madsim", "rocksdb", "librocksdb-sys", "openraft", "mio"];
+/// The crates that provide I/O. `ottla-tokio` and `madsim-tokio` re-export tokio.
+const IMPURE: [&str; 8] = [
+    "tokio",
+    "ottla-tokio",
+    "madsim-tokio",
+    "madsim",
+    "rocksdb",
+    "librocksdb-sys",
+    "openraft",
+    "mio",
+];
 
 /// The simulator's crates. `madsim-tokio` is allowed: outside a simulation it is only `pub use
 /// tokio::*`.
-const SIMULATOR: [&str; 3] = ["madsim", "simdisk", "sim"];
+const SIMULATOR: [&str; 3] = ["madsim", "ottla-simdisk", "ottla-sim"];
 
 /// Words that the `ottla` binary must not contain, as a symbol or as text.
-const TRACES: [&str; 3] = ["planted_bugs", "museum", "madsim"];
+const TRACES: [&str; 2] = ["planted_bugs", "madsim"];
 
 /// The names under which tokio is linked, which do not indicate the simulator.
 const TOKIO: [&str; 2] = ["madsim_tokio", "madsim-tokio"];
 
 pub(crate) fn check_crates(context: &mut StepContext<'_>) -> Result<Outcome> {
+    // No crate links a package under a misspelt or former name, so its check would always pass.
+    let lock = std::fs::read_to_string(context.project.root.join("Cargo.lock"))
+        .context("reading Cargo.lock")?;
+    for name in IMPURE.iter().chain(&SIMULATOR) {
+        ensure!(lock.contains(&format!("name = \"{name}\"\n")), "Cargo.lock has no package {name}");
+    }
+
     for name in PURE {
         forbid(context, name, &IMPURE)?;
     }
-    forbid(context, "broker", &SIMULATOR)?;
+    forbid(context, "ottla-broker", &SIMULATOR)?;
     Ok(Outcome::Passed(format!("{} pure crates", PURE.len())))
 }
 
 fn forbid(context: &mut StepContext<'_>, package: &str, forbidden: &[&str]) -> Result<()> {
     let linked = linked_into(context, package)?;
+    ensure!(linked.contains(package), "cargo tree does not list {package} itself: {linked:?}");
     context.log.note(&format!("{package} links {} crates", linked.len()))?;
+
     let found: Vec<&str> =
         forbidden.iter().copied().filter(|name| linked.contains(*name)).collect();
     if !found.is_empty() {
@@ -108,8 +125,8 @@ mod tests {
 
     #[test]
     fn search_ignores_case_and_tokio() {
-        assert_eq!(find(b"\0\0Museum\0", b"museum"), Some(2));
-        assert_eq!(find(b"\0\0muse\0um", b"museum"), None);
+        assert_eq!(find(b"\0\0MadSim\0", b"madsim"), Some(2));
+        assert_eq!(find(b"\0\0mad\0sim", b"madsim"), None);
         assert_eq!(find(b"madsim_tokio.896f15d79b404221-cgu.0, madsim::rand", b"madsim"), Some(37));
     }
 }

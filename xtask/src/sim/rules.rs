@@ -8,8 +8,8 @@ use std::path::Path;
 #[derive(Debug)]
 pub(crate) struct Area {
     pub(crate) name: &'static str,
-    /// The crate that has them, and its source directory.
-    package: &'static str,
+    /// The library that has them, and its source directory.
+    library: &'static str,
     directory: &'static str,
     /// The modules, with their submodules. An empty name stands for the whole crate.
     modules: &'static [&'static str],
@@ -19,13 +19,13 @@ pub(crate) struct Area {
 const AREAS: &[Area] = &[
     Area {
         name: "replication",
-        package: "replica",
+        library: "replica",
         directory: "broker/replica/src/",
         modules: &[""],
     },
     Area {
         name: "election",
-        package: "metadata",
+        library: "metadata",
         directory: "controller/metadata/src/",
         modules: &[
             "election",
@@ -42,13 +42,13 @@ const AREAS: &[Area] = &[
     },
     Area {
         name: "coordinator",
-        package: "coordinator",
+        library: "coordinator",
         directory: "broker/coordinator/src/",
         modules: &[""],
     },
     Area {
         name: "recovery",
-        package: "storage",
+        library: "storage",
         directory: "broker/storage/src/",
         modules: &[
             "leader_epoch_cache",
@@ -61,7 +61,7 @@ const AREAS: &[Area] = &[
     },
     Area {
         name: "recovery",
-        package: "metadata",
+        library: "metadata",
         directory: "controller/metadata/src/",
         modules: &["generation/advance", "generation/log_choice", "generation/reports"],
     },
@@ -73,12 +73,12 @@ pub(crate) const AREA_NAMES: [&str; 4] = ["replication", "election", "coordinato
 const NOT_RULES: [&str; 6] =
     ["tests", "three_replicas", "scenario", "config", "describe", "list_groups"];
 
-/// The crates that have rules.
-pub(crate) fn packages() -> Vec<&'static str> {
-    let mut packages: Vec<_> = AREAS.iter().map(|area| area.package).collect();
-    packages.sort_unstable();
-    packages.dedup();
-    packages
+/// The libraries that have rules, as rustc names them.
+pub(crate) fn libraries() -> Vec<&'static str> {
+    let mut libraries: Vec<_> = AREAS.iter().map(|area| area.library).collect();
+    libraries.sort_unstable();
+    libraries.dedup();
+    libraries
 }
 
 /// The files of the rules, relative to `root`, each with the name of its area.

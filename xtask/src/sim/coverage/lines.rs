@@ -32,7 +32,7 @@ impl Instrumented {
         let wrapper = directory.join("rustc-wrapper");
         let script = format!(
             "#!/bin/sh\nset -- \"$@\" -Copt-level=1\ncase \"$CARGO_CRATE_NAME:$CARGO_BIN_NAME\" in {}:|sim:sim) exec \"$@\" -Cinstrument-coverage;; esac\nexec \"$@\"\n",
-            rules::packages().join(":|")
+            rules::libraries().join(":|")
         );
         std::fs::write(&wrapper, script).context("writing the wrapper")?;
         std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755))?;
