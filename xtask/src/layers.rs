@@ -71,12 +71,10 @@ const CRATES: &[Layering] = &[
             &["density", "harness", "scenario"],
             &["planted_bugs"],
             &["replay"],
+            &["cli"],
         ],
     },
 ];
-
-/// The module with the aliases of released names. It is outside the order in both directions.
-const DEPRECATED: &str = "deprecated";
 
 /// The text of each source file, by its path relative to [`Layering::source`].
 type Sources = BTreeMap<String, String>;
@@ -123,7 +121,7 @@ impl Layering {
         for (file, text) in sources {
             let path = module_path(file);
             let from = path[0];
-            if matches!(from, "lib" | "main" | DEPRECATED) {
+            if matches!(from, "lib" | "main") {
                 continue;
             }
             let Some(from_layer) = self.layer_of(from) else {
@@ -247,12 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn crate_roots_and_deprecated_aliases_are_exempt() {
-        let files = [
-            ("main.rs", "use crate::high;"),
-            ("deprecated/old.rs", "use crate::high;"),
-            ("low.rs", "use crate::deprecated::Old;"),
-        ];
-        assert_eq!(violations(&files), [""; 0]);
+    fn crate_roots_are_exempt() {
+        assert_eq!(violations(&[("main.rs", "use crate::high;")]), [""; 0]);
     }
 }

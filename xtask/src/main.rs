@@ -158,26 +158,8 @@ mod tests {
     use clap::CommandFactory as _;
 
     #[test]
-    fn released_command_lines_are_accepted() {
+    fn malformed_command_lines_are_refused() {
         super::Command::command().debug_assert();
-        for line in [
-            "run -- --set a=b",
-            "test --quick tidy layers",
-            "bench list",
-            "bench cluster --quick kill",
-            "sim --seed 1 --scenario a --bug b --blind --history c",
-            "sim museum",
-            "sim shrink file --seconds 5",
-            "sim coverage --no-lines --swarm-seeds 8",
-            "sim known-bugs --only a,b --with-held-out --sample 15 --cpu-seconds 300 --simulator s",
-            "sim real-disks --seeds 1..2 --program p --dir d",
-            "sim mutants --sample 2 --minutes 5 --only a,b",
-            "jepsen --time 5 --nemesis kill -- --rate 5",
-            "soak --minutes 0.5 --seed 7 --ottla a --base-port 9000",
-            "dist --ottla a",
-        ] {
-            assert!(super::parse(line).is_some(), "{line}");
-        }
         for line in ["run --set a=b", "soak --seed", "soak --hours 1", "sim fresh --minutes -1"] {
             assert!(super::parse(line).is_none(), "{line}");
         }

@@ -66,7 +66,6 @@ enum Subcommand {
     /// List the scenarios.
     List,
     /// Enable each planted bug in turn, and report how soon it is detected.
-    #[command(alias = "museum")]
     Bugs,
     /// Measure the CPU time until the default swarm finds each known bug.
     KnownBugs(known_bugs::Options),
@@ -319,13 +318,6 @@ mod tests {
             return None;
         };
         Some(options)
-    }
-
-    #[test]
-    fn museum_is_an_alias_of_bugs() {
-        for name in ["bugs", "museum"] {
-            assert!(matches!(parse(name).unwrap().subcommand, Some(Subcommand::Bugs)));
-        }
     }
 
     #[test]

@@ -11,14 +11,6 @@ use std::time::Duration;
 /// How long `cargo test` may go without starting a crate or finishing a test.
 const TEST_SILENCE_MAX: Duration = Duration::from_secs(45 * 60);
 
-/// Renamed steps with their released names, which still select them.
-const FORMER_NAMES: [(&str, &str); 4] = [
-    ("simulation: planted bugs", "simulation: museum"),
-    ("client: ottla commands", "client: ottla itself"),
-    ("client: tour", "client: the README's tour"),
-    ("jepsen: slice", "kill -9 in a cluster"),
-];
-
 /// The Rust release whose warnings fail the clippy steps. A later one brings new lints, which must
 /// not fail an unchanged checkout. The hosted workflow installs this release.
 const LINT_RUST_VERSION: &str = "1.95";
@@ -56,9 +48,7 @@ impl Step {
 
     /// Whether a word of the command line selects this step.
     pub(crate) fn matches(&self, word: &str) -> bool {
-        let former = FORMER_NAMES.iter().filter(|(name, _)| *name == self.name);
-        let mut names = former.map(|(_, former)| *former).chain([self.name]);
-        names.any(|name| name.to_lowercase().contains(&word.to_lowercase()))
+        self.name.to_lowercase().contains(&word.to_lowercase())
     }
 }
 

@@ -178,12 +178,6 @@ mod tests {
     }
 
     #[test]
-    fn former_names_still_select_their_steps() {
-        assert_eq!(selected("museum").unwrap(), ["simulation: planted bugs"]);
-        assert_eq!(selected("itself readme").unwrap(), ["client: ottla commands", "client: tour"]);
-    }
-
-    #[test]
     fn unknown_words_and_conflicting_flags_are_refused() {
         for line in ["nonsense", "--fast", "--quick --full", "--ci --full"] {
             assert_eq!(selected(line), None, "{line}");

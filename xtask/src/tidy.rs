@@ -8,7 +8,7 @@ use std::process::Command;
 const LINES_MAX: usize = 1000;
 
 /// Words that production code must not contain, and the only paths that may.
-const SIMULATOR_WORDS: [&str; 3] = ["madsim", "planted_bugs", "museum"];
+const SIMULATOR_WORDS: [&str; 2] = ["madsim", "planted_bugs"];
 const SIMULATOR_PATHS: [&str; 6] = [
     "Cargo.toml",
     "Cargo.lock",
@@ -32,22 +32,15 @@ const HELM_NOTES: &str = "/templates/NOTES.txt";
 const EXTERNAL_DOCUMENTS: [&str; 3] =
     [concat!("correctness", ".md"), concat!("DESIGN", ".md"), concat!("../", "shared")];
 
-/// Generated code is exempt from the line limit and needs no module comment.
-const GENERATED: &str = "xtask/released-api/src/generated/";
-
-/// The Dockerfile, and its copy at the released path. BuildKit would not follow a link.
-const DOCKERFILE: &str = "broker/deploy/Dockerfile";
-const DOCKERFILE_COPY: &str = "xtask/deploy/Dockerfile";
+/// The attribute of an item that stays only for old programs. It is split like those names.
+const DEPRECATED: &str = concat!("#[", "deprecated");
 
 pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     let root = &context.project.root;
-    let read =
-        |file: &str| std::fs::read(root.join(file)).with_context(|| format!("reading {file}"));
-
     let files = tracked_files(root)?;
     let mut count = 0_usize;
     for file in &files {
-        let text = read(file)?;
+        let text = std::fs::read(root.join(file)).with_context(|| format!("reading {file}"))?;
         for violation in violations(file, &String::from_utf8_lossy(&text)) {
             context.log.note(&format!("{file}: {violation}"))?;
             count += 1;
@@ -55,10 +48,6 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     }
     if count > 0 {
         bail!("{count} violations");
-    }
-
-    if read(DOCKERFILE)? != read(DOCKERFILE_COPY)? {
-        bail!("the copy of the Dockerfile is outdated: run `cp {DOCKERFILE} {DOCKERFILE_COPY}`");
     }
     Ok(Outcome::Passed(format!("{} files", files.len())))
 }
@@ -87,13 +76,12 @@ fn violations(file: &str, text: &str) -> Vec<String> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy().to_lowercase();
     let extension = path.extension().unwrap_or_default().to_string_lossy();
     let is_source = matches!(&*extension, "rs" | "py" | "java" | "sh");
-    let is_generated = file.starts_with(GENERATED);
 
     // A `tests.rs` is described by its parent module and by its test names.
-    if extension == "rs" && stem != "tests" && !is_generated && !has_module_comment(text) {
+    if extension == "rs" && stem != "tests" && !has_module_comment(text) {
         violations.push("the module does not start with `//!`".to_owned());
     }
-    if is_source && !is_generated && text.lines().count() > LINES_MAX {
+    if is_source && text.lines().count() > LINES_MAX {
         violations.push(format!("more than {LINES_MAX} lines"));
     }
     if is_source && VAGUE_NAMES.contains(&&*stem) {
@@ -110,8 +98,8 @@ fn violations(file: &str, text: &str) -> Vec<String> {
                 violations.push(format!("line {number}: `{word}` is reserved for the simulator"));
             }
         }
-        if file.starts_with("client/") && line.contains("(planted_bugs)") {
-            violations.push(format!("line {number}: the released `--cfg museum` must work too"));
+        if extension == "rs" && line.contains(DEPRECATED) {
+            violations.push(format!("line {number}: delete the item instead of deprecating it"));
         }
         if file.starts_with("broker/base/")
             && !file.contains("/runtime/log")
@@ -134,7 +122,7 @@ fn has_module_comment(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{EXTERNAL_DOCUMENTS, GENERATED, LINES_MAX, violations};
+    use super::{DEPRECATED, EXTERNAL_DOCUMENTS, LINES_MAX, violations};
 
     #[test]
     fn module_needs_a_comment() {
@@ -173,9 +161,16 @@ mod tests {
     }
 
     #[test]
-    fn only_generated_code_may_exceed_the_line_limit() {
+    fn source_file_has_a_line_limit() {
         let text = "//! A line.\n".repeat(LINES_MAX + 1);
         assert_eq!(violations("client/src/admin.rs", &text).len(), 1);
-        assert!(violations(&format!("{GENERATED}client.rs"), &text).is_empty());
+    }
+
+    #[test]
+    fn deprecated_items_are_refused() {
+        for attribute in [format!("{DEPRECATED}]"), format!("{DEPRECATED}(note = \"use B\")]")] {
+            let text = format!("//! A.\n{attribute}\npub type A = B;\n");
+            assert_eq!(violations("client/src/lib.rs", &text).len(), 1, "{attribute}");
+        }
     }
 }

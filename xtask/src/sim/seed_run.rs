@@ -2,7 +2,7 @@
 //!
 //! The simulator takes `--seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]`. A
 //! successful run prints the lines `seed N trace HASH` and `seed N simulated SECONDS`. A failed run
-//! prints `seed N violates PROPERTY (ID): ..`, where the id is optional, or `seed N failed: ..`.
+//! prints `seed N violates PROPERTY: ..` or `seed N failed: ..`.
 //! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
 //! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
@@ -199,8 +199,7 @@ mod tests {
 
     #[test]
     fn parses_the_property_and_the_history_anomalies() {
-        let text =
-            "seed 7 violates acked-durable (L1): offset 3 is gone\nseed 7 history: lost-write\n";
+        let text = "seed 7 violates acked-durable: offset 3 is gone\nseed 7 history: lost-write\n";
         let violation = parse(text, Some("exit status: 1")).violation.unwrap();
         assert_eq!(violation.property.as_deref(), Some("acked-durable"));
         assert_eq!(violation.history.as_deref(), Some("lost-write"));

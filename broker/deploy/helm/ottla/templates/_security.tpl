@@ -1,4 +1,4 @@
-{{/* Not empty with `security.enabled`. The values of an older release have no `security`. */}}
+{{/* Not empty with `security.enabled`. Values that `--reuse-values` carries over may lack `security`. */}}
 {{- define "ottla.isSecure" -}}
 {{- if (.Values.security).enabled }}true{{ end -}}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* The values of an older release have no `backup`. */}}
+{{- /* Values that `--reuse-values` carries over may lack `backup`. */}}
 {{- if (.Values.backup).enabled }}
 {{- $backup := .Values.backup }}
 {{- $name := printf "%s-backup" (include "ottla.fullname" .) }}

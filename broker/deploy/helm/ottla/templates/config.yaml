@@ -7,18 +7,6 @@
 {{- $listeners := ternary "CLIENTS://HOST:9092,INTERNAL://HOST:9094" "PLAINTEXT://HOST:9092" (not (empty $isSecure)) }}
 {{- $shared := include "ottla.sharedConfig" . }}
 {{- $fallback := "ottla.config.fallback.file=/var/lib/ottla/last-valid.properties" }}
-{{- $former := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-config" $name) }}
-{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $former) .Release.Name }}
-# The pods of chart 0.2.0 read this one until they are replaced.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}-config
-  {{- include "ottla.metadata" . | nindent 2 }}
-data:
-  {{- toYaml $former.data | nindent 2 }}
----
-{{- end }}
 # One file for each pod, which selects it by its name. It remains for the pods of an earlier revision.
 apiVersion: v1
 kind: ConfigMap
@@ -49,7 +37,7 @@ data:
     {{ $fallback }},/etc/ottla/{{ $name }}-{{ $id }}.previous
     {{- end }}
     {{- $shared | nindent 4 }}
-  {{- /* A pod of chart 0.2.0, or one that was the last, has kept no copy of its file. */}}
+  {{- /* A pod that was the last has kept no copy of its file. */}}
   {{- range dig "spec" "volumes" list (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $id)) }}
   {{- if eq .name "config" }}
   {{- $files := (lookup "v1" "ConfigMap" $.Release.Namespace .configMap.name).data | default dict }}

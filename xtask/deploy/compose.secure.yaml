@@ -1,1 +1,0 @@
-../../broker/deploy/compose.secure.yaml

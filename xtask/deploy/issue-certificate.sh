@@ -1,1 +1,0 @@
-../../broker/deploy/issue-certificate.sh
