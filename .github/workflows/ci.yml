@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The rolling upgrade builds the released commit.
+          # The rolling upgrade and the manual's examples come from the last release's commit.
           fetch-depth: 0
       # Only this release's warnings fail clippy: see LINT_RUST_VERSION in xtask/src/step.rs.
       - run: rustup toolchain install 1.95 --profile default && rustup default 1.95
@@ -32,7 +32,15 @@ jobs:
             !~/.cache/ottla-ci/target/xtask-logs
           key: build-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}-${{ github.run_id }}
           restore-keys: build-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}-
-      - run: bash .ci/run ${{ github.event_name == 'schedule' && '--full' || '' }}
+      # No step may be skipped, and some need root for network namespaces and Debian's packages.
+      - if: github.event_name != 'schedule'
+        run: |
+          trap 'sudo chown -R "$USER:" ~/.cache ~/.cargo' EXIT
+          sudo --preserve-env env "HOME=$HOME" "PATH=$PATH" bash .ci/run
+      - if: github.event_name == 'schedule'
+        run: |
+          sudo apt-get update && sudo apt-get install --yes kcat
+          bash .ci/run --full
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

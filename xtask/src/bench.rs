@@ -83,8 +83,13 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     }
     let log = StepLog::create(directory.join("build.log"))?;
     let see_log = format!("see {}", log.path().display());
-    let mut context =
-        StepContext { project: &project, toolchain: &toolchain, log, level: Level::Full };
+    let mut context = StepContext {
+        project: &project,
+        toolchain: &toolchain,
+        log,
+        level: Level::Full,
+        forbids_skips: false,
+    };
     add_kafka_and_client(&mut context, options.against.is_some(), &mut run).context(see_log)?;
     let code = run_for_exit_code(&mut run)?;
     eprintln!("full results: {}", relative_to_current_dir(&results));

@@ -25,7 +25,7 @@ pub(crate) mod transactions;
 pub(crate) use admin_tools::admin_tools;
 pub(crate) use broker_loggers::broker_loggers;
 pub(crate) use cli::cli_commands;
-pub(crate) use java::{client as java, dump_log_segments};
+pub(crate) use java::{classes as java_class_path, client as java, dump_log_segments};
 pub(crate) use kerberos::kerberos;
 pub(crate) use kill::kill_under_load;
 pub(crate) use metadata_quorum::metadata_quorum;
@@ -41,7 +41,7 @@ use crate::cluster::{self, FAST_GROUP_SETTINGS, NODES};
 use crate::project::{Project, installed, require};
 use crate::step::{Level, Outcome, StepContext};
 use crate::toolchain::BuildMode;
-use crate::{npm, python};
+use crate::{npm, programs, python};
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -75,18 +75,14 @@ pub(crate) fn aiokafka(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 pub(crate) fn kcat(context: &mut StepContext<'_>) -> Result<Outcome> {
-    if !installed("python3") {
-        return Ok(Outcome::Skipped("python3 is missing".into()));
-    }
-    if !has_kcat(context) {
-        return Ok(Outcome::Skipped(
-            "kcat is missing (Debian, Ubuntu: apt-get install kcat)".into(),
-        ));
-    }
-    let clients = context.project.clients();
-    let program = || python::program(Path::new("python3"), &clients, "with_kcat.py");
-    check_node_and_cluster(context, "kcat", program, &[])?;
-    count_passed(context)
+    checks_step(context, |context| {
+        require(&["python3"])?;
+        programs::install_debian(context, "kcat", "kcat")?;
+
+        let clients = context.project.clients();
+        let program = || python::program(Path::new("python3"), &clients, "with_kcat.py");
+        check_node_and_cluster(context, "kcat", program, &[])
+    })
 }
 
 /// Tests the `client` crate. Its adapter is a workspace member and shares the node's build.
@@ -96,9 +92,9 @@ pub(crate) fn ottla_library(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 pub(crate) fn rdkafka(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let adapter = match rdkafka_program(context)? {
+    let adapter = match rdkafka_program(context) {
         Ok(program) => program.display().to_string(),
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
     adapter_client(context, "rdkafka", &["rdkafka", &adapter, "adapter"])
 }
@@ -293,48 +289,14 @@ fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
     Ok(context.project.target.join("debug").join(name))
 }
 
-/// Builds the rdkafka client program, or returns the reason why it cannot be built.
-fn rdkafka_program(context: &mut StepContext<'_>) -> Result<Result<PathBuf, String>> {
-    match rdkafka_build(context.project) {
-        Ok((mut build, program)) => {
-            context.build(&mut build)?;
-            Ok(Ok(program))
-        }
-        Err(missing) => Ok(Err(missing)),
-    }
-}
+/// Builds the rdkafka client program. Fails with `Missing` without make, which librdkafka needs.
+fn rdkafka_program(context: &mut StepContext<'_>) -> Result<PathBuf> {
+    programs::install_debian(context, "make", "make")?;
 
-/// The command that builds the rdkafka client program and the program's path, or the reason why it
-/// cannot be built.
-fn rdkafka_build(project: &Project) -> std::result::Result<(Command, PathBuf), String> {
-    if !installed("make") {
-        return Err("librdkafka needs make (Debian, Ubuntu: apt-get install make)".into());
-    }
-    let target = project.target.join("clients");
+    let target = context.project.target.join("clients");
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--locked", "--manifest-path"]);
-    build.arg(project.clients().join("rdkafka/Cargo.toml"));
-    build.env("CARGO_TARGET_DIR", &target);
-    Ok((build, target.join("debug").join(RDKAFKA_PROGRAM)))
-}
-
-/// Whether kcat is available. `--ci` and `--full` install it if that needs no password: a
-/// user's first test must not change the system.
-fn has_kcat(context: &mut StepContext<'_>) -> bool {
-    let may_install = matches!(context.level, Level::Ci | Level::Full) && installed("apt-get");
-    if installed("kcat") || !may_install {
-        return installed("kcat");
-    }
-
-    // Only CI may use sudo: a developer has not agreed to that.
-    let attempts = if std::env::var_os("CI").is_some() { 2 } else { 1 };
-    let mut apt = |arguments: &str| {
-        ["apt-get", "sudo -n apt-get"].iter().take(attempts).any(|apt| {
-            let mut command = Command::new("sh");
-            command.args(["-c", &format!("{apt} {arguments} --yes --quiet")]);
-            let command = command.env("DEBIAN_FRONTEND", "noninteractive");
-            context.log.run(command, CLIENT_TIMEOUT).is_ok()
-        })
-    };
-    apt("install kcat") || (apt("update") && apt("install kcat"))
+    build.arg(context.project.clients().join("rdkafka/Cargo.toml"));
+    context.build(build.env("CARGO_TARGET_DIR", &target))?;
+    Ok(target.join("debug").join(RDKAFKA_PROGRAM))
 }

@@ -5,7 +5,7 @@ use crate::dist::files::copy;
 use crate::dist::fixtures::{self as packages, VERSION};
 use crate::scratch::Scratch;
 use crate::step::{Outcome, StepContext};
-use crate::{clients, go, npm, python};
+use crate::{clients, go, npm, programs, python};
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -80,6 +80,7 @@ pub(crate) fn pytest(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 pub(crate) fn junit(context: &mut StepContext<'_>) -> Result<Outcome> {
     with_example(context, "junit", |context, example| {
+        programs::java(context)?;
         let maven = || packages::maven(context.project, example.directory());
         let [mut install, mut test] = [maven()?, maven()?];
         let jar = packages::jar(context.project, example.directory())?;

@@ -47,8 +47,13 @@ pub(crate) fn execute(arguments: &[String], name: Option<&str>) -> Result<u8> {
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
     let log = StepLog::create(logs.join("jepsen-build.log"))?;
     println!("building; the output is in {}", log.path().display());
-    let mut context =
-        StepContext { project: &project, toolchain: &toolchain, log, level: Level::Full };
+    let mut context = StepContext {
+        project: &project,
+        toolchain: &toolchain,
+        log,
+        level: Level::Full,
+        forbids_skips: false,
+    };
     let plan = launch::prepare(&mut context, &options, name)?;
     launch::execute(&plan, arguments, Stdio::inherit(), Stdio::inherit())
 }

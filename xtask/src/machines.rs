@@ -182,7 +182,13 @@ fn in_context<T>(
     let log = StepLog::create(logs.join(format!("machines-{}.log", std::process::id())))?;
     eprintln!("the log is in {}", log.path().display());
 
-    task(&mut StepContext { project: &project, toolchain: &toolchain, log, level: Level::Full })
+    task(&mut StepContext {
+        project: &project,
+        toolchain: &toolchain,
+        log,
+        level: Level::Full,
+        forbids_skips: false,
+    })
 }
 
 fn run_with_cluster(

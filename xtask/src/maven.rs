@@ -1,8 +1,8 @@
 //! Java class paths, fetched from Maven Central on first use, and the options of `java` and `javac`.
 
-use crate::project::{Missing, installed};
+use crate::programs;
 use crate::step::StepContext;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use std::path::Path;
 use std::process::Command;
 
@@ -14,13 +14,10 @@ pub(crate) const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-X
 pub(crate) const LINT_OPTIONS: [&str; 2] = ["-Xlint:all,-classfile,-path,-processing", "-Werror"];
 
 /// The class path of the dependencies of `pom`, which are kept in the directory `jars`. Fails
-/// with [`Missing`] without a JDK or Maven.
+/// with `Missing` without a JDK or Maven.
 pub(crate) fn class_path(context: &mut StepContext<'_>, pom: &Path, jars: &Path) -> Result<String> {
-    for tool in ["javac", "mvn"] {
-        if !installed(tool) {
-            bail!(Missing(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
-        }
-    }
+    programs::java(context)?;
+
     // A copy of the POM is written last, so it marks a complete download.
     let stamp = jars.join("pom.xml");
     let wanted = std::fs::read(pom).with_context(|| format!("reading {}", pom.display()))?;

@@ -1,5 +1,6 @@
 //! Installs the programs that some steps need, such as Prometheus, Helm and Chromium. A program on
-//! the `PATH` is preferred. One that cannot be installed is [`Missing`], which skips the step.
+//! the `PATH` is preferred. One that cannot be installed is [`Missing`], which skips the step,
+//! or fails it in CI.
 
 use crate::project::{Missing, installed, require};
 use crate::step::StepContext;
@@ -35,7 +36,7 @@ pub(crate) fn unpack_debian_packages(
     require(&["apt-get", "dpkg-deb"])?;
     std::fs::create_dir_all(&directory)
         .with_context(|| format!("creating {}", directory.display()))?;
-    if may_change_system() {
+    if may_change_system(context) {
         context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
     }
     let mut download = Command::new("apt-get");
@@ -54,8 +55,9 @@ pub(crate) fn unpack_debian_packages(
     Ok(directory)
 }
 
-/// A program of a Debian package that needs other packages. Only CI installs it: a test must not
-/// change a developer's system. `package` may list several, separated by spaces.
+/// A program of a Debian package that needs other packages. It is installed only if
+/// [`may_change_system`]: a plain test must not change a developer's system. `package` may list
+/// several, separated by spaces.
 pub(crate) fn install_debian(
     context: &mut StepContext<'_>,
     package: &str,
@@ -86,7 +88,7 @@ fn has_debian_package(name: &str) -> bool {
 }
 
 fn install_with_apt(context: &mut StepContext<'_>, packages: &str, missing: &str) -> Result<()> {
-    if !may_change_system() || !installed("apt-get") {
+    if !may_change_system(context) || !installed("apt-get") {
         bail!(Missing(format!("{missing} is missing: apt-get install {packages}")));
     }
     context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
@@ -122,9 +124,15 @@ pub(crate) fn minio(context: &mut StepContext<'_>) -> Result<PathBuf> {
     install_conda(context, "minio-server", "minio")
 }
 
-/// Whether this is a CI machine on which the tests run as root.
-fn may_change_system() -> bool {
-    std::env::var_os("CI").is_some() && is_root()
+/// A JDK and Maven, for the steps that use Java.
+pub(crate) fn java(context: &mut StepContext<'_>) -> Result<()> {
+    install_debian(context, "default-jdk-headless", "javac")?;
+    install_debian(context, "maven", "mvn").map(drop)
+}
+
+/// Whether the tests run as root, on a CI machine or with the demand that no step is skipped.
+fn may_change_system(context: &StepContext<'_>) -> bool {
+    (context.forbids_skips || std::env::var_os("CI").is_some()) && is_root()
 }
 
 pub(crate) fn is_root() -> bool {

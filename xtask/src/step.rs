@@ -68,6 +68,9 @@ pub(crate) struct StepContext<'a> {
     pub(crate) toolchain: &'a Toolchain,
     pub(crate) log: StepLog,
     pub(crate) level: Level,
+    /// Whether a skip is a failure, as with `--ci`. A step may then install system packages, and must
+    /// leave out none of its checks.
+    pub(crate) forbids_skips: bool,
 }
 
 impl Outcome {
@@ -78,6 +81,15 @@ impl Outcome {
 }
 
 impl StepContext<'_> {
+    /// A tool that only some checks of a step need. `None` if it is [`Missing`], and they may be left
+    /// out.
+    pub(crate) fn optional<T>(&self, tool: Result<T>) -> Result<Option<T>> {
+        match tool {
+            Err(error) if error.is::<Missing>() && !self.forbids_skips => Ok(None),
+            tool => tool.map(Some),
+        }
+    }
+
     pub(crate) fn cargo(&self, mode: BuildMode, subcommand: &str) -> Command {
         let mut command = self.toolchain.cargo(mode, subcommand);
         command.env("CARGO_TERM_COLOR", "never");
@@ -103,12 +115,11 @@ impl StepContext<'_> {
         command
     }
 
-    /// Runs clippy. With another Rust than [`LINT_RUST_VERSION`], a warning only skips the step.
+    /// Runs clippy. With another Rust than [`LINT_RUST_VERSION`], the step counts as skipped.
     pub(crate) fn check_lints(&mut self, mode: BuildMode) -> Result<Outcome> {
         self.build(&mut self.clippy(mode, &[]))?;
 
-        let has_warnings = self.log.text()?.lines().any(|line| line.starts_with("warning: "));
-        if has_warnings && !self.has_lint_rust() {
+        if !self.has_lint_rust() {
             return Ok(Outcome::Skipped(format!(
                 "only the warnings of Rust {LINT_RUST_VERSION} count; this Rust's are in {}",
                 self.log.path().display()

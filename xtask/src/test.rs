@@ -10,7 +10,7 @@ mod steps;
 
 use crate::{
     project::Project,
-    step::{Level, Step, StepContext},
+    step::{Level, Outcome, Step, StepContext},
     step_log::StepLog,
     toolchain::Toolchain,
 };
@@ -31,12 +31,16 @@ pub(crate) struct Options {
     /// Run the steps for the inner loop: the tests, a few seeds, clippy and the source checks.
     #[arg(long, group = "level")]
     quick: bool,
-    /// Run the steps that CI adds to the default ones: linters, released APIs, more clients and seeds.
+    /// Run the steps that CI adds to the default ones: linters, an upgrade, more clients and seeds.
+    /// Implies --no-skip.
     #[arg(long, group = "level")]
     ci: bool,
     /// Run every step, with more seeds and with new cases for the property tests.
     #[arg(long, group = "level")]
     full: bool,
+    /// Fail a step instead of skipping it. As root, first install the Debian packages that it lacks.
+    #[arg(long)]
+    no_skip: bool,
     /// Run only the steps whose name contains one of these words, even those of --full.
     words: Vec<String>,
 }
@@ -53,6 +57,10 @@ impl Options {
         } else {
             Level::Standard
         }
+    }
+
+    fn forbids_skips(&self) -> bool {
+        self.ci || self.no_skip
     }
 
     fn steps(&self) -> Result<Vec<&'static Step>> {
@@ -87,7 +95,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     };
 
     let summary = Mutex::new(Summary::start(steps.len(), &logs));
-    let runner = Runner { project, toolchain, level, logs, summary };
+    let forbids_skips = options.forbids_skips();
+    let runner = Runner { project, toolchain, level, forbids_skips, logs, summary };
 
     // Some steps of `--full` report latencies, so they have the machine to themselves.
     let (beside, others): (Vec<_>, Vec<_>) =
@@ -111,6 +120,7 @@ struct Runner {
     project: Project,
     toolchain: Toolchain,
     level: Level,
+    forbids_skips: bool,
     logs: PathBuf,
     summary: Mutex<Summary>,
 }
@@ -125,13 +135,22 @@ impl Runner {
             toolchain: &self.toolchain,
             log: StepLog::create(path.clone())?,
             level: self.level,
+            forbids_skips: self.forbids_skips,
         };
 
         let show = || report::show_progress(step.name, started_at.elapsed(), &path);
         let result = progress::while_running(show, || (step.run)(&mut context));
+        let result = if self.forbids_skips { result.and_then(refuse_skip) } else { result };
 
         let mut summary = self.summary.lock().expect("no step runs under the lock");
         summary.report(step.name, result, started_at.elapsed(), &context.log)
+    }
+}
+
+fn refuse_skip(outcome: Outcome) -> Result<Outcome> {
+    match outcome {
+        Outcome::Passed(_) => Ok(outcome),
+        Outcome::Skipped(reason) => bail!("this run may skip nothing: {reason}"),
     }
 }
 
@@ -142,13 +161,17 @@ fn log_name(step: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{STEPS, log_name};
+    use super::{Options, Outcome, STEPS, log_name, refuse_skip};
 
-    fn selected(line: &str) -> Option<Vec<&'static str>> {
+    fn options(line: &str) -> Option<Options> {
         let crate::Command::Test(options) = crate::parse(&format!("test {line}"))? else {
             return None;
         };
-        Some(options.steps().ok()?.iter().map(|step| step.name).collect())
+        Some(options)
+    }
+
+    fn selected(line: &str) -> Option<Vec<&'static str>> {
+        Some(options(line)?.steps().ok()?.iter().map(|step| step.name).collect())
     }
 
     #[test]
@@ -175,6 +198,18 @@ mod tests {
         assert!(!selected("").unwrap().contains(&"rolling upgrade from 69bfdfb"));
         assert_eq!(selected("69bfdfb").unwrap(), ["rolling upgrade from 69bfdfb"]);
         assert_eq!(selected("--quick purity").unwrap(), ["purity"]);
+    }
+
+    #[test]
+    fn skip_fails_only_in_ci_or_on_request() {
+        for (line, expected) in [("", false), ("kcat", false), ("--ci", true), ("--no-skip", true)]
+        {
+            assert_eq!(options(line).unwrap().forbids_skips(), expected, "{line}");
+        }
+
+        let error = refuse_skip(Outcome::Skipped("kcat is missing".to_owned())).unwrap_err();
+        assert!(error.to_string().ends_with("kcat is missing"), "{error}");
+        assert!(refuse_skip(Outcome::Passed(String::new())).is_ok());
     }
 
     #[test]

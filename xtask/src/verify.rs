@@ -2,7 +2,6 @@
 //! of JSON, records the faults that it is told of, and makes the final reads when its stdin closes.
 
 use crate::go;
-use crate::project::Missing;
 use crate::step::StepContext;
 use crate::step_log::StepLog;
 use anyhow::{Context, Result, ensure};
@@ -36,9 +35,10 @@ pub(crate) fn build_client(context: &mut StepContext<'_>) -> Result<PathBuf> {
     Ok(program)
 }
 
-/// The franz-go client, or `None` without Go.
+/// The franz-go client, or `None` without Go if the step may do without it.
 pub(crate) fn third_party_client(context: &mut StepContext<'_>) -> Result<Option<PathBuf>> {
-    build_client(context).map(Some).or_else(|error| error.downcast::<Missing>().map(|_| None))
+    let client = build_client(context);
+    context.optional(client)
 }
 
 #[derive(Debug, Default)]

@@ -156,7 +156,7 @@ fn dump(
 }
 
 /// The class path of Kafka's jars, which are fetched on first use.
-pub(super) fn classes(context: &mut StepContext<'_>) -> Result<String> {
+pub(crate) fn classes(context: &mut StepContext<'_>) -> Result<String> {
     let pom = context.project.clients().join("java/pom.xml");
     maven::class_path(context, &pom, &context.project.target.join("java"))
 }

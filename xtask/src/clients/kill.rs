@@ -23,9 +23,9 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(400);
 
 pub(crate) fn kill_under_load(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let program = match rdkafka_program(context)? {
+    let program = match rdkafka_program(context) {
         Ok(program) => program,
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
     let kills = if context.level == Level::Full { KILLS_FULL } else { KILLS };
     let mut acknowledged = 0;

@@ -4,9 +4,9 @@
 use super::{CLIENT_TIMEOUT, checks_step, ottla};
 use crate::applications::Java;
 use crate::maven::FAST_START_OPTIONS;
-use crate::project::{Missing, require};
+use crate::project::Missing;
 use crate::step::{Outcome, StepContext};
-use crate::{go, npm, python};
+use crate::{go, npm, programs, python};
 use anyhow::{Result, bail};
 use serde_json::json;
 use std::process::Command;
@@ -20,7 +20,7 @@ const UNRESOLVED_CONFLUENT_JAR: &str = "The POM for io.confluent:";
 
 pub(crate) fn schemas(context: &mut StepContext<'_>) -> Result<Outcome> {
     checks_step(context, |context| {
-        require(&["openssl"])?;
+        programs::install_debian(context, "openssl", "openssl")?;
         let mut program = program(context, "schemas/with_confluent_kafka.py")?;
         context.log.run(&mut program, CLIENT_TIMEOUT)
     })

@@ -5,13 +5,13 @@ mod runbooks;
 
 pub(crate) use runbooks::runbooks;
 
-use super::{KAFKAJS, clients_python, clusters_directory, count_passed, has_kcat, java, ottla};
+use super::{KAFKAJS, clients_python, clusters_directory, count_passed, java, ottla};
 use crate::cluster::NODES;
 use crate::kafka::Kafka;
-use crate::project::{Missing, require};
+use crate::project::require;
 use crate::step::{Outcome, StepContext};
-use crate::{go, maven, npm, python};
-use anyhow::{Context, Result, bail, ensure};
+use crate::{go, maven, npm, programs, python};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -110,9 +110,7 @@ fn check_logs(cluster: &Cluster) -> Result<()> {
 }
 
 fn real_clients_program(context: &mut StepContext<'_>) -> Result<Command> {
-    if !has_kcat(context) {
-        bail!(Missing("kcat is missing (Debian, Ubuntu: apt-get install kcat)".to_owned()));
-    }
+    programs::install_debian(context, "kcat", "kcat")?;
     let (sources, python) = (sources(context), clients_python(context.project)?);
     let kafka = Kafka::prepare(context)?;
     let java = java::compile(context, &sources.join("SecureClient.java"), &maven::LINT_OPTIONS)?;

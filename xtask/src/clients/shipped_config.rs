@@ -4,7 +4,7 @@
 //! namespaces.
 
 use super::{nodes_directory, ottla, rdkafka_program};
-use crate::project::installed;
+use crate::programs;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result};
 use std::path::Path;
@@ -17,15 +17,15 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const LOG_DIRS: &str = "/tmp/kraft-combined-logs";
 
 pub(crate) fn shipped_config(context: &mut StepContext<'_>) -> Result<Outcome> {
-    if !installed("ip") {
-        return Ok(Outcome::Skipped("ip is missing (Debian: apt-get install iproute2)".into()));
+    if let Err(error) = programs::install_debian(context, "iproute2", "ip") {
+        return Outcome::skip_if_missing(error);
     }
     let Some(mut command) = unshare() else {
         return Ok(Outcome::Skipped("this user cannot create namespaces".into()));
     };
-    let client = match rdkafka_program(context)? {
+    let client = match rdkafka_program(context) {
         Ok(program) => program,
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
     let node = ottla(context)?;
     let data = nodes_directory(context).join("shipped");

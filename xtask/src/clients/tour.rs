@@ -4,7 +4,8 @@
 //! before it, and a line of `..` in it matches any lines. The broker address is replaced, because
 //! port 9092 may be in use.
 
-use super::{has_kcat, ottla, with_node};
+use super::{ottla, with_node};
+use crate::programs;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, bail, ensure};
 use std::path::Path;
@@ -27,7 +28,9 @@ pub(crate) fn tour(context: &mut StepContext<'_>) -> Result<Outcome> {
         .with_context(|| format!("reading {PAGE}"))?;
     let examples = parse(&page).with_context(|| format!("parsing {PAGE}"))?;
     let binary = ottla(context)?;
-    let has_kcat = has_kcat(context);
+
+    let kcat = programs::install_debian(context, "kcat", "kcat");
+    let has_kcat = context.optional(kcat)?.is_some();
     let mut skipped = 0;
     with_node(context, "tour", |_, node| {
         let bootstrap = node.bootstrap().to_string();

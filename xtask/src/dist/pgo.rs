@@ -29,7 +29,8 @@ pub(crate) fn build(project: &Project, toolchain: &Toolchain) -> Result<PathBuf>
     testkit::recreate_dir(&directory)?;
     let log = StepLog::create(directory.join("training.log"))?;
     let see_log = format!("see {}", log.path().display());
-    let mut context = StepContext { project, toolchain, log, level: Level::Full };
+    let mut context =
+        StepContext { project, toolchain, log, level: Level::Full, forbids_skips: false };
     let binary = match find_profdata(&mut context) {
         Ok(profdata) => {
             eprintln!("PGO 1/3: building the instrumented binary");

@@ -12,7 +12,7 @@ use crate::kafka::Kafka;
 use crate::machines::Setup;
 use crate::machines::image::{self, Contents};
 use crate::namespace::namespace_of;
-use crate::project::{Missing, require};
+use crate::project::Missing;
 use crate::step::StepContext;
 use crate::toolchain::BuildMode;
 use crate::{clients, programs, verify};
@@ -46,7 +46,7 @@ pub(super) fn prepare(
     if !cfg!(target_os = "linux") {
         bail!(Missing("fault injection needs Linux".to_owned()));
     }
-    require(&["setpriv"])?;
+    programs::install_debian(context, "util-linux", "setpriv")?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("reading the clock")?;
     let seed = options.seed.unwrap_or_else(|| now.subsec_micros().into());
     let is_isolated = !options.is_loopback

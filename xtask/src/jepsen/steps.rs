@@ -115,11 +115,13 @@ fn check(
         .map(|(kind, _)| kind.as_str())
         .collect();
     let note = format!("{effective} faults, {} records", summary["acknowledged"]);
-    Ok(if impossible.is_empty() {
-        note
-    } else {
-        format!("{note}; cannot inject {}", impossible.join(", "))
-    })
+    if impossible.is_empty() {
+        return Ok(note);
+    }
+
+    let gap = format!("cannot inject {}", impossible.join(", "));
+    ensure!(!context.forbids_skips, "{gap}: the reasons are in {directory}");
+    Ok(format!("{note}; {gap}"))
 }
 
 #[cfg(test)]
