@@ -1,5 +1,6 @@
-//! Tests of `ottla backup` on real processes, with MinIO as the store: a Kafka Streams bank that
-//! loses its cluster, damaged and missing objects, and a backup of Apache Kafka.
+//! Tests of `ottla backup` on real processes: a short round trip through a directory, and with MinIO as
+//! the store, a Kafka Streams bank that loses its cluster, damaged and missing objects, and a backup of
+//! Apache Kafka.
 
 mod audit;
 mod bad_objects;
@@ -7,6 +8,7 @@ mod bank;
 mod bucket;
 mod from_kafka;
 mod lost_cluster;
+mod round_trip;
 
 use crate::clients;
 use crate::step::{Outcome, StepContext};
@@ -28,6 +30,10 @@ const SETTINGS: [&str; 4] = [
     "group.initial.rebalance.delay.ms=0",
     "auto.create.topics.enable=false",
 ];
+
+pub(crate) fn round_trip(context: &mut StepContext<'_>) -> Result<Outcome> {
+    run(context, "backup-round-trip", round_trip::check)
+}
 
 pub(crate) fn streams_bank(context: &mut StepContext<'_>) -> Result<Outcome> {
     run(context, "backup-bank", lost_cluster::check)

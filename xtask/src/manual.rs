@@ -4,6 +4,7 @@
 //! error message or a comment.
 
 pub(crate) mod page;
+pub(crate) mod released_examples;
 
 use crate::step::{Outcome, StepContext};
 use crate::tidy::tracked_files;

@@ -162,6 +162,7 @@ fn log_name(step: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Options, Outcome, STEPS, log_name, refuse_skip};
+    use crate::released;
 
     fn options(line: &str) -> Option<Options> {
         let crate::Command::Test(options) = crate::parse(&format!("test {line}"))? else {
@@ -181,7 +182,7 @@ mod tests {
         assert!(standard.contains(&"client: confluent-kafka"));
         assert!(standard.contains(&"simulation: seeds"));
 
-        for linter in selected("format lint clippy tidy licences API").unwrap() {
+        for linter in selected("format lint clippy tidy licences examples").unwrap() {
             assert!(!standard.contains(&linter), "{linter}");
         }
     }
@@ -195,9 +196,18 @@ mod tests {
 
     #[test]
     fn word_selects_a_full_step_without_the_flag() {
-        assert!(!selected("").unwrap().contains(&"rolling upgrade from 69bfdfb"));
-        assert_eq!(selected("69bfdfb").unwrap(), ["rolling upgrade from 69bfdfb"]);
+        assert!(!selected("").unwrap().contains(&"stopped upgrade from 0.3.0"));
+        assert_eq!(selected("0.3.0").unwrap(), ["stopped upgrade from 0.3.0"]);
         assert_eq!(selected("--quick purity").unwrap(), ["purity"]);
+    }
+
+    #[test]
+    fn upgrade_steps_are_named_after_their_releases() {
+        let in_ci = selected("--ci upgrade").unwrap();
+        assert_eq!(in_ci, [format!("rolling upgrade from {}", released::LATEST.name)]);
+
+        let stopped = selected("stopped").unwrap();
+        assert_eq!(stopped, [format!("stopped upgrade from {}", released::OLDER.name)]);
     }
 
     #[test]

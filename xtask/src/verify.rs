@@ -76,19 +76,9 @@ pub(crate) struct Verify {
 impl Verify {
     /// Starts workloads that run while a step follows a procedure. Their files go to `directory`.
     pub(crate) fn load(cli: &Cli, flags: &str, directory: &Path, log: &StepLog) -> Result<Self> {
-        Self::load_with_client(cli, flags, directory, log, None)
-    }
-
-    pub(crate) fn load_with_client(
-        cli: &Cli,
-        flags: &str,
-        directory: &Path,
-        log: &StepLog,
-        client: Option<&Path>,
-    ) -> Result<Self> {
         let mut command = cli.command(&format!("verify {LOAD_LIMITS} {flags}"));
         command.stderr(log.output()?);
-        Self::start(command, directory, client)
+        Self::start(command, directory, None)
     }
 
     /// Starts `command`, which is `ottla verify` with its cluster and time, and waits until the

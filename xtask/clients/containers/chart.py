@@ -1,4 +1,4 @@
-"""Installs and upgrades the chart with Helm. RELEASED_CHART is the chart of 0.2.0."""
+"""Installs and upgrades the chart with Helm. RELEASED_CHART is the latest release's chart."""
 
 import os
 import re
@@ -13,7 +13,7 @@ from helm_release import DOMAIN
 from pods import Release
 
 
-def release_of_0_2_0_upgrades_and_survives_empty_volumes(root, cleanup):
+def latest_release_upgrades_and_survives_empty_volumes(root, cleanup):
     release = Release(root, cleanup)
     release.apply({}, os.environ["RELEASED_CHART"])
     client = release.client()
@@ -190,7 +190,7 @@ def release_with_every_feature_serves_outside_clients(root, cleanup):
 engine.start()
 run_checks(
     [
-        release_of_0_2_0_upgrades_and_survives_empty_volumes,
+        latest_release_upgrades_and_survives_empty_volumes,
         typo_stops_only_the_first_pod,
         broker_is_removed_only_after_its_decommission,
         stopped_broker_with_a_hidden_topic_is_not_removed,

@@ -1,6 +1,6 @@
 """Runs the chart under a kubelet, and breaks it under `ottla verify`.
 
-RELEASED_CHART is the chart of 0.3.0. `kubelet_node.py` describes the cluster.
+RELEASED_CHART is the chart of RELEASED_VERSION. `kubelet_node.py` describes the cluster.
 """
 
 import os
@@ -148,11 +148,12 @@ def drain_evicts_one_pod_at_a_time(root: Path, cleanup: ExitStack) -> None:
         assert not remaining()
 
 
-def release_of_0_3_0_upgrades(root: Path, cleanup: ExitStack) -> None:
+def latest_release_upgrades(root: Path, cleanup: ExitStack) -> None:
     cleanup.callback(node.save_logs, root)
     uninstall()
     install(os.environ["RELEASED_CHART"])
-    assert kubectl("exec", "ottla-0", "--", "ottla", "--version").startswith("ottla 0.3.0")
+    printed = kubectl("exec", "ottla-0", "--", "ottla", "--version")
+    assert printed.split()[1] == os.environ["RELEASED_VERSION"], printed
 
     with under_verify(client, root, *LOAD) as verify:
         with verify.fault("upgrade", "the chart and the image"):
@@ -172,6 +173,6 @@ with ExitStack() as control_plane:
             deleted_pods_return_at_new_addresses,
             writes_go_on_without_dns,
             drain_evicts_one_pod_at_a_time,
-            release_of_0_3_0_upgrades,
+            latest_release_upgrades,
         ]
     )

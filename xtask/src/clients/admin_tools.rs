@@ -5,6 +5,7 @@ use super::{CLIENT_TIMEOUT, clients_python, with_cluster};
 use crate::cluster::http_get;
 use crate::kafka::Kafka;
 use crate::python;
+use crate::released::LATEST;
 use crate::step::{Outcome, StepContext};
 use crate::step_log::StepLog;
 use anyhow::{Result, ensure};
@@ -95,13 +96,16 @@ fn features(tools: &mut Tools<'_>) -> Result<()> {
     let described = tools.run(FEATURES, "describe", &names)?;
     ensure!(!described.contains("UNKNOWN"), "{described}");
     tools.refused(FEATURES, "upgrade --release-version 4.4", "`ottla cluster upgrade`")?;
-    let level_2 = "--feature ottla.metadata.version=2";
-    tools.refused(FEATURES, &format!("downgrade {level_2}"), "might delete metadata")?;
-    tools.run(FEATURES, &format!("downgrade --unsafe {level_2}"), &[])?;
-    tools.refused(CLIENT_METRICS, "--alter --name all --interval 200", "metadata.version 2")?;
-    tools.run(FEATURES, "upgrade --feature ottla.metadata.version=4", &["was upgraded to 4"])?;
-    let listed = tools.run(CLIENT_METRICS, "--list", &[])?;
-    ensure!(listed.trim().is_empty(), "the downgrade left the subscriptions {listed}");
+
+    let downgrade = format!("--feature ottla.metadata.version={}", LATEST.metadata_version);
+    for command in ["downgrade", "downgrade --unsafe"] {
+        let key = "ottla.metadata.version.auto.upgrade";
+        tools.refused(FEATURES, &format!("{command} {downgrade}"), key)?;
+    }
+
+    // Kafka's own features can be lowered.
+    tools.run(FEATURES, "downgrade --feature streams.version=0", &[])?;
+    tools.run(FEATURES, "upgrade --feature streams.version=1", &["was upgraded to 1"])?;
     Ok(())
 }
 

@@ -1,13 +1,12 @@
 //! The step that runs the chart under a kubelet, in a virtual machine. A kubelet rewrites its host's
 //! cgroups and firewall, so it never runs outside of one. docs/develop/kubelet.md describes the test.
 
-use super::{TIMEOUT, add_control_plane, with_podman, with_tools};
+use super::{CHART, TIMEOUT, add_control_plane, released_source, with_podman, with_tools};
 use crate::clients::checks_step;
 use crate::machines::image::{self, Contents};
 use crate::machines::{self, Setup, lan};
 use crate::programs::install_conda;
-use crate::project::Missing;
-use crate::released::{self, V0_3_0};
+use crate::released::LATEST;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
@@ -57,15 +56,14 @@ fn check(context: &mut StepContext<'_>, setup: &Setup, words: &[String]) -> Resu
     let directory = setup.directory(context, "kubelet")?;
 
     let ottla = setup.ottla(context)?;
-    let source = context.project.target.join("containers").join(V0_3_0.name);
-    released::extract(context.project, V0_3_0.commit, &source)?;
+    let source = released_source(context)?;
     let images = directory.join("images");
     save_images(context, &ottla, &source, &images)?;
 
     let mut checks = with_tools(context, "containers/kubelet.py")?;
     add_control_plane(context, &mut checks)?;
     checks.env("KUBECTL", install_conda(context, "kubernetes-client", "kubectl")?);
-    checks.env("RELEASED_CHART", source.join("xtask/deploy/helm/ottla"));
+    checks.env("RELEASED_CHART", source.join(CHART)).env("RELEASED_VERSION", LATEST.name);
     checks.env("OTTLA", ottla).args(words);
 
     // The images differ with each build. On a disk of their own, they leave the root disk cached.
@@ -103,17 +101,18 @@ fn guest_contents(context: &mut StepContext<'_>) -> Result<Contents> {
     Ok(Contents { name: "kubelet", packages: PACKAGES.map(Into::into).into(), files, ottla: None })
 }
 
-/// Builds the container images, and writes them to `images.tar` in a new directory.
+/// Builds the container images, and writes them to `images.tar` in a new directory. `source` has the
+/// files of the latest release.
 fn save_images(
     context: &mut StepContext<'_>,
     ottla: &Path,
-    released_source: &Path,
+    source: &Path,
     directory: &Path,
 ) -> Result<()> {
     let mut build = with_podman(context, "containers/kubelet_images.py")?;
     build.env("OTTLA", ottla).env("COREDNS", program_file(context, "coredns", "coredns")?);
-    build.env("RELEASED_OTTLA", released::binary(context, &V0_3_0)?.map_err(Missing)?);
-    build.env("RELEASED_SOURCE", released_source);
+    build.env("RELEASED_OTTLA", LATEST.binary(context)?);
+    build.env("RELEASED_SOURCE", source).env("RELEASED_VERSION", LATEST.name);
 
     testkit::recreate_dir(directory)?;
     context.log.run(build.env("IMAGES", directory.join("images.tar")), TIMEOUT)

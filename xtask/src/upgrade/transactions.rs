@@ -1,45 +1,36 @@
-//! Transactions in a rolling upgrade. A node of 69bfdfb cannot replicate their markers, so they stay
-//! disabled until every node is upgraded and `transaction.version` is raised.
+//! One transactional id, which commits and aborts after every change of builds.
 
 use crate::aborted_record::{produce_and_abort, read_through};
 use anyhow::{Result, ensure};
 use testkit::Cli;
 
-const ENABLE: &str = "cluster upgrade --feature transaction.version=2";
-const PRODUCE: &str = "produce transactions --transactional-id upgrade";
+const TOPIC: &str = "transactions";
+const ID: &str = "upgrade";
 
+/// Each write is synced, so that both builds use the journal.
 pub(super) fn create_topic(cli: &Cli) -> Result<()> {
-    cli.run("topic create transactions --partitions 1 --replication-factor 3").map(drop)
+    cli.run(&format!("topic create {TOPIC} --partitions 1 --config flush.messages=1")).map(drop)
 }
 
-/// Checks that transactions can be neither enabled nor used while a released node runs.
-pub(super) fn check_unsupported(cli: &Cli) -> Result<()> {
-    cli.expect_refusal(ENABLE, "", "does not support this")?;
-    check_disabled(cli)
-}
+/// Commits one transaction and aborts another. Then checks the outcomes of all rounds up to this one.
+pub(super) fn commit_and_abort(cli: &Cli, round: u32) -> Result<()> {
+    let committed = format!("committed {round}\n");
+    cli.run_with_input(&format!("produce {TOPIC} --transactional-id {ID}"), &committed)?;
+    produce_and_abort(cli, TOPIC, ID, &format!("aborted {round}\n"))?;
 
-pub(super) fn enable(cli: &Cli) -> Result<()> {
-    check_disabled(cli)?;
-    cli.run(ENABLE).map(drop)
-}
-
-/// Commits one transaction, and aborts another.
-pub(super) fn check(cli: &Cli) -> Result<()> {
-    cli.run_with_input(PRODUCE, "committed\n")?;
-    produce_and_abort(cli, "transactions", "upgrade", "aborted\n")?;
     // A `read_committed` consumer reaches this record only if both transactions have ended.
-    cli.run_with_input("produce transactions", "plain\n")?;
-    for (isolation, expected) in [
-        ("read_committed", "committed\nplain\n"),
-        ("read_uncommitted", "committed\naborted\nplain\n"),
+    let last_line = format!("plain {round}\n");
+    cli.run_with_input(&format!("produce {TOPIC}"), &last_line)?;
+
+    for (isolation, kinds) in [
+        ("read_committed", &["committed", "plain"][..]),
+        ("read_uncommitted", &["committed", "aborted", "plain"]),
     ] {
-        let records = read_through(cli, "transactions", isolation, "plain\n")?;
+        let lines_of = |round| kinds.iter().map(move |kind| format!("{kind} {round}\n"));
+        let expected: String = (0..=round).flat_map(lines_of).collect();
+
+        let records = read_through(cli, TOPIC, isolation, &last_line)?;
         ensure!(records == expected, "{isolation} returned {records:?}, not {expected:?}");
     }
     Ok(())
-}
-
-/// Checks that a transactional producer fails, with an error that names the remedy.
-fn check_disabled(cli: &Cli) -> Result<()> {
-    cli.expect_refusal(PRODUCE, "", "ottla cluster upgrade")
 }
