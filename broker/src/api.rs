@@ -48,6 +48,7 @@ mod describe_replicas;
 mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod describe_transactions;
+mod describe_upgrade;
 mod describe_user_scram_credentials;
 mod dispatch;
 mod elect_leaders;

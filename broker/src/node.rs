@@ -15,6 +15,7 @@ mod lifecycle;
 mod listeners;
 mod lost_uploads;
 mod metadata_publisher;
+mod migration_backup;
 mod name_refresh;
 pub mod recover;
 mod remote_log_purger;

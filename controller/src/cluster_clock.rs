@@ -102,16 +102,7 @@ impl ClusterClock {
 
     /// Takes the majority's time from a response that has just arrived.
     pub fn follow_poll(&self, response: &MetadataPollResponse) {
-        // Expiry must go on under an older controller. Its own clock is the only second opinion.
-        let time = if response.compares_clocks {
-            response.majority_time
-        } else if response.wall_clock >= Timestamp(0) {
-            response.wall_clock
-        } else {
-            self.steady_time()
-        };
-
-        self.follow(time, Instant::now());
+        self.follow(response.majority_time, Instant::now());
     }
 
     /// Takes the majority's time, unless it is -1, and logs a change of the skew.
@@ -177,15 +168,6 @@ mod tests {
         assert_eq!(expiry_time_after(&response), Timestamp(0));
 
         response.majority_time = Timestamp(5_000);
-        assert_eq!(expiry_time_after(&response), Timestamp(5_000));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn older_controller_does_not_suspend_expiry() {
-        let mut response = MetadataPollResponse::default();
-        assert_eq!(expiry_time_after(&response), LOCAL);
-
-        response.wall_clock = Timestamp(5_000);
         assert_eq!(expiry_time_after(&response), Timestamp(5_000));
     }
 }

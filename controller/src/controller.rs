@@ -9,6 +9,7 @@ mod balancing;
 mod client_quotas;
 mod credentials;
 mod disaster_recovery;
+mod features;
 mod heartbeat;
 mod log_reports;
 mod loss_notices;
@@ -34,7 +35,10 @@ use client::{
     warnings::Warnings,
 };
 use futures_util::future::BoxFuture;
-use metadata::{ClusterImage, DecideContext, Decision, Settings, generation::LogReports};
+use metadata::{
+    ClusterImage, DecideContext, Decision, MetadataVersion, Settings, auto_upgrade,
+    generation::LogReports,
+};
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, Timestamp,
     api::{
@@ -70,6 +74,7 @@ use crate::{
     quorum_bootstrap::{self, BrokerReports, VoterIdentityRequest, VoterIdentityResponse},
     quorum_loop::Proposer,
     raft::Quorum,
+    upgrade::{MigrationBackup, migration::BrokerBuilds, survey::Survey},
     voter_changes::VoterChanges,
 };
 
@@ -167,6 +172,8 @@ pub struct ControllerEnv {
     pub entropy: Arc<dyn Entropy>,
     /// Receives the controller's state changes.
     pub observer: Arc<dyn Observer>,
+    /// Keeps the metadata from before a migration.
+    pub migration_backup: Arc<dyn MigrationBackup>,
 }
 
 /// How long shutdown waits for the quorum's tasks to release the store.
@@ -188,6 +195,8 @@ pub struct Controller {
     voter_changes: Arc<VoterChanges>,
     broker_reports: Arc<Mutex<BrokerReports>>,
     generation_guard: Arc<GenerationGuard>,
+    survey: Survey,
+    broker_builds: Arc<Mutex<BrokerBuilds>>,
     /// The logs that brokers have reported for elections and for a disaster recovery.
     log_reports: Mutex<LogReports>,
     election_timers: Mutex<Option<log_reports::TermTimers>>,
@@ -336,6 +345,10 @@ impl Controller {
         &self,
         request: BrokerRegistrationRequest,
     ) -> Result<BrokerRegistrationResponse, ErrorCode> {
+        if *request.cluster_id == *self.cluster_id {
+            self.broker_builds.lock().record_registration(&self.image(), &request);
+        }
+
         let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
         let (sessions, own_id) = (self.sessions.clone(), self.key.node_id);
         self.decide(move |image, context| {
@@ -405,7 +418,8 @@ impl Controller {
     ///
     /// # Errors
     /// INCONSISTENT_CLUSTER_ID when the poller belongs to another cluster. NOT_CONTROLLER while this
-    /// node has no log, so that a broker reports its voters to each controller in turn.
+    /// node has no log, so that a broker reports its voters to each controller in turn, and while its
+    /// metadata needs a migration.
     pub async fn metadata_poll(
         &self,
         request: MetadataPollRequest,
@@ -417,6 +431,9 @@ impl Controller {
         let known = request.known_voters.as_deref();
         if let Some(known) = known.filter(|_| voters.is_empty()) {
             self.broker_reports.lock().record(request.broker_id, known);
+            return Err(ErrorCode::NotController);
+        }
+        if self.image().needs_migration() {
             return Err(ErrorCode::NotController);
         }
         if self.image().brokers().get(request.broker_id).is_some() {
@@ -512,6 +529,8 @@ impl Controller {
             founded,
             is_newcomer: self.quorum.is_catching_up(),
             endpoint: self.voter_changes.endpoint.clone(),
+            metadata_version: self.image().features().level(MetadataVersion::FEATURE),
+            holds_upgrade: auto_upgrade::is_held_by(&self.settings.static_config),
             ..VoterIdentityResponse::default()
         })
     }

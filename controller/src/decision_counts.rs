@@ -14,7 +14,7 @@ pub struct DecisionCounts {
     pub elections: BTreeMap<ElectionKind, u64>,
     /// Partitions that lost their leader and had no replacement.
     pub leaderless: u64,
-    /// Fenced brokers, by reason. The reason is `Unknown` if `metadata.version` cannot encode it.
+    /// Fenced brokers, by reason.
     pub fencings: BTreeMap<FenceReason, u64>,
     /// Unfenced brokers.
     pub unfencings: u64,

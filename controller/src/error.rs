@@ -6,6 +6,8 @@ use std::{io, path::PathBuf, time::Duration};
 use metadata::{MetadataVersion, record::QuorumGeneration};
 use protocol::{BrokerId, DecodeError, DirectoryId};
 
+use crate::upgrade::MIGRATION_ADVICE;
+
 /// Why the controller cannot start or continue.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -69,9 +71,18 @@ pub enum Error {
         level: i16,
     },
 
-    /// A requested snapshot was not completed.
-    #[error("metadata snapshot failed: {0}")]
-    Snapshot(String),
+    /// The metadata needs a migration, but a node of an older release is running.
+    #[error(
+        "node {node} runs an older release, and the cluster's metadata.version is {level}, but a \
+         rolling upgrade needs {}. {MIGRATION_ADVICE}",
+        MetadataVersion::PREVIOUS
+    )]
+    OlderNode {
+        /// The node of the older release.
+        node: BrokerId,
+        /// The finalised level.
+        level: i16,
+    },
 
     /// The metadata log has a gap.
     #[error("entry {index} of the metadata log is missing")]

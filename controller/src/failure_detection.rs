@@ -23,7 +23,7 @@ mod unresponsive_task;
 
 use std::time::Duration;
 
-use metadata::{ClusterImage, MetadataVersion, config::Overrides};
+use metadata::{ClusterImage, config::Overrides};
 use protocol::BrokerId;
 
 pub(crate) use slow_disk_task::SlowDiskDetector;
@@ -34,8 +34,7 @@ pub(crate) use unresponsive_task::UnresponsiveBrokerDetector;
 /// How long a broker may rely on a confirmation of its leaderships. The controller fences a broker
 /// early only after a longer time without contact.
 ///
-/// It is not configurable, and does not depend on `metadata.version`, so that no two nodes can
-/// disagree about it.
+/// It is not configurable, so that no two nodes can disagree about it.
 pub const LEADERSHIP_LEASE: Duration = Duration::from_secs(1);
 
 /// A log directory counts as stalled while a small synced write has taken this long.
@@ -51,8 +50,7 @@ pub const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT_MIN: Duration = Duration::from_millis(1100);
 const _: () = assert!(PROBE_TIMEOUT_MIN.as_millis() > LEADERSHIP_LEASE.as_millis());
 
-/// The current settings of both mechanisms. `None` means that one is off, by its key or because
-/// `metadata.version` is too low.
+/// The current settings of both mechanisms. `None` means that one is off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FailoverConfig {
@@ -70,10 +68,7 @@ impl FailoverConfig {
             let dynamic = image.configs().broker_value(node, key);
             dynamic.or_else(|| static_config.get(key).map(String::as_str)).map(str::trim)
         };
-        let is_on = |key: &str| {
-            image.metadata_version() >= MetadataVersion::FAST_FAILOVER
-                && value(key).is_none_or(|value| !value.eq_ignore_ascii_case("false"))
-        };
+        let is_on = |key: &str| value(key).is_none_or(|value| !value.eq_ignore_ascii_case("false"));
         let millis = |key: &str, default: u64| {
             Duration::from_millis(value(key).and_then(|text| text.parse().ok()).unwrap_or(default))
         };
@@ -96,7 +91,7 @@ fn affected_max(brokers: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use metadata::record::{ConfigRecord, FeatureLevelRecord, RegisterBrokerRecord};
+    use metadata::record::{ConfigRecord, RegisterBrokerRecord};
     use protocol::{BrokerEpoch, DirectoryId, Uuid};
 
     use super::*;
@@ -122,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn dynamic_value_overrides_the_static_one_and_level_2_turns_both_off() {
+    fn dynamic_value_overrides_the_static_one() {
         const KEY: &str = "ottla.unresponsive.broker.detection.enable";
         let mut image = image(1);
         let off = Overrides::from([(KEY.to_owned(), "FALSE".to_owned())]);
@@ -137,8 +132,5 @@ mod tests {
         };
         image.replay(&on.into());
         assert_eq!(resolve(&image).probe_timeout, Some(Duration::from_millis(1200)));
-        let name = MetadataVersion::FEATURE.to_owned();
-        image.replay(&FeatureLevelRecord { name, level: 2 }.into());
-        assert_eq!(resolve(&image), FailoverConfig { probe_timeout: None, slow_latency_min: None });
     }
 }

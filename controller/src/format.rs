@@ -52,8 +52,7 @@ mod stored {
             voters: Vec<FormatVoter> { 0.. },
             /// An encoded `RecordBatch`.
             bootstrap: Bytes { 0.. },
-            /// An encoded `RecordBatch` with the SCRAM users of the first entry, or empty. They are
-            /// kept apart, so that an older build can read this record after a downgrade.
+            /// An encoded `RecordBatch` with the SCRAM users of the first entry, or empty.
             initial_users: Secret<Bytes> { 0.., tag 10_220 },
         }
     }

@@ -7,7 +7,6 @@ pub mod cluster_clock;
 mod controller;
 mod decision_counts;
 pub mod disaster_recovery;
-mod downgrades;
 mod election_log;
 mod error;
 pub mod events;
@@ -27,6 +26,7 @@ pub mod rehearsal;
 mod store_repair;
 mod token_expiry;
 mod trash_expiry;
+pub mod upgrade;
 mod voter_changes;
 
 pub use broker_access::{BrokerAccess, RequestRoute};

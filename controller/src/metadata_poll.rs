@@ -83,7 +83,7 @@ protocol::api! {
         generation: QuorumGeneration { 0.., tag 10150 },
         /// Whether the responder lacks metadata up to the request's `position`. It then sends none.
         lacks_position: bool { 0.., tag 10410 },
-        /// Whether the responder knows `steady_time` and `majority_time`.
+        /// Always true. Without it, a broker of 0.4.0 expires data by `wall_clock`.
         compares_clocks: bool { 0.., tag 10560 },
         /// The time that a majority of the nodes has reached. -1 from a standby, while too few nodes
         /// have voted, and if the request has no `steady_time`.

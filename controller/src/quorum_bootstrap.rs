@@ -78,8 +78,12 @@ protocol::api! {
         initial_voters: Vec<VoterKey> { 0.., tag 10140 },
         /// The voters and observers in the responder's log, once they have changed.
         members: Vec<Member> { 0.., tag 10141 },
-        /// The address that the responder advertises; null before 0.4.0.
+        /// The address that the responder advertises, if it has one.
         endpoint: Option<VoterEndpoint> { 0.., tag 10142 },
+        /// The level that the responder has applied; 0 if it has no metadata, or runs 0.4.0.
+        metadata_version: i16 { 0.., tag 10143 },
+        /// Whether its static configuration holds the automatic upgrade back.
+        holds_upgrade: bool { 0.., tag 10144 },
     }
 }
 

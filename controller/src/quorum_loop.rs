@@ -16,7 +16,7 @@ use metadata::{
     ClusterImage, DecideContext, Decision, Event, MetadataRecord, MetadataVersion, RecordBatch,
     Settings,
 };
-use protocol::{BrokerId, ErrorCode, Uuid, bug, limit, sometimes, variation::Limit};
+use protocol::{BrokerId, ErrorCode, bug, limit, sometimes, variation::Limit};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
@@ -283,25 +283,16 @@ impl QuorumLoop {
                 }
                 Err(error) => request.respond(Err(error)),
             }
-
-            // The request may have raised `metadata.version`.
-            self.add_life(&mut draft, false);
         }
 
         // The first entry of a term starts an epoch of the history, by which brokers recognise a
-        // restored controller. An upgrade of `metadata.version` may start the history within a
-        // term.
-        let has_current_epoch =
-            self.history_term == Some(term) && draft.scratch.position(0).epoch != Uuid::ZERO;
-        let epoch = if has_current_epoch || draft.batch.records.is_empty() {
-            None
-        } else {
-            draft.scratch.start_history_epoch(self.entropy.uuid(), &applied.image, applied.index())
-        };
-        let starts_epoch = epoch.is_some();
-        draft
-            .add(epoch.map(MetadataRecord::from).as_slice())
-            .expect("the history is below the size limit");
+        // restored controller.
+        let starts_epoch = self.history_term != Some(term) && !draft.batch.records.is_empty();
+        if starts_epoch {
+            let id = self.entropy.uuid();
+            let epoch = draft.scratch.start_history_epoch(id, &applied.image, applied.index());
+            draft.add(&[epoch.into()]).expect("the history is below the size limit");
+        }
 
         let Draft { batch, events, .. } = draft;
         let stamp = Stamp { at: self.clock.now(), by: self.node };
@@ -314,29 +305,21 @@ impl QuorumLoop {
     fn add_initial_records(&self, draft: &mut Draft) {
         let is_new_cluster = draft.scratch.features().level(MetadataVersion::FEATURE) == 0;
         if is_new_cluster {
-            // The initial users come last. They are added separately, because their encoding needs
-            // the `metadata.version` that the other records finalise.
-            let is_user =
-                |record: &MetadataRecord| matches!(record, MetadataRecord::ScramCredential(_));
-            for records in self.bootstrap.chunk_by(|left, right| is_user(left) == is_user(right)) {
-                draft.add(records).expect("the bootstrap records are below the size limit");
-            }
+            draft.add(&self.bootstrap).expect("the bootstrap records are below the size limit");
         }
 
-        self.add_life(draft, is_new_cluster);
+        // A leader with old metadata gets here only once it has saved a backup.
+        let migration = draft.scratch.migration_records();
+        draft.add(&migration).expect("a few feature levels are below the size limit");
+
+        let now = self.clock.now();
+        if let Some(life) = draft.scratch.start_life(is_new_cluster, now, || self.entropy.uuid()) {
+            draft.add(&[life.into()]).expect("a life is below the size limit");
+        }
 
         // The ELR is safe only if leaders use the controller's `min.insync.replicas` (KIP-966).
         let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
         draft.add(minimum.as_slice()).expect("one config record is below the size limit");
-    }
-
-    /// Gives the cluster a life, in the entry that makes `metadata.version` allow one.
-    fn add_life(&self, draft: &mut Draft, is_new_cluster: bool) {
-        let now = self.clock.now();
-        let life = draft.scratch.start_life(is_new_cluster, now, || self.entropy.uuid());
-        draft
-            .add(life.map(MetadataRecord::from).as_slice())
-            .expect("a life is below the size limit");
     }
 
     /// Commits and applies a proposal. For one without records, it only confirms leadership.

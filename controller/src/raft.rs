@@ -14,6 +14,7 @@ mod leadership;
 mod log_store;
 mod membership;
 pub mod message;
+mod migration_stage;
 mod network;
 mod newcomer;
 mod peer_link;
@@ -25,7 +26,6 @@ mod state_machine;
 mod stored;
 mod timer;
 mod type_config;
-mod upgrade_check;
 mod watch;
 mod writer;
 
@@ -39,7 +39,6 @@ use client::net::Net;
 use openraft::{
     Config, Raft, SnapshotPolicy,
     errors::{ClientWriteError, Fatal, InitializeError, RaftError},
-    metrics::WaitError,
 };
 use openraft_rt::{Instant as _, WatchReceiver};
 use protocol::{BrokerId, bug, sync::Mutex};
@@ -61,7 +60,7 @@ use self::{
     snapshots::Snapshots,
     state_machine::{Publisher, StateMachine},
     timer::ElectionTimer,
-    type_config::{LogId, TypeConfig},
+    type_config::TypeConfig,
 };
 pub use self::{
     latency::RaftTimes,
@@ -70,6 +69,7 @@ pub use self::{
 };
 pub(crate) use self::{
     membership::MemberChange,
+    migration_stage::MigrationStage,
     peer_link::connect,
     snapshots::check_level,
     stored::Position,
@@ -113,8 +113,6 @@ pub(crate) struct QuorumParts {
     pub suspensions: SuspensionWatch,
 }
 
-/// How long a snapshot may take to be built and stored.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a single voter may take to elect itself, which needs only a few disk syncs.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The capacity of the request queue of openraft's core. It holds at most one proposal; the rest
@@ -149,6 +147,7 @@ pub(crate) struct Quorum {
     is_resigning: AtomicBool,
     /// Set for good once this node has begun a clean stop.
     is_stopping: AtomicBool,
+    migration_stage: Mutex<MigrationStage>,
 }
 
 /// Why a proposal failed.
@@ -284,6 +283,7 @@ impl Quorum {
             ballot_lock: RwLock::new(()),
             is_resigning: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
+            migration_stage: Mutex::default(),
         };
 
         if let Err(error) = quorum.join().await {
@@ -294,7 +294,7 @@ impl Quorum {
     }
 
     /// Writes the initial membership into an empty log; every initial voter writes the same one. A
-    /// single voter without observers is elected immediately.
+    /// single voter without observers is elected immediately, unless its metadata needs a migration.
     async fn join(&self) -> Result<(), Error> {
         let has_voters = self.is_initialized().await?;
         if !has_voters {
@@ -312,14 +312,14 @@ impl Quorum {
         });
         // An observer may be a removed leader whose lease still runs, so the election timer applies.
         // A newcomer's log may end at a time when this node was the only voter.
-        if !alone.await.map_err(stopped_error)? || self.is_catching_up() {
+        if !alone.await.map_err(stopped_error)? || self.is_catching_up() || self.is_held() {
             return Ok(());
         }
         if has_voters {
             // Otherwise `initialize` has already started an election.
             self.raft.trigger().elect(false).await.map_err(stopped_error)?;
         }
-        let activated = timeout(ACTIVATION_TIMEOUT, self.wait_for_leadership()).await;
+        let activated = timeout(ACTIVATION_TIMEOUT, self.wait_for_term(Self::elected_term)).await;
         activated.unwrap_or(Err(Error::NotActive(ACTIVATION_TIMEOUT)))
     }
 
@@ -475,16 +475,16 @@ impl Quorum {
     }
 
     /// Takes a snapshot now, and purges the entries that it covers.
-    pub(crate) async fn snapshot_and_purge(&self) -> Result<(), Error> {
-        let Some(last) = self.published.current().last.map(LogId::from) else { return Ok(()) };
-        self.raft.trigger().snapshot().await.map_err(stopped_error)?;
-        let wait = self.raft.wait(Some(SNAPSHOT_TIMEOUT));
-        let failed = |error: WaitError| Error::Snapshot(error.to_string());
-        let built = wait.metrics(|metrics| metrics.snapshot >= Some(last), "snapshot built").await;
-        built.map_err(failed)?;
-        self.raft.trigger().purge_log(last.index).await.map_err(stopped_error)?;
-        let purged = wait.metrics(|metrics| metrics.purged >= Some(last), "log purged").await;
-        purged.map(drop).map_err(failed)
+    #[cfg(test)]
+    pub(crate) async fn snapshot_and_purge(&self) {
+        let last = type_config::LogId::from(self.published.current().last.unwrap());
+        let wait = self.raft.wait(Some(Duration::from_secs(10)));
+
+        self.raft.trigger().snapshot().await.unwrap();
+        wait.metrics(|metrics| metrics.snapshot >= Some(last), "snapshot built").await.unwrap();
+
+        self.raft.trigger().purge_log(last.index).await.unwrap();
+        wait.metrics(|metrics| metrics.purged >= Some(last), "log purged").await.unwrap();
     }
 
     /// Shuts Raft down. No write is queued afterwards.

@@ -126,21 +126,16 @@ impl VoterChanges {
                 || !changes_listener
                     && member.silent_for.is_some_and(|silence| silence < OBSERVER_SILENCE_MAX)
         });
-        if is_reached { Ok(()) } else { self.move_member(key, endpoint, changes_listener).await }
+        if is_reached { Ok(()) } else { self.move_member(key, endpoint).await }
     }
 
     /// Records the endpoint that a controller has announced, unless another process with its key
     /// responds at the one in the log. A copy of a member's disk has that member's key.
-    async fn move_member(
-        &self,
-        key: VoterKey,
-        to: &VoterEndpoint,
-        changes_listener: bool,
-    ) -> Result<(), Refusal> {
+    async fn move_member(&self, key: VoterKey, to: &VoterEndpoint) -> Result<(), Refusal> {
         let in_log = self.quorum.info().member(&key).map(|member| member.endpoint.clone());
         if let Some(from) = in_log.filter(|from| from != to && !bug!(CloneTakesVotersAddress)) {
             let holder = self.holder_of(key, &from).await;
-            rules::check_move(key, &from, to, holder.as_ref(), changes_listener)
+            rules::check_move(key, &from, to, holder.as_ref())
                 .inspect_err(|_| self.quorum.forget_move(key))?;
         }
 
@@ -197,7 +192,6 @@ impl VoterChanges {
         let Some(VoterEndpoint { host, port }) = own.filter(|own| *own != endpoint) else {
             return Ok(());
         };
-        rules::check_level(self.published.current().image.metadata_version())?;
         let is_outdated = if info.voters.len() == 1 {
             !info.observers.is_empty()
         } else {
@@ -206,21 +200,6 @@ impl VoterChanges {
             matches!(connected, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
         };
         if is_outdated { self.set_endpoint(self.key, endpoint).await } else { Ok(()) }
-    }
-
-    /// Blocks changes of the members while `metadata.version` is lowered below their level.
-    ///
-    /// # Errors
-    /// INVALID_UPDATE_VERSION if an older build could not run this quorum.
-    pub(crate) async fn begin_downgrade(&self) -> Result<MutexGuard<'_, ()>, Refusal> {
-        let (writing, info) = self.begin_write().await?;
-        match rules::downgrade_blocker(&info, &self.quorum.initial_voters()) {
-            None => Ok(writing),
-            Some(reason) => Err(refusal(
-                ErrorCode::InvalidUpdateVersion,
-                format!("Refusing to downgrade metadata.version. {reason}"),
-            )),
-        }
     }
 
     /// Checks the controller at `endpoint`, and makes it a member with that endpoint.
@@ -318,11 +297,10 @@ impl VoterChanges {
         rules::check_majority(voters, &ready)
     }
 
-    /// The members, if this node is the active controller and the members may change.
+    /// The members, if this node is the active controller.
     async fn members(&self) -> Result<QuorumInfo, Refusal> {
-        let (info, level) = (self.quorum.info(), self.published.current().image.metadata_version());
+        let info = self.quorum.info();
         self.quorum.confirm_leadership().await.ok_or_else(not_controller)?;
-        rules::check_level(level)?;
         Ok(info)
     }
 

@@ -61,7 +61,7 @@ pub(super) async fn generation(
             broker.controller.iter().flat_map(|it| it.quorum_identity()).collect();
     }
 
-    if response.generation.supersedes(request.sender_generation()) {
+    if response.generation.supersedes(request.announced) {
         response.joined = match (context.connection.kind, &broker.controller) {
             (ListenerKind::Controller, Some(controller)) => controller.image().joined_brokers(),
             _ => broker.cluster.generation.joined(),

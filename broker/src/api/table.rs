@@ -208,6 +208,7 @@ static APIS: &[Api] = &[
     api!(restore_users::handle, Both).forwardable(),
     api!(loss_notices::describe, Brokers).listing(),
     api!(loss_notices::acknowledge, Both).forwardable(),
+    api!(describe_upgrade::handle, Both).forwardable(),
 ];
 
 impl Api {

@@ -16,9 +16,6 @@ use crate::api::{Broker, RequestContext};
 /// The name under which Kafka's tools see `metadata.version`, whose levels are not Kafka's.
 pub(super) const METADATA_VERSION_ALIAS: &str = "ottla.metadata.version";
 
-/// The `metadata.version` of Kafka 3.3, the oldest release that Kafka's tools can name.
-const KAFKA_LEVEL_MIN: i16 = 7;
-
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
@@ -31,7 +28,7 @@ pub(super) async fn handle(
         let (error_code, error_message) = (ErrorCode::InvalidUpdateVersion, Some(message));
         return UpdateFeaturesResponse { error_code, error_message, ..Default::default() };
     }
-    // The alias is replaced before forwarding, because the controller may not know it.
+    // The controller knows the feature only by its own name.
     let mut has_alias = false;
     for update in &mut request.feature_updates {
         if update.feature == METADATA_VERSION_ALIAS {
@@ -53,7 +50,7 @@ fn refuse_kafka_release(request: &UpdateFeaturesRequest) -> Option<String> {
     let Feature { name, min_level, max_level } = Feature::METADATA_VERSION;
     let update = request.feature_updates.iter().find(|update| update.feature == name)?;
     let level = update.max_version_level;
-    (level >= KAFKA_LEVEL_MIN && level > max_level).then(|| {
+    (level > max_level).then(|| {
         format!(
             "Level {level} of {name} is a release of Apache Kafka. Ottla has its own levels, \
              {min_level} to {max_level}: run `ottla cluster upgrade`, or use \

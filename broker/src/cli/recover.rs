@@ -61,8 +61,8 @@ pub(super) struct Recover {
     /// Also wait for these brokers, which joined after the metadata was copied.
     #[arg(long, value_name = "IDS", value_delimiter = ',', value_parser = broker_id())]
     new_brokers: Vec<i32>,
-    /// Allow metadata.version to rise to 3, which a recovery needs.
-    #[arg(long)]
+    /// Has no effect: a recovery always migrates old metadata.
+    #[arg(long, hide = true)]
     upgrade: bool,
     /// Empty or format this controller's store, so that it can join the recovered quorum.
     #[arg(long, conflicts_with_all = [
@@ -133,7 +133,6 @@ impl Recover {
             cluster_id: self.cluster_id.clone(),
             expected_brokers: ids(&self.new_brokers),
             lost_brokers: ids(&self.lost_brokers),
-            may_upgrade: self.upgrade,
             is_drill: self.drill,
             ..RecoverOptions::default()
         };
@@ -181,15 +180,14 @@ async fn read(path: &Path) -> Result<(String, Backup), Error> {
 
 fn refusal(error: RecoverError) -> Error {
     use RecoverError::{
-        DrillOnFormattedNode, DrillWithBucket, Foreign, NeedsUpgrade, NotController, NotEmpty,
-        UnknownBroker, UnknownCluster,
+        DrillOnFormattedNode, DrillWithBucket, Foreign, NotController, NotEmpty, UnknownBroker,
+        UnknownCluster,
     };
     match error {
         NotController
         | Foreign { .. }
         | UnknownCluster
         | NotEmpty(_)
-        | NeedsUpgrade(_)
         | DrillOnFormattedNode(_)
         | DrillWithBucket => Error::Usage(error.to_string()),
         UnknownBroker(_) => Error::NotFound(error.to_string()),

@@ -19,7 +19,7 @@ use metadata::Settings;
 use replica_manager::{ReplicaManager, log_dirs::LogManager};
 use tiering::ObjectStore;
 
-use super::{authorizers, identity};
+use super::{authorizers, identity, migration_backup::BackupFile};
 use crate::{
     api::Broker,
     coordinators::{
@@ -205,7 +205,6 @@ pub(super) async fn start_controller(
     peers: &PeerNets,
     cluster_id: &str,
 ) -> Result<Arc<Controller>, Error> {
-    let config = controller_config(config, cluster_id);
     let controller_env = ControllerEnv {
         stores: Arc::clone(&env.stores),
         net: Arc::clone(&peers.controllers),
@@ -213,7 +212,12 @@ pub(super) async fn start_controller(
         clock: Arc::clone(&env.clock),
         entropy: Arc::clone(&env.entropy),
         observer: Arc::clone(&env.observer) as _,
+        migration_backup: Arc::new(BackupFile {
+            disk: Arc::clone(&env.disk),
+            metadata_log_dir: config.metadata_log_dir.clone(),
+        }),
     };
+    let config = controller_config(config, cluster_id);
 
     let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;
     Ok(Arc::new(started.expect("starting the controller doesn't panic")?))

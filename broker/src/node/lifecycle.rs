@@ -12,7 +12,10 @@ use base::{
     runtime::Shutdown,
 };
 use client::warnings::Warnings;
-use metadata::{Feature, generation::JoinedBroker, record::BrokerEndpoint};
+use controller::upgrade::MIGRATION_ADVICE;
+use metadata::{
+    Feature, MetadataVersion, auto_upgrade, generation::JoinedBroker, record::BrokerEndpoint,
+};
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, Offset, Uuid,
     api::{
@@ -418,8 +421,10 @@ impl Lifecycle {
             ),
             ErrorCode::UnsupportedVersion => format!(
                 "the cluster has finalized features that this version of ottla lacks: it \
-                 supports {}, and `ottla cluster` shows the cluster's levels",
-                Feature::ALL.map(|feature| feature.to_string()).join(", ")
+                 supports {}, and `ottla cluster` shows the cluster's levels. If its \
+                 metadata.version is below {}, a rolling upgrade is not possible. {MIGRATION_ADVICE}",
+                Feature::ALL.map(|feature| feature.to_string()).join(", "),
+                MetadataVersion::PREVIOUS
             ),
             ErrorCode::ClusterAuthorizationFailed => "this broker's principal is not in the \
                  controllers' super.users, and has no ClusterAction on the cluster; the active \
@@ -441,19 +446,26 @@ impl Lifecycle {
     fn registration_request(&self) -> BrokerRegistrationRequest {
         let RegistrationInfo { incarnation_id, previous_epoch, listeners, log_dirs } =
             self.registration_info.clone();
-        let registry = self.config.registry_listener.as_ref().map(|_| {
-            protocol::api::broker_registration::Feature {
-                name: metadata::REGISTRY_FEATURE.to_owned(),
+
+        // The metadata keeps a registration's features, so two of the broker's settings travel as such.
+        let mut features = Feature::offered();
+        for (name, is_set) in [
+            (metadata::REGISTRY_FEATURE, self.config.registry_listener.is_some()),
+            (auto_upgrade::HOLD_FEATURE, auto_upgrade::is_held_by(&self.config.public_overrides())),
+        ] {
+            features.extend(is_set.then(|| protocol::api::broker_registration::Feature {
+                name: name.to_owned(),
                 min_supported_version: 0,
                 max_supported_version: 1,
-            }
-        });
+            }));
+        }
+
         BrokerRegistrationRequest {
             broker_id: self.cluster.node_id,
             cluster_id: self.cluster.cluster_id.clone(),
             incarnation_id,
             listeners,
-            features: Feature::offered().into_iter().chain(registry).collect(),
+            features,
             rack: self.config.rack.clone(),
             log_dirs,
             previous_broker_epoch: previous_epoch,

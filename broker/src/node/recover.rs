@@ -20,9 +20,7 @@ use controller::{
     disaster_recovery::backup::Backup,
     rebuild::{INDEX_MARGIN, RebuiltQuorum, TERM_MARGIN},
 };
-use metadata::{
-    ClusterImage, MetadataVersion, generation::NewGeneration, record::QuorumGeneration,
-};
+use metadata::{ClusterImage, generation::NewGeneration, record::QuorumGeneration};
 use protocol::BrokerId;
 
 use self::target::Target;
@@ -52,8 +50,6 @@ pub struct RecoverOptions {
     pub expected_brokers: Vec<BrokerId>,
     /// Brokers whose log reports are not awaited.
     pub lost_brokers: Vec<BrokerId>,
-    /// Whether `metadata.version` may rise to the level that records generations.
-    pub may_upgrade: bool,
     /// Whether to build a separate cluster, with a new id, that has no access to the original's
     /// nodes, bucket or mirror sources.
     pub is_drill: bool,
@@ -119,9 +115,6 @@ pub async fn plan(
         None => 0,
     };
     let image = &sources[chosen].backup.image;
-    if image.metadata_version() < MetadataVersion::QUORUM_GENERATION && !options.may_upgrade {
-        return Err(RecoverError::NeedsUpgrade(image.metadata_version()));
-    }
 
     let known =
         sources.iter().flat_map(|it| [it.backup.latest_generation, it.backup.image.generation()]);

@@ -37,6 +37,8 @@ pub enum Mode {
     Read,
     /// Read-write. The file is created if it is missing.
     Write,
+    /// Like `Write`, but only its owner may read a file that is created.
+    WritePrivate,
     /// Read-write. The file must not exist yet.
     CreateNew,
 }

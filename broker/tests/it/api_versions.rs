@@ -68,7 +68,12 @@ async fn kafkas_tools_see_and_change_metadata_version_under_its_alias() {
     let refused = update("metadata.version", 33, UPGRADE).await;
     assert_eq!(refused.error_code, ErrorCode::InvalidUpdateVersion);
     assert!(refused.error_message.unwrap().contains(ALIAS));
-    assert_eq!(update(ALIAS, 2, UNSAFE_DOWNGRADE).await.results[0].feature, ALIAS);
+
+    let level = metadata::MetadataVersion::CURRENT.level();
+    assert_eq!(update(ALIAS, level, UPGRADE).await.results[0].feature, ALIAS);
+    let lowered = update(ALIAS, level - 1, UNSAFE_DOWNGRADE).await;
+    assert_eq!(lowered.error_code, ErrorCode::InvalidUpdateVersion);
+    assert!(lowered.error_message.unwrap().contains(metadata::AUTO_UPGRADE_KEY));
 
     for (software, name) in [("apache-kafka-java", ALIAS), ("it", "metadata.version")] {
         let response = client.call(5, &request_of(software)).await;
@@ -76,7 +81,7 @@ async fn kafkas_tools_see_and_change_metadata_version_under_its_alias() {
         assert_eq!(Vec::from_iter(supported.filter(|it| it.ends_with("metadata.version"))), [name]);
         for name in [name, "metadata.version"] {
             let finalized = response.finalized_features.iter().find(|it| it.name == name);
-            assert_eq!(finalized.unwrap().max_version_level, 2);
+            assert_eq!(finalized.unwrap().max_version_level, level);
         }
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct DataSet {
 impl DataSet {
     /// Three hosts with the directories. Their clocks, and the test's, resume at `ended_at`.
     pub(crate) fn unpack(&self, settings: &[&str]) -> Vec<Host> {
-        let clock = ShiftedClock { offset_ms: self.ended_at.0 - SystemClock.now().0 };
+        let clock = ShiftedClock::at(self.ended_at);
         TEST_CLOCK.set(clock);
 
         let mut hosts = cluster::three_hosts(settings);
@@ -59,8 +59,15 @@ impl DataSet {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct ShiftedClock {
+pub(crate) struct ShiftedClock {
     offset_ms: i64,
+}
+
+impl ShiftedClock {
+    /// A clock that starts at `time`.
+    pub(crate) fn at(time: Timestamp) -> Self {
+        Self { offset_ms: time.0 - SystemClock.now().0 }
+    }
 }
 
 impl Clock for ShiftedClock {

@@ -22,7 +22,7 @@ use crate::{
     node::TestNode,
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-level-3.tar.gz",
     ended_at: Timestamp(1_798_388_961_000),
 };

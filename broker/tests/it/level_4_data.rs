@@ -20,7 +20,7 @@ use crate::{
     security_fixture::{ADMIN, AUTHORIZER, password_of, secure},
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-level-4.tar.gz",
     ended_at: Timestamp(1_798_422_826_000),
 };

@@ -12,7 +12,7 @@ use crate::{
     records::values,
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-level-5.tar.gz",
     ended_at: Timestamp(1_798_566_488_000),
 };

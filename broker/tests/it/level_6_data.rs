@@ -10,7 +10,7 @@ use crate::{
     level_5_data::{read, wait_for_values},
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-level-6.tar.gz",
     ended_at: Timestamp(1_798_826_914_000),
 };

@@ -19,7 +19,7 @@ use crate::{
     transactions::{fetch_offset_of, read_committed},
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-level-7.tar.gz",
     ended_at: Timestamp(1_799_056_581_000),
 };

@@ -5,12 +5,14 @@
 #![allow(clippy::unwrap_used)] // A failed unwrap is a failed test.
 #![allow(clippy::disallowed_methods)] // Some tests corrupt a node's files directly.
 
+mod auto_upgrade;
 mod client;
 mod cluster;
 mod data_set;
 mod delegation_tokens;
 mod gated_disk;
 mod links;
+mod migration;
 mod node;
 mod node_log;
 mod records;

@@ -275,7 +275,7 @@ async fn broker_rejected_for_its_version_reports_its_feature_ranges() {
         (key == ApiKey::BrokerRegistration).then(|| with_header(NO_TAGS, version, &refusal))
     })
     .await;
-    let (min, latest) = (MetadataVersion::OLDEST, MetadataVersion::CURRENT);
+    let (min, latest) = (MetadataVersion::PREVIOUS, MetadataVersion::CURRENT);
     let expected = format!(
         "the controller refuses to register this broker: the cluster has finalized features that \
          this version of ottla lacks: it supports group.version 0 to 1, metadata.version {min} to \

@@ -32,7 +32,7 @@ use crate::{
     records::{headers, records},
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-69bfdfb.tar.gz",
     ended_at: Timestamp(1_798_326_452_000),
 };

@@ -11,7 +11,7 @@ mod offsets;
 mod partition;
 mod pending_offsets;
 mod producer;
-mod released_data;
+pub(crate) mod released_data;
 
 use std::collections::BTreeSet;
 

@@ -46,6 +46,7 @@ use protocol::{
         describe_share_group_offsets::DescribeShareGroupOffsetsRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
         describe_trash::DescribeTrashRequest,
+        describe_upgrade::DescribeUpgradeRequest,
         describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
         discard_damage::DiscardDamageRequest,
         elect_leaders::ElectLeadersRequest,
@@ -356,6 +357,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ExpireDelegationTokenRequest::default()).await;
     call_at_every_version(&mut c, DescribeDelegationTokenRequest::default()).await;
     call_at_every_version(&mut c, DescribeBalancerRequest::default()).await;
+    call_at_every_version(&mut c, DescribeUpgradeRequest::default()).await;
     call_at_every_version(&mut c, ManageMirrorRequest::default()).await;
     call_at_every_version(&mut c, ManageRemoteLogsRequest::default()).await;
     call_at_every_version(&mut c, ManageTrashRequest::default()).await;

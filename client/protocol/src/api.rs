@@ -53,6 +53,7 @@ pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_trash;
+pub mod describe_upgrade;
 pub mod describe_user_scram_credentials;
 pub mod discard_damage;
 pub mod elect_leaders;

@@ -208,6 +208,8 @@ api_keys! {
     DescribeLossNotices = 10_120,
     /// Ottla's extension: removes the notices of such elections.
     AcknowledgeLossNotices = 10_121,
+    /// Ottla's extension, on every listener: when `metadata.version` rises by itself.
+    DescribeUpgrade = 10_130,
 }
 
 impl ApiKey {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use protocol::Uuid;
 
 use crate::{
-    ClusterImage,
+    ClusterImage, MetadataVersion,
     record::{HistoryEpoch, HistoryRecord},
 };
 
@@ -44,9 +44,13 @@ impl History {
     }
 
     pub(crate) fn to_record(&self) -> Option<HistoryRecord> {
-        let record = HistoryRecord { epochs: self.epochs.to_vec(), length: self.length };
+        let record = new_record(self.epochs.to_vec(), self.length);
         (!self.epochs.is_empty()).then_some(record)
     }
+}
+
+fn new_record(epochs: Vec<HistoryEpoch>, length: i64) -> HistoryRecord {
+    HistoryRecord { epochs, length, writer_level: MetadataVersion::CURRENT.level() }
 }
 
 impl From<&HistoryRecord> for History {
@@ -84,7 +88,7 @@ impl ClusterImage {
         let start = before.history.length.min(*length);
         let kept = epochs.iter().skip((epochs.len() + 1).saturating_sub(EPOCHS_MAX)).copied();
         let epochs = kept.chain([HistoryEpoch { id, start, after_index: index }]).collect();
-        HistoryRecord { epochs, length: *length }
+        new_record(epochs, *length)
     }
 }
 

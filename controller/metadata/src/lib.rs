@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 pub mod acl;
+pub mod auto_upgrade;
 pub mod balance;
 pub mod can_stop;
 pub mod config;

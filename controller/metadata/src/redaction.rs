@@ -16,7 +16,7 @@ impl ClusterImage {
     ) -> Vec<MetadataRecord> {
         let mut records: Vec<MetadataRecord> = Vec::new();
         for (name, level) in self.features().iter() {
-            records.push(FeatureLevelRecord { name: name.to_owned(), level }.into());
+            records.push(FeatureLevelRecord::new(name, level).into());
         }
         records.extend(self.life().cloned().map(MetadataRecord::from));
         records.extend(self.brokers().iter().map(|broker| broker.to_record().into()));

@@ -71,7 +71,7 @@ impl TestCluster {
     /// Writes a level of `metadata.version` unchecked, as an older release may have.
     pub(crate) fn set_level(&mut self, level: i16) {
         let name = MetadataVersion::FEATURE.to_owned();
-        self.commit(vec![FeatureLevelRecord { name, level }.into()]);
+        self.commit(vec![FeatureLevelRecord::new(name, level).into()]);
     }
 
     /// Holds an unclean election for every offline partition. No replica has reported its log.

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::reading::Reading;
 
 /// How long a new active controller counts a node that has sent no time as one that has reached none.
-/// Afterwards it leaves that node out, which may be dead for good or run an older release.
+/// Afterwards it leaves that node out, which may be dead for good.
 const VOTE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// How long the vote of a silent node counts. A restart or a short partition then does not leave the

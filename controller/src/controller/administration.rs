@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use metadata::{Feature, MetadataVersion};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp,
     api::{
@@ -19,13 +18,12 @@ use protocol::{
             IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
         },
         unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
-        update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse},
     },
 };
 
 use tokio::time::Instant;
 
-use super::{Controller, voters::outcome};
+use super::Controller;
 use crate::{QuorumInfo, QuorumVoter, VoterKey};
 
 impl Controller {
@@ -107,59 +105,6 @@ impl Controller {
                 ..UnregisterBrokerResponse::default()
             },
         })
-    }
-
-    /// Upgrades or downgrades features. `version` is the request's version.
-    ///
-    /// # Errors
-    /// NOT_CONTROLLER.
-    pub async fn update_features(
-        &self,
-        request: UpdateFeaturesRequest,
-        version: i16,
-    ) -> Result<UpdateFeaturesResponse, ErrorCode> {
-        self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
-        let image = self.image();
-        // An update that this controller cannot make gets its error from the decision below.
-        let is_upgrade = |&(name, level): &(&str, i16)| {
-            level > image.features().level(name)
-                && Feature::by_name(name).is_some_and(|feature| level <= feature.max_level)
-        };
-        let upgrades: Vec<_> = request
-            .feature_updates
-            .iter()
-            .map(|update| (update.feature.as_str(), update.max_version_level))
-            .filter(is_upgrade)
-            .collect();
-        if !upgrades.is_empty()
-            && let Some(reason) = self.quorum.find_upgrade_blocker(&upgrades).await
-        {
-            return Ok(UpdateFeaturesResponse {
-                error_code: ErrorCode::InvalidUpdateVersion,
-                error_message: Some(reason),
-                ..UpdateFeaturesResponse::default()
-            });
-        }
-        let disables_voter_changes = image.metadata_version() >= MetadataVersion::VOTER_CHANGES
-            && request.feature_updates.iter().any(|update| {
-                update.feature == MetadataVersion::FEATURE
-                    && update.max_version_level < MetadataVersion::VOTER_CHANGES.level()
-            });
-        let _members_fixed = match disables_voter_changes {
-            false => None,
-            true => match self.voter_changes.begin_downgrade().await {
-                Ok(guard) => Some(guard),
-                Err(refusal) => {
-                    let (error_code, error_message) = outcome(Err(refusal))?;
-                    let response = UpdateFeaturesResponse::default();
-                    return Ok(UpdateFeaturesResponse { error_code, error_message, ..response });
-                }
-            },
-        };
-        self.decide(move |image, context| {
-            image.update_features(&request, version, context.now, context.settings)
-        })
-        .await
     }
 
     /// Describes the quorum from the leader's point of view. `now` is the wall-clock time.

@@ -32,7 +32,7 @@ impl Controller {
             return Err(ErrorCode::InconsistentClusterId);
         }
 
-        self.generation_guard.hear(&sender, request.sender_generation(), &request.joined);
+        self.generation_guard.hear(&sender, request.announced, &request.joined);
         Ok(self.quorum.generation().unwrap_or_default())
     }
 

@@ -23,6 +23,8 @@ impl Controller {
         request: BrokerHeartbeatRequest,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         let image = self.image();
+        self.broker_builds.lock().record_heartbeat(&image, &request);
+
         let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
         let (id, epoch) = (request.broker_id, request.broker_epoch);
         let peers = self.unconfirmed_peers(&image, &request);

@@ -14,7 +14,6 @@ use crate::{
     auto_balancer::AutoBalancer,
     cluster_clock::{ClockVotes, ClusterClock, MajorityClock, SuspensionWatch},
     disaster_recovery::generation::guard::{self, GenerationGuard, GenerationWatch},
-    downgrades::Downgrades,
     events::EventLog,
     failure_detection::{
         SlowDiskDetector, UnresponsiveBrokerDetector,
@@ -31,12 +30,13 @@ use crate::{
     store_repair,
     token_expiry::TokenExpiry,
     trash_expiry::TrashExpiry,
+    upgrade::{automatic::AutoUpgrade, migration::Migration, survey::Survey},
     voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
 };
 
 impl Controller {
     /// Starts a controller on a formatted store. A single voter is active when this returns; in a
-    /// larger quorum, the leader is elected later.
+    /// larger quorum, or before a migration, the leader is elected later.
     ///
     /// # Errors
     /// The store cannot be opened, is not formatted, belongs to another node or has data that this
@@ -100,6 +100,13 @@ impl Controller {
                     BrokerReports::new(key, config.bootstrap_brokers.clone()).into(),
                 ),
                 generation_guard: Arc::new(GenerationGuard::new(quorum.clone(), published.clone())),
+                survey: Survey {
+                    quorum: quorum.clone(),
+                    net: env.net.clone(),
+                    cluster_id: cluster_id.clone(),
+                    key,
+                },
+                broker_builds: Arc::default(),
                 sessions: Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout))),
                 settings: Arc::new(config.settings.clone()),
                 initial_voters: format.voters.keys().copied().collect(),
@@ -208,7 +215,7 @@ impl Controller {
         self.spawn(slow_disks.run());
     }
 
-    /// Raft's timers, and the tasks that watch for a downgrade and for a disaster recovery.
+    /// Raft's timers, and the tasks that watch for old metadata and for a disaster recovery.
     fn spawn_quorum_tasks(
         &self,
         config: &ControllerConfig,
@@ -219,7 +226,19 @@ impl Controller {
         let (electing, beating) = (quorum.clone(), quorum.clone());
         self.spawn(async move { electing.run_elections().await });
         self.spawn(async move { beating.run_heartbeats().await });
-        self.spawn(Downgrades { quorum: quorum.clone(), published: published.clone() }.run());
+
+        let migration = Migration {
+            quorum: quorum.clone(),
+            published: published.clone(),
+            proposer: self.proposer.clone(),
+            survey: self.survey.clone(),
+            brokers: self.broker_builds.clone(),
+            backup: env.migration_backup.clone(),
+            clock: env.clock.clone(),
+            session_timeout: config.broker_session_timeout,
+        };
+        self.spawn(migration.run());
+
         let generation_watch = GenerationWatch {
             guard: self.generation_guard.clone(),
             sessions: self.sessions.clone(),
@@ -268,6 +287,15 @@ impl Controller {
             settings: self.settings.clone(),
         };
         self.spawn(trash_expiry.run());
+
+        let auto_upgrade = AutoUpgrade {
+            survey: self.survey.clone(),
+            published: published.clone(),
+            proposer: proposer.clone(),
+            clock: self.clock.clone(),
+            settings: self.settings.clone(),
+        };
+        self.spawn(auto_upgrade.run());
     }
 
     /// The tasks that make this node a member of the quorum.

@@ -33,6 +33,16 @@ fn test_env(stores: impl Stores) -> ControllerEnv {
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),
         observer: Arc::new(crate::NoopObserver),
+        migration_backup: Arc::new(NoMigration),
+    }
+}
+
+#[derive(Debug)]
+struct NoMigration;
+
+impl MigrationBackup for NoMigration {
+    fn save(&self, _file: &[u8]) -> std::io::Result<PathBuf> {
+        panic!("these tests have no old metadata");
     }
 }
 
@@ -172,7 +182,7 @@ async fn snapshot_replaces_purged_entries() {
     let controller = disk.start().await;
     join(&controller).await;
     create(&controller, "before").await;
-    controller.quorum.snapshot_and_purge().await.unwrap();
+    controller.quorum.snapshot_and_purge().await;
     create(&controller, "after").await;
     let image = controller.image();
     controller.shut_down().await;
@@ -329,7 +339,7 @@ async fn polled_entries_and_snapshot_yield_the_same_image() {
     assert_eq!(by_entries, *controller.image());
 
     // After a restart, purged entries are available only as a snapshot.
-    controller.quorum.snapshot_and_purge().await.unwrap();
+    controller.quorum.snapshot_and_purge().await;
     controller.shut_down().await;
     let controller = disk.start().await;
     let response = controller.metadata_poll(poll).await.unwrap();

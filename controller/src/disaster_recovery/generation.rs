@@ -20,10 +20,9 @@ mod exchange {
         /// brokers have joined it.
         request QuorumGenerationRequest {
             cluster_id: String { 0.. },
-            /// The generation of a sender before 0.4.0. Later ones leave it at 0, because a controller
-            /// of such a release stops for any newer generation, even that of a drill.
-            generation: QuorumGeneration { 0.. },
-            /// The generation of a later sender.
+            /// Always 0.
+            unused: QuorumGeneration { 0.. },
+            /// The sender's generation.
             announced: QuorumGeneration { 0.., tag 0 },
             /// The brokers that have joined it: those of a controller, or a broker itself.
             joined: Vec<JoinedBroker> { 0.., tag 1 },
@@ -40,14 +39,6 @@ mod exchange {
             initial_voters: Vec<VoterKey> { 0.., tag 1 },
             /// As in the request, if the responder's generation is the newer one.
             joined: Vec<JoinedBroker> { 0.., tag 2 },
-        }
-    }
-
-    impl QuorumGenerationRequest {
-        /// The sender's generation, whatever its release.
-        #[must_use]
-        pub fn sender_generation(&self) -> QuorumGeneration {
-            if self.announced.is_recovered() { self.announced } else { self.generation }
         }
     }
 }

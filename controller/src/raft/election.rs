@@ -76,7 +76,7 @@ impl Quorum {
             let metrics = metrics.borrow_watched();
             metrics.state != ServerState::Leader && may_lead(&metrics)
         };
-        if !can_campaign || self.is_catching_up() || self.is_stopping() {
+        if !can_campaign || self.is_catching_up() || self.is_stopping() || self.is_held() {
             return self.config.election_timeout;
         }
         let step = self.election_step_latency();

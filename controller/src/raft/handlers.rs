@@ -36,6 +36,7 @@ impl Quorum {
         request: RaftAppendRequest,
     ) -> Result<RaftAppendResponse, ErrorCode> {
         self.check_target(&request.cluster_id, request.target)?;
+        self.check_not_held()?;
         self.check_leader_accepted(request.is_followed)?;
         let entries: Result<Vec<Entry>, _> =
             request.entries.into_iter().map(decode_entry).collect();
@@ -94,6 +95,7 @@ impl Quorum {
 
     async fn try_vote(&self, request: RaftVoteRequest) -> Result<RaftVoteResponse, ErrorCode> {
         self.check_target(&request.cluster_id, request.target)?;
+        self.check_not_held()?;
         self.receiver().check_vote(request.ballot).map_err(|refusal| self.refuse(refusal))?;
         let candidate = VoteRequest::new(Vote::from(request.ballot), request.last.map(LogId::from));
         let response =
@@ -118,6 +120,7 @@ impl Quorum {
         request: RaftSnapshotRequest,
     ) -> Result<RaftSnapshotResponse, ErrorCode> {
         self.check_target(&request.cluster_id, request.target)?;
+        self.check_not_held()?;
         self.check_leader_accepted(false)?;
         let checked = self.receiver().check_snapshot(request.ballot, &request.description);
         checked.map_err(|refusal| self.refuse(refusal))?;
@@ -171,6 +174,10 @@ impl Quorum {
             }
             _ => Ok(()),
         }
+    }
+
+    fn check_not_held(&self) -> Result<(), ErrorCode> {
+        if self.is_held() { Err(ErrorCode::BrokerNotAvailable) } else { Ok(()) }
     }
 
     /// Checks that a request is addressed to this voter and this cluster.

@@ -177,7 +177,7 @@ mod tests {
         let position = |index| Position { term: 1, index };
         let mut writes = Batch::new();
         for (index, base, name, level) in entries.iter().copied() {
-            let record = FeatureLevelRecord { name: name.to_owned(), level };
+            let record = FeatureLevelRecord::new(name, level);
             let batch = RecordBatch::pack(&[record.into()], MetadataVersion::CURRENT);
             let proposal = Proposal { base: base.map(position), batch, stamp: Stamp::default() };
             let log_id = LogId::from(position(index));

@@ -85,10 +85,19 @@ impl Quorum {
 
     /// The leader's state if it has a quorum and has applied an entry of its own term, so that its
     /// image has everything committed earlier.
-    fn leadership(&self) -> Option<Elected> {
+    fn caught_up_leader(&self) -> Option<Elected> {
         let applied_term = self.published.current().last?.term;
         self.elected_with_quorum()
             .filter(|own| own.term == applied_term && self.fault_handler.reason().is_none())
+    }
+
+    /// The term in which this node is leading, or would be if its metadata were migrated.
+    pub(crate) fn elected_term(&self) -> Option<u64> {
+        self.caught_up_leader().map(|leader| leader.term)
+    }
+
+    fn leadership(&self) -> Option<Elected> {
+        self.caught_up_leader().filter(|leader| self.may_decide_in(leader.term))
     }
 
     /// The term in which this node is leading, and so may propose and track broker sessions.
@@ -187,8 +196,13 @@ impl Quorum {
 
     /// Waits until this node is leading.
     pub(crate) async fn wait_for_leadership(&self) -> Result<(), Error> {
+        self.wait_for_term(Self::leading_term).await
+    }
+
+    /// Waits until this node is elected, and `term` has a value.
+    pub(super) async fn wait_for_term(&self, term: fn(&Self) -> Option<u64>) -> Result<(), Error> {
         let mut metrics = self.raft.metrics();
-        while self.leading_term().is_none() {
+        while term(self).is_none() {
             self.wait_for_election().await?;
             if metrics.changed().await.is_err() {
                 return Err(self.stop_reason());

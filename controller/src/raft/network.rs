@@ -182,7 +182,7 @@ impl Peer {
         Ok(VoteResponse::new(Vote::from(response.ballot), last, response.granted))
     }
 
-    /// Announces that the leader with this vote is stopping. An older build sees a heartbeat.
+    /// Announces that the leader with this vote is stopping.
     pub(super) async fn resign(&self, vote: &Vote, successor: VoterKey) -> Result<(), CallError> {
         let message = |_: &Link| RaftAppendRequest {
             cluster_id: self.network.cluster_id.to_string(),

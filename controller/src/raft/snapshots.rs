@@ -114,7 +114,7 @@ pub(crate) fn decode(snapshot: Snapshot) -> Result<AppliedImage, Error> {
 /// [`Error::Level`].
 pub(crate) fn check_level(record: &MetadataRecord) -> Result<(), Error> {
     match record {
-        MetadataRecord::FeatureLevel(FeatureLevelRecord { name, level })
+        MetadataRecord::FeatureLevel(FeatureLevelRecord { name, level, .. })
             if name == MetadataVersion::FEATURE
                 && MetadataVersion::from_level(*level).is_none() =>
         {

@@ -64,16 +64,6 @@ impl Publisher {
         }
     }
 
-    /// Publishes newly applied entries. After a `metadata.version` downgrade, pollers get a
-    /// snapshot instead, because a broker of an older build could not decode the earlier changes.
-    fn publish_entries(&self, applied: &AppliedImage, changes: Vec<Change>, was_lowered: bool) {
-        if was_lowered {
-            self.published.reset(applied.clone());
-        } else {
-            self.published.advance(applied.clone(), changes);
-        }
-    }
-
     /// Publishes an image loaded from a snapshot.
     fn publish_snapshot(&self, applied: &AppliedImage) {
         self.published.reset(applied.clone());
@@ -126,17 +116,15 @@ impl StateMachine {
         if entries.first().is_some_and(|entry| entry.log_id.index != next) {
             return Err(Error::Hole { index: next });
         }
-        let (mut changes, mut was_lowered) = (Vec::new(), false);
+        let mut changes = Vec::new();
         for entry in entries {
             if Some(entry.log_id.index) <= committed {
-                let applied = machine.apply_entry(&entry)?;
-                changes.extend(applied.change);
-                was_lowered |= applied.lowers_level;
+                changes.extend(machine.apply_entry(&entry)?.change);
             } else if let EntryPayload::Normal(proposal) = &entry.payload {
                 unpack(&entry, proposal)?;
             }
         }
-        machine.publisher.publish_entries(&machine.applied, changes, was_lowered);
+        machine.publisher.published.advance(machine.applied.clone(), changes);
         machine.publisher.report_restored(&machine.applied);
         machine.publisher.report_voters(&machine.membership);
         machine.publisher.report_snapshot(in_snapshot);
@@ -167,18 +155,16 @@ impl StateMachine {
             EntryPayload::Normal(proposal) => {
                 let records = unpack(entry, proposal)?;
                 let image = Arc::make_mut(&mut self.applied.image);
-                let level = image.metadata_version();
                 let mut events = Vec::new();
                 for record in &records {
                     events.extend(image.events(record));
                     image.replay(record);
                 }
                 self.publisher.events.record(position, proposal.stamp, events);
-                let lowers_level = image.metadata_version() < level;
                 self.applied.changed = Some(position);
                 let batch = proposal.batch.clone();
                 let change = Some(Change { index: signed(position.index), batch });
-                Applied { outcome: Outcome::Replayed, records, change, lowers_level }
+                Applied { outcome: Outcome::Replayed, records, change }
             }
         };
         self.applied.last = Some(position);
@@ -198,13 +184,11 @@ struct Applied {
     outcome: Outcome,
     records: Vec<MetadataRecord>,
     change: Option<Change>,
-    /// Whether the entry downgrades `metadata.version`.
-    lowers_level: bool,
 }
 
 impl Applied {
     fn without_effect(outcome: Outcome) -> Self {
-        Self { outcome, records: Vec::new(), change: None, lowers_level: false }
+        Self { outcome, records: Vec::new(), change: None }
     }
 }
 
@@ -232,7 +216,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let (mut changes, mut responders, mut was_lowered) = (Vec::new(), Vec::new(), false);
+        let (mut changes, mut responders) = (Vec::new(), Vec::new());
         while let Some((entry, responder)) = entries.try_next().await? {
             // Other voters can commit an entry before this node has synced it. The image must not
             // get ahead of the local log.
@@ -241,17 +225,16 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 () = self.log.wait_for_durable(entry.log_id.index) => {}
                 failure = self.fault_handler.wait_for_fault() => return Err(failure.into()),
             }
-            let Applied { outcome, records, change, lowers_level } = self.apply_entry(&entry)?;
+            let Applied { outcome, records, change } = self.apply_entry(&entry)?;
             self.publisher.report_applied(&entry, &records, &self.applied);
             if matches!(entry.payload, EntryPayload::Membership(_)) {
                 self.publisher.report_voters(&self.membership);
             }
             changes.extend(change);
-            was_lowered |= lowers_level;
             responders.extend(responder.map(|responder| (responder, outcome)));
         }
         // Publish before responding, so that a caller that created a topic finds it in the image.
-        self.publisher.publish_entries(&self.applied, changes, was_lowered);
+        self.publisher.published.advance(self.applied.clone(), changes);
         for (responder, outcome) in responders {
             responder.send(outcome);
         }

@@ -99,7 +99,7 @@ protocol::stored! {
         base: Option<Position> { 0.. },
         /// An encoded [`RecordBatch`].
         batch: Bytes { 0.. },
-        /// The time of the decision; informational. Older builds skip it.
+        /// The time of the decision; informational. The first releases have none.
         decided_at: Timestamp { 0.., tag 0 },
         /// The deciding controller; informational.
         decided_by: BrokerId { 0.., tag 1 },

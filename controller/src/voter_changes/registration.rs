@@ -7,7 +7,6 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use metadata::MetadataVersion;
 use protocol::{
     ErrorCode, Request,
     api::{
@@ -44,7 +43,7 @@ protocol::api! {
         /// The sender, and the address of its controller listener.
         member: Member { 0.. },
         /// Whether the log has the address of another of the sender's listeners, which is to be
-        /// replaced although it still works. Set from `metadata.version` 4.
+        /// replaced although it still works.
         changes_listener: bool { 0.., tag 10260 },
     }
 
@@ -95,7 +94,7 @@ impl Registration {
                 }
                 for (key, endpoint) in changes.quorum.pending_moves() {
                     // A failed write is repeated in the next round.
-                    let _ = changes.move_member(key, &endpoint, false).await;
+                    let _ = changes.move_member(key, &endpoint).await;
                 }
                 self.forget_superseded_observers(&mut superseded).await;
                 Ok(())
@@ -128,11 +127,10 @@ impl Registration {
     /// Whether the log has the address of a listener that is no longer this node's first. It must be
     /// replaced while it works, so that the listener can be removed without losing a voter.
     fn changes_listener(&self) -> bool {
-        let VoterChanges { quorum, published, key, .. } = &*self.changes;
+        let VoterChanges { quorum, key, .. } = &*self.changes;
         let is_other =
             |port: u16| port != self.endpoint.port && self.other_listener_ports.contains(&port);
         !self.other_listener_ports.is_empty()
-            && published.current().image.metadata_version() >= MetadataVersion::SECURITY
             && quorum.info().member(key).is_some_and(|own| is_other(own.endpoint.port))
     }
 

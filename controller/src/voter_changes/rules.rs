@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use metadata::{MetadataVersion, Refusal};
+use metadata::Refusal;
 use protocol::{BrokerId, DirectoryId, ErrorCode, api::add_raft_voter::AddRaftVoterRequest};
 
 use crate::{
@@ -32,18 +32,6 @@ pub(super) fn check_cluster_id(own: &str, given: Option<&str>) -> Result<(), Ref
         )),
         _ => Ok(()),
     }
-}
-
-pub(super) fn check_level(level: MetadataVersion) -> Result<(), Refusal> {
-    if level >= MetadataVersion::VOTER_CHANGES {
-        return Ok(());
-    }
-    let message = format!(
-        "Changing the controllers needs metadata.version {}, but the cluster is at {level}. Run \
-         `ottla cluster upgrade` first.",
-        MetadataVersion::VOTER_CHANGES
-    );
-    Err(refusal(ErrorCode::UnsupportedVersion, message))
 }
 
 /// Checks the key and the endpoint that a request gives for a controller.
@@ -134,12 +122,9 @@ pub(super) fn check_move(
     from: &VoterEndpoint,
     to: &VoterEndpoint,
     holder: Option<&VoterIdentityResponse>,
-    changes_listener: bool,
 ) -> Result<(), Refusal> {
     // One process responds at both addresses if the old one is an alias, or its former listener.
-    let has_moved = holder.is_none_or(|holder| {
-        holder.endpoint.as_ref().map_or(changes_listener, |advertised| advertised == to)
-    });
+    let has_moved = holder.is_none_or(|holder| holder.endpoint.as_ref() == Some(to));
     if has_moved {
         return Ok(());
     }
@@ -255,21 +240,6 @@ pub(super) fn check_room_for_observer(info: &QuorumInfo) -> Result<(), Refusal> 
          those that are gone."
     );
     Err(refusal(ErrorCode::PolicyViolation, message))
-}
-
-/// Why `metadata.version` cannot go below the level of voter changes. An older build knows no
-/// observers, and brokers recognise its quorum only by an initial voter that still votes.
-pub(super) fn downgrade_blocker(info: &QuorumInfo, initial_voters: &[VoterKey]) -> Option<String> {
-    if !info.observers.is_empty() {
-        let ids = join_ids(info.observers.keys().map(|key| key.node_id));
-        return Some(format!("Controller {ids} is an observer. Stop and unregister it first."));
-    }
-    let has_initial_voter = initial_voters.iter().any(|key| info.voters.contains_key(key));
-    (!has_initial_voter).then(|| {
-        "All initial voters have been replaced, so brokers would take the controllers of an older \
-         release for another quorum."
-            .to_owned()
-    })
 }
 
 #[cfg(test)]

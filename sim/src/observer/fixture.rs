@@ -79,7 +79,7 @@ impl Fixture {
             violated: None,
         };
         let level = metadata::MetadataVersion::CURRENT.level();
-        fixture.commit(vec![FeatureLevelRecord { name: "metadata.version".into(), level }.into()]);
+        fixture.commit(vec![FeatureLevelRecord::new("metadata.version", level).into()]);
         for broker in 1..=3 {
             fixture.model.process_started(BrokerId(broker));
             fixture.register(broker);

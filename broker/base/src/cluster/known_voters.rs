@@ -82,7 +82,7 @@ impl KnownVoters {
     }
 
     /// Stores the voters of the broker's quorum in the directories that lack them, before its metadata
-    /// is applied. An older controller reports none.
+    /// is applied.
     pub(super) async fn remember(&mut self, voters: &[VoterKey]) {
         let lacks_them = |(_, known): &(_, &mut Vec<_>)| known.is_empty() && !voters.is_empty();
         for (dir, known) in self.by_dir.iter_mut().filter(lacks_them) {

@@ -146,7 +146,7 @@ impl MetadataFollower {
             );
 
             let (is_active, latest) = (response.is_active, response.controller_index);
-            // An older build does not check the position. Its index shows the loss until it has outgrown it.
+            // The controller has checked the position in the request, which may have advanced since.
             let position = self.cluster.position.get(generation);
             let is_behind = response.lacks_position || position.is_some_and(|it| it.index > latest);
             if is_active {
@@ -197,7 +197,7 @@ impl MetadataFollower {
         let polling = self.channel.poll(&controller, &request, self.poll_timeout());
         let response = polling.await.map_err(|error| error.to_string())?;
 
-        // The controller may have had no log when the connection was opened, or be an older build.
+        // The controller may have had no log when the connection was opened.
         let gate = &self.cluster.generation;
         let checked = match response.error_code {
             ErrorCode::None if response.generation.supersedes(gate.accepted()) => {

@@ -157,7 +157,7 @@ impl GenerationGate {
     ) -> Result<Admission, client::Error> {
         let (cluster_id, own) = (self.cluster_id.clone(), self.accepted());
         let theirs = match connection.version_of::<QuorumGenerationRequest>() {
-            // A build without this API cannot run a recovered quorum.
+            // Release 0.0.0 lacks this API. It refuses the registration, whose error has the way out.
             Err(_) => Ok(Admission::default()),
             Ok(_) if bug!(BrokerAcceptsOlderGeneration) => {
                 Ok(Admission { generation: own, ..Admission::default() })
@@ -195,13 +195,11 @@ impl GenerationGate {
         })
     }
 
-    /// An older build does not send its cluster id.
     fn other_cluster(&self, theirs: &str) -> String {
-        let theirs = match theirs {
-            "" => "another cluster".to_owned(),
-            id => format!("cluster {id}"),
-        };
-        format!("it belongs to {theirs}, but this node was formatted for {}", self.cluster_id)
+        format!(
+            "it belongs to cluster {theirs}, but this node was formatted for {}",
+            self.cluster_id
+        )
     }
 
     pub(super) fn report_refusal(&self, controller: &str, reason: &str) {

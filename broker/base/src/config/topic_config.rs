@@ -35,7 +35,6 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
     // A power loss must not leave a transaction's records or markers without the state that ends it.
     if depends_on_other_topics(topic)
-        && image.metadata_version() >= metadata::MetadataVersion::PROTECTED_RECORDS
         && has_synced_topic(image)
         && image.configs().of(&ConfigResource::topic(topic)).get(FLUSH_MESSAGES).is_none()
     {

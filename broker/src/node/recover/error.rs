@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use metadata::{MetadataVersion, generation::AdvanceError, record::QuorumGeneration};
+use metadata::{generation::AdvanceError, record::QuorumGeneration};
 use protocol::BrokerId;
 
 /// Why a recovery is refused or has failed. After a refusal nothing has changed.
@@ -77,13 +77,6 @@ pub enum RecoverError {
          --survivor, or a running broker with --bootstrap"
     )]
     NoMetadata,
-    /// The cluster's level cannot record a generation.
-    #[error(
-        "the cluster's metadata.version is {0}, and a recovery raises it to {needed} for good, so that \
-         brokers of older versions of ottla cannot run. Upgrade all brokers, and add --upgrade",
-        needed = MetadataVersion::QUORUM_GENERATION
-    )]
-    NeedsUpgrade(MetadataVersion),
     /// A broker that was declared lost does not exist.
     #[error("broker {0} is not in the metadata, so it cannot be declared lost")]
     UnknownBroker(BrokerId),

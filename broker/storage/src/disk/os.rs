@@ -5,7 +5,7 @@
 use std::{
     any::Any,
     fs, io,
-    os::unix::fs::{FileExt as _, MetadataExt as _},
+    os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -39,6 +39,9 @@ impl Disk for OsDisk {
             Mode::Read => {}
             Mode::Write => {
                 options.write(true).create(true).truncate(false);
+            }
+            Mode::WritePrivate => {
+                options.write(true).create(true).truncate(false).mode(0o600);
             }
             Mode::CreateNew => {
                 options.write(true).create_new(true);

@@ -163,6 +163,7 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ReportLogs => between_nodes::<ReportLogsRequest>(),
         ApiKey::ManageRecovery => cluster::manage_recovery(),
         ApiKey::DescribeBalancer => cluster::describe_balancer(),
+        ApiKey::DescribeUpgrade => cluster::describe_upgrade(),
         ApiKey::ExplainAuthorization => cluster::explain_authorization(),
         ApiKey::ManageMirror => cluster::manage_mirror(),
         ApiKey::DescribeMirrors => cluster::describe_mirrors(),

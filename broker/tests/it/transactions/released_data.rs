@@ -19,7 +19,7 @@ use crate::{
     node::{Host, TestNode},
 };
 
-const DATA_SET: DataSet = DataSet {
+pub(crate) const DATA_SET: DataSet = DataSet {
     archive: "tests/fixtures/cluster-0.1.0-transactions.tar.gz",
     ended_at: Timestamp(1_798_549_405_405),
 };

@@ -7,6 +7,7 @@ mod balancer;
 mod health;
 mod probe;
 mod transactions;
+mod upgrade;
 mod versions;
 
 use std::{
@@ -27,6 +28,7 @@ use self::{
     balancer::BalancerView,
     health::{DegradedPartition, Health},
     probe::{LogDir, Probe},
+    upgrade::UpgradeView,
     versions::{NodeVersion, Versions},
 };
 use super::{
@@ -115,6 +117,9 @@ struct StatusView {
     /// The nodes that responded run different builds. This is normal during an upgrade, and so is
     /// not among the problems.
     mixed_versions: bool,
+    /// The pending rise of `metadata.version`, which is no problem either. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    upgrade: Option<UpgradeView>,
     /// `None` if the cluster has no balancer, or no active controller.
     balancer: Option<BalancerView>,
 }
@@ -265,6 +270,7 @@ impl Status {
             stale,
             problems: Vec::new(),
             mixed_versions: versions.are_mixed(),
+            upgrade: None,
             balancer,
         };
         view.problems = view.find_problems(&probes);
@@ -284,8 +290,11 @@ impl Status {
                 crate::printable::printable(topic.name.as_str())
             ));
         }
-        // Last, because the response waits for unreachable brokers, and occupies the connection.
+        // Last, because the responses wait for unreachable nodes, and occupy the connection.
         if !stale {
+            let described = upgrade::describe(&cluster, PROBE_TIME_MAX.min(left() / 2)).await;
+            view.upgrade = UpgradeView::of(described, &versions);
+
             let mirrors = mirror::try_describe(&admin, PROBE_TIME_MAX.min(left() / 2)).await;
             view.problems.extend(mirrors.iter().filter_map(mirror::problem_line));
         }
@@ -293,7 +302,7 @@ impl Status {
     }
 }
 
-/// The notice with at most `limit` topics. Apache Kafka and older releases have none.
+/// The notice with at most `limit` topics. Apache Kafka has none.
 async fn fetch_loss_notice(
     cluster: &Cluster,
     limit: usize,
@@ -465,6 +474,7 @@ impl StatusView {
         if let Some(controller) = &self.controller {
             text.push_str(&format!("{}\n", controller.line()));
         }
+        text.extend(self.upgrade.iter().map(UpgradeView::line));
         text.extend(self.balancer.iter().map(BalancerView::lines));
         if self.stale {
             text.push_str(

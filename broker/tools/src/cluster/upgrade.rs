@@ -17,7 +17,10 @@ const EXAMPLES: &str = "\
 Examples:
   ottla cluster upgrade --dry-run
   ottla cluster upgrade                                    after every node runs the new release
-  ottla cluster upgrade --feature transaction.version=2    enable only transactions";
+  ottla cluster upgrade --feature transaction.version=2    enable only transactions
+
+A higher metadata.version ends the chance of a rollback. It rises by itself seven days after all
+nodes run the new release, unless ottla.metadata.version.auto.upgrade is false.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -44,6 +44,7 @@ const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<delete_topics::DeleteTopicsRequest>,
     both::<describe_acls::DescribeAclsRequest>,
     both::<describe_balancer::DescribeBalancerRequest>,
+    both::<describe_upgrade::DescribeUpgradeRequest>,
     both::<describe_client_quotas::DescribeClientQuotasRequest>,
     both::<describe_cluster::DescribeClusterRequest>,
     both::<describe_configs::DescribeConfigsRequest>,

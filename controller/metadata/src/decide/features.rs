@@ -45,10 +45,7 @@ impl ClusterImage {
     /// The first records of a new cluster's log: every feature at its highest level.
     #[must_use]
     pub fn bootstrap_records() -> Vec<MetadataRecord> {
-        let latest = |Feature { name, max_level, .. }| FeatureLevelRecord {
-            name: name.to_owned(),
-            level: max_level,
-        };
+        let latest = |Feature { name, max_level, .. }| FeatureLevelRecord::new(name, max_level);
         Feature::ALL.into_iter().map(latest).map(MetadataRecord::from).collect()
     }
 
@@ -91,7 +88,7 @@ impl ClusterImage {
                 return Decision::unchanged(Err(refusal));
             }
             if update.level != self.features().level(&update.name) {
-                let record = FeatureLevelRecord { name: update.name.clone(), level: update.level };
+                let record = FeatureLevelRecord::new(update.name.clone(), update.level);
                 records.push(record.into());
             }
         }

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use protocol::Timestamp;
+
 use crate::{MetadataVersion, record::FeatureLevelRecord};
 
 /// The level of each finalised feature. An absent feature is at level 0, which means disabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Features {
     levels: BTreeMap<String, i16>,
+    upgradable_since: Option<Timestamp>,
 }
 
 impl Features {
@@ -28,6 +31,16 @@ impl Features {
         MetadataVersion::of_image(self.level(MetadataVersion::FEATURE))
     }
 
+    /// The time from which all nodes have supported the next `metadata.version`.
+    #[must_use]
+    pub fn upgradable_since(&self) -> Option<Timestamp> {
+        self.upgradable_since
+    }
+
+    pub(super) fn cancel_upgrade(&mut self) {
+        self.upgradable_since = None;
+    }
+
     pub(super) fn set(&mut self, record: &FeatureLevelRecord) {
         let name = &record.name;
         assert!(record.level >= 0, "feature {name} finalised at negative level {}", record.level);
@@ -35,6 +48,8 @@ impl Features {
             // Later records may be unknown to this build, so replay must stop here.
             let level = MetadataVersion::from_level(record.level);
             assert!(level.is_some(), "this build does not support {name} {}", record.level);
+
+            self.upgradable_since = (record.upgradable_at.0 >= 0).then_some(record.upgradable_at);
         }
         if record.level == 0 {
             self.levels.remove(name);
@@ -44,8 +59,13 @@ impl Features {
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = FeatureLevelRecord> {
-        let record =
-            |(name, level): (&str, i16)| FeatureLevelRecord { name: name.to_owned(), level };
-        self.iter().map(record)
+        self.iter().map(|(name, level)| {
+            let mut record = FeatureLevelRecord::new(name, level);
+            if let Some(since) = self.upgradable_since.filter(|_| name == MetadataVersion::FEATURE)
+            {
+                record.upgradable_at = since;
+            }
+            record
+        })
     }
 }

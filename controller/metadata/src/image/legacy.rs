@@ -63,7 +63,7 @@ impl ClusterImage {
 
     fn raising_records(&self) -> Vec<MetadataRecord> {
         let old_level = self.metadata_version().level();
-        let record = |name: &str, level| FeatureLevelRecord { name: name.to_owned(), level }.into();
+        let record = |name: &str, level| FeatureLevelRecord::new(name, level).into();
 
         let mut records = vec![record(MetadataVersion::FEATURE, MetadataVersion::PREVIOUS.level())];
         for (feature, highest, lacking_up_to) in LATER_FEATURES {

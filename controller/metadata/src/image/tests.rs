@@ -151,7 +151,7 @@ fn leader_outside_the_isr_panics() {
 fn unsupported_metadata_version_panics() {
     let mut cluster = populated();
     let name = MetadataVersion::FEATURE.to_owned();
-    cluster.commit(vec![FeatureLevelRecord { name, level: 99 }.into()]);
+    cluster.commit(vec![FeatureLevelRecord::new(name, 99).into()]);
 }
 
 #[test]

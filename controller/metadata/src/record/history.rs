@@ -24,5 +24,7 @@ protocol::stored! {
         epochs: Vec<HistoryEpoch> { 0.. },
         /// The number of records since the first epoch of all.
         length: i64 { 0.. },
+        /// The highest `metadata.version` that the writer supports; 0 from 0.4.0 and earlier.
+        writer_level: i16 { 0.., tag 0 },
     }
 }

@@ -110,10 +110,10 @@ fn samples() -> Vec<MetadataRecord> {
         PartitionChangeRecord { topic_id: ID, ..PartitionChangeRecord::default() }.into(),
         RemoveTopicRecord { topic_id: ID }.into(),
         config.into(),
-        FeatureLevelRecord { name: "f".to_owned(), level: 2 }.into(),
+        FeatureLevelRecord::new("f", 2).into(),
         ProducerIdsRecord { next_producer_id: ProducerId(1000), ..ProducerIdsRecord::default() }
             .into(),
-        HistoryRecord { epochs: vec![Default::default()], length: 7 }.into(),
+        HistoryRecord { epochs: vec![Default::default()], length: 7, writer_level: 0 }.into(),
         RemoteLogRecord {
             store_id: Default::default(),
             has_recorded_manifests: false,

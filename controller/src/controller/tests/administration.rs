@@ -10,7 +10,6 @@ use protocol::{
             DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, METADATA_TOPIC,
         },
         elect_leaders::ElectLeadersRequest,
-        update_features::{FeatureUpdate, SAFE_DOWNGRADE, UPGRADE, UpdateFeaturesRequest},
     },
 };
 
@@ -189,49 +188,6 @@ async fn oversized_decision_is_rejected() {
     };
     assert_eq!(records(2200).await, Err(ErrorCode::PolicyViolation));
     assert_eq!(records(200).await, Ok(()));
-    controller.shut_down().await;
-}
-
-async fn set_level(controller: &Controller, level: i16, upgrade_type: i8) {
-    let update = FeatureUpdate {
-        feature: MetadataVersion::FEATURE.into(),
-        max_version_level: level,
-        upgrade_type,
-        ..Default::default()
-    };
-    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    let response = controller.update_features(request, 2).await.unwrap();
-    assert_eq!((response.error_code, response.error_message), (ErrorCode::None, None));
-    assert_eq!(controller.image().metadata_version().level(), level);
-}
-
-#[tokio::test]
-async fn downgrade_replaces_the_log_and_polled_entries_with_a_snapshot() {
-    let disk = OnDisk::formatted();
-    let controller = disk.start().await;
-    join(&controller).await;
-    let before = controller.applied_index();
-    set_level(&controller, 1, SAFE_DOWNGRADE).await;
-    let poll = MetadataPollRequest { cluster_id: CLUSTER.into(), ..Default::default() };
-    let polled = controller.metadata_poll(poll).await.unwrap();
-    assert!(polled.snapshot.is_some(), "{polled:?}");
-
-    let store = controller.store.lock().clone().unwrap();
-    let holds_older = || {
-        let keys = crate::keys::log_range(0..u64::try_from(before).unwrap());
-        !store.scan(crate::keys::borrowed(&keys), store::Order::Ascending, 1).unwrap().is_empty()
-    };
-    while holds_older() {
-        sleep(Duration::from_millis(1)).await;
-    }
-    create(&controller, "orders").await;
-    let image = controller.image();
-    drop(store);
-    controller.shut_down().await;
-
-    let controller = disk.start().await;
-    assert_eq!(controller.image(), image);
-    set_level(&controller, 2, UPGRADE).await;
     controller.shut_down().await;
 }
 

@@ -296,7 +296,7 @@ async fn feature_upgrade_requires_every_voter() {
         let response = cluster.at(active).update_features(request, 2).await.unwrap();
         (response.error_code, response.error_message.unwrap_or_default())
     };
-    let features = [Feature::METADATA_VERSION, Feature::TRANSACTION_VERSION];
+    let features = [Feature::SHARE_VERSION, Feature::TRANSACTION_VERSION];
     let success = (ErrorCode::None, String::new());
     for feature in features {
         assert_eq!(finalise(feature, 1, SAFE_DOWNGRADE).await, success);
@@ -341,7 +341,7 @@ async fn voter_behind_the_purged_log_gets_a_snapshot() {
         cluster.create(name).await;
     }
     let active = cluster.at(cluster.active().await);
-    active.quorum.snapshot_and_purge().await.unwrap();
+    active.quorum.snapshot_and_purge().await;
     cluster.start_voter(lagging).await;
     let mut expected: Vec<&str> = names.iter().map(String::as_str).collect();
     expected.insert(0, "before");

@@ -3,7 +3,6 @@
 use protocol::api::{
     add_raft_voter::{AddRaftVoterListener, AddRaftVoterRequest},
     remove_raft_voter::RemoveRaftVoterRequest,
-    update_features::{FeatureUpdate, UNSAFE_DOWNGRADE, UpdateFeaturesRequest},
 };
 
 use super::{
@@ -57,21 +56,6 @@ async fn add(cluster: &ThreeVoters, request: AddRaftVoterRequest) -> Outcome {
     .await
 }
 
-async fn downgrade(cluster: &ThreeVoters) -> Outcome {
-    let update = FeatureUpdate {
-        feature: MetadataVersion::FEATURE.into(),
-        max_version_level: MetadataVersion::VOTER_CHANGES.level() - 1,
-        upgrade_type: UNSAFE_DOWNGRADE,
-        ..Default::default()
-    };
-    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    on_active(cluster, async |active| {
-        let response = active.update_features(request.clone(), 2).await?;
-        Ok((response.error_code, response.error_message))
-    })
-    .await
-}
-
 #[track_caller]
 fn expect((error, message): Outcome, expected: ErrorCode, text: &str) {
     assert!(error == expected && message.contains(text), "{error}: {message}");
@@ -87,9 +71,8 @@ async fn removed_leader_observes_and_the_quorum_keeps_its_identity() {
     assert!(!cluster.at(number).is_active());
     cluster.create("two").await;
     cluster.wait_for_topics(&["one", "two"]).await;
-    expect(downgrade(&cluster).await, ErrorCode::InvalidUpdateVersion, "is an observer");
 
-    cluster.at(number).quorum.snapshot_and_purge().await.unwrap();
+    cluster.at(number).quorum.snapshot_and_purge().await;
     cluster.stop_voter(number).await;
     let request = add_request(&cluster.running()[0], removed);
     expect(add(&cluster, request.clone()).await, ErrorCode::RequestTimedOut, "unreachable");
@@ -104,8 +87,6 @@ async fn removed_leader_observes_and_the_quorum_keeps_its_identity() {
     expect(add(&cluster, request).await, ErrorCode::DuplicateVoter, "already");
     eventually(|| (cluster.at(number).quorum().voters.len() == 3).then_some(())).await;
 
-    expect(downgrade(&cluster).await, ErrorCode::None, "");
-    expect(remove(&cluster, removed).await, ErrorCode::UnsupportedVersion, "metadata.version 3");
     for controller in cluster.running() {
         controller.shut_down().await;
     }

@@ -193,7 +193,7 @@ fn unknown_record_fails_startup_even_if_uncommitted() {
 fn unsupported_metadata_version_fails_startup() {
     let store = memory();
     let level = MetadataVersion::CURRENT.level() + 1;
-    let record = FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level };
+    let record = FeatureLevelRecord::new(MetadataVersion::FEATURE, level);
     write(&*store, &[entry(0, None, &[record.into()])], 0);
     let error = open(store).unwrap_err();
     let expected = format!(

@@ -91,20 +91,13 @@ fn target_must_be_the_named_controller_of_this_quorum() {
 fn member_keeps_its_address_while_another_process_responds_there() {
     let new = VoterEndpoint { host: "new".into(), port: 9093 };
     let holder = |endpoint| Some(VoterIdentityResponse { endpoint, ..Default::default() });
-    let check = |holder: Option<VoterIdentityResponse>, changes_listener| {
-        check_move(key(1, 1), &at(), &new, holder.as_ref(), changes_listener)
-    };
+    let check =
+        |holder: Option<VoterIdentityResponse>| check_move(key(1, 1), &at(), &new, holder.as_ref());
 
-    for changes_listener in [false, true] {
-        check(None, changes_listener).unwrap();
-        check(holder(Some(new.clone())), changes_listener).unwrap();
-        let cloned = check(holder(Some(at())), changes_listener);
-        assert_refused(cloned, ErrorCode::DuplicateVoter, "still runs at host:9093");
-    }
-
-    // An older release does not say which address it advertises.
-    check(holder(None), true).unwrap();
-    assert_refused(check(holder(None), false), ErrorCode::DuplicateVoter, "copy of its disk");
+    check(None).unwrap();
+    check(holder(Some(new.clone()))).unwrap();
+    assert_refused(check(holder(Some(at()))), ErrorCode::DuplicateVoter, "still runs at host:9093");
+    assert_refused(check(holder(None)), ErrorCode::DuplicateVoter, "copy of its disk");
 }
 
 #[test]
@@ -154,13 +147,4 @@ fn silent_observer_is_superseded_only_by_a_live_member_of_its_node() {
     info.observers.get_mut(&key(2, 3)).unwrap().silent_for = Some(Duration::ZERO);
     assert_eq!(superseded_observers(&info, BrokerId(2), SECOND), [key(2, 2)].into());
     assert!(superseded_observers(&info, BrokerId(3), SECOND).is_empty());
-}
-
-#[test]
-fn downgrade_needs_an_initial_voter_and_no_observer() {
-    let blocker = |voters, observers| downgrade_blocker(&quorum(voters, observers), &[key(1, 1)]);
-    let (both, second) = ([key(1, 1), key(2, 1)], [key(2, 1)]);
-    assert_eq!(blocker(&both, &[]), None);
-    assert!(blocker(&both[..1], &second).unwrap().contains("2 is an observer"));
-    assert!(blocker(&second, &[]).unwrap().contains("initial voters"));
 }

@@ -106,9 +106,11 @@ metadata::config_keys! {
     /// more records, in milliseconds, once the last known leader is back. The most complete log so far
     /// then wins, and records may be lost.
     "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
+    /// Whether `metadata.version` rises by itself, seven days after all nodes run a new release. A rollback
+    /// works until it has risen. If this is false for any node, only `ottla cluster upgrade` raises it.
+    "ottla.metadata.version.auto.upgrade": Boolean = "true", cluster_wide;
     /// How long the trash keeps a possible last copy, such as the records that a lossy election has truncated,
     /// in milliseconds. It goes sooner only if the disk would stop writes. -1 keeps them all, even then.
-    /// Needs `metadata.version` 6.
     "ottla.set.aside.retention.ms": Long = "604800000", at_least(-1);
     /// The trash keeps deleted topics only while their volume is less full than this, in percent, as `df`
     /// measures it. The oldest go first.

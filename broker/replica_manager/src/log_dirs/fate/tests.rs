@@ -27,7 +27,7 @@ pub(in crate::log_dirs) struct Cluster(ClusterImage);
 impl Cluster {
     pub(in crate::log_dirs) fn new() -> Self {
         let (name, level) = (MetadataVersion::FEATURE.to_owned(), MetadataVersion::TRASH.level());
-        Self(ClusterImage::default()).with(FeatureLevelRecord { name, level })
+        Self(ClusterImage::default()).with(FeatureLevelRecord::new(name, level))
     }
 
     fn with(mut self, record: impl Into<MetadataRecord>) -> Self {

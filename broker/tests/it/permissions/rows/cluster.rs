@@ -302,6 +302,11 @@ pub(super) fn describe_balancer() -> Vec<Row> {
     vec![row("", request).needs(Describe, Cluster)]
 }
 
+pub(super) fn describe_upgrade() -> Vec<Row> {
+    let request = api::describe_upgrade::DescribeUpgradeRequest::default();
+    vec![row("", request).needs(Describe, Cluster)]
+}
+
 pub(super) fn manage_mirror() -> Vec<Row> {
     use api::manage_mirror::{CREATE, ManageMirrorRequest, PAUSE};
     // A broker checks a creation before it forwards it. This one has no address to connect to.

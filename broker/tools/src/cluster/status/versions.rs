@@ -6,6 +6,7 @@ use client::{
     Connection, ConnectionOptions, admin::Quorum, connection::api_versions_request, net::Net,
 };
 use controller::join::join_all;
+use metadata::MetadataVersion;
 use protocol::{
     BrokerId,
     api::{api_versions::ApiVersionsResponse, describe_cluster::DescribeClusterBroker},
@@ -16,13 +17,16 @@ use tokio::time::timeout;
 /// The maximum length of a displayed version or commit.
 const CHARS_MAX: usize = 64;
 
-/// The build that a node runs. Apache Kafka, and Ottla before 0.1.0, report none.
+/// The build that a node runs. Apache Kafka reports none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct NodeVersion {
     version: Option<String>,
     commit: Option<String>,
     #[serde(skip)]
     has_responded: bool,
+    /// The highest `metadata.version` that it supports.
+    #[serde(skip)]
+    level_max: i16,
 }
 
 impl NodeVersion {
@@ -38,7 +42,11 @@ impl NodeVersion {
             let chars = text.chars().filter(char::is_ascii_graphic).take(CHARS_MAX);
             Some(chars.collect::<String>()).filter(|text| !text.is_empty())
         };
+        let mut features = response.supported_features.iter();
+        let levels = features.find(|feature| feature.name == MetadataVersion::FEATURE);
+
         Self {
+            level_max: levels.map_or(0, |levels| levels.max_version),
             version: printable(&response.software_version),
             commit: printable(&response.software_commit),
             has_responded: true,
@@ -90,6 +98,15 @@ impl Versions {
 
     pub(super) fn of(&self, node: BrokerId) -> NodeVersion {
         self.0.get(&node).cloned().unwrap_or_default()
+    }
+
+    /// The Ottla nodes that run an older release than this command, if another node does not.
+    pub(super) fn behind_this_release(&self) -> impl Iterator<Item = BrokerId> {
+        let is_current = |node: &NodeVersion| node.level_max >= MetadataVersion::CURRENT.level();
+        let has_begun = self.0.values().any(is_current);
+
+        let is_behind = move |node: &NodeVersion| node.version.is_some() && !is_current(node);
+        self.0.iter().filter(move |(_, node)| has_begun && is_behind(node)).map(|(id, _)| *id)
     }
 
     /// Whether two nodes differ. A node that reports no version differs from one that does.

@@ -90,7 +90,7 @@ fn invalid_registrations_are_rejected() {
 fn every_finalised_feature_must_be_supported() {
     let mut cluster = TestCluster::empty();
     let name = "kraft.version".to_owned();
-    cluster.commit(vec![FeatureLevelRecord { name, level: 1 }.into()]);
+    cluster.commit(vec![FeatureLevelRecord::new(name, 1).into()]);
     assert_eq!(cluster.register(1, BrokerEpoch(-1)), Err(ErrorCode::UnsupportedVersion));
 }
 

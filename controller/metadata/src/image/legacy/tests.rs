@@ -26,7 +26,7 @@ fn delete(cluster: &mut TestCluster, name: &str) {
 }
 
 fn set_feature(cluster: &mut TestCluster, feature: Feature, level: i16) {
-    cluster.commit(vec![FeatureLevelRecord { name: feature.name.to_owned(), level }.into()]);
+    cluster.commit(vec![FeatureLevelRecord::new(feature.name, level).into()]);
 }
 
 /// A change to partition 0 that sets a field of each level.
