@@ -111,17 +111,29 @@ pub(super) fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome>
 }
 
 pub(super) fn chaos(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let mut command = cargo_test(context, BuildMode::Real)?;
-    command.args(["--test", "cli", "--", "--ignored", "three_seeds_survive_60_faults"]);
-    // Each fault has its own time limit.
-    context.tests_within(&mut command, Limit::Idle)
+    long_test(context, "--test=cli", "three_seeds_survive_60_faults")
 }
 
 pub(super) fn rehearsed_losses(context: &mut StepContext<'_>) -> Result<Outcome> {
+    long_test(context, "--test=cli", "five_rehearsed_losses_come_true")
+}
+
+pub(super) fn killed_migrations(context: &mut StepContext<'_>) -> Result<Outcome> {
+    long_test(context, "--test=it", "migrations_of_later_levels_survive_a_kill_at_each_write")
+}
+
+pub(super) fn large_balancing_plan(context: &mut StepContext<'_>) -> Result<Outcome> {
+    long_test(context, "--lib", "hundred_brokers_with_100_000_partitions_fit_the_work_limit")
+}
+
+/// Runs an ignored test, each of whose waits has its own time limit.
+fn long_test(context: &mut StepContext<'_>, target: &str, name: &str) -> Result<Outcome> {
     let mut command = cargo_test(context, BuildMode::Real)?;
-    command.args(["--test", "cli", "--", "--ignored", "five_rehearsed_losses_come_true"]);
-    // Each wait has its own time limit.
-    context.tests_within(&mut command, Limit::Idle)
+    command.args([target, "--", "--ignored", name]);
+    let outcome = context.tests_within(&mut command, Limit::Idle)?;
+
+    ensure!(context.log.text()?.contains(&format!("{name} ... ok")), "no test is named {name}");
+    Ok(outcome)
 }
 
 pub(super) fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {

@@ -122,6 +122,8 @@ pub(super) const STEPS: &[Step] = &[
     step("rolling upgrade from 0.4.0", CI, upgrade::from_latest_release),
     step("stopped upgrade from 0.3.0", FULL, upgrade::from_older_release),
     step("rolling restart with probes", FULL, crate::rolling_restart::check),
+    step("killed migrations", FULL, rust::killed_migrations),
+    step("balancing: large plan", FULL, rust::large_balancing_plan),
     step("rehearsed losses", FULL, rust::rehearsed_losses),
     step("balancing runbooks", FULL, crate::balancing::runbooks),
     step("security: real clients", FULL, clients::security::real_clients),

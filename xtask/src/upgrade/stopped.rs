@@ -12,8 +12,8 @@ use testkit::{Cli, Cluster, Layout};
 
 const TOPIC: &str = "orders";
 
-/// The exit code of `ottla` for an invalid configuration, which a restart would not mend.
-const USAGE: i32 = 2;
+/// The exit code of `ottla` for a condition that may pass, so that a service manager tries again.
+const FAULT: i32 = 1;
 
 /// The way out, which the message of the refusal names.
 const REMEDY: &str = "stop all nodes";
@@ -32,7 +32,7 @@ pub(super) fn check(_: &mut StepContext<'_>, builds: &Builds, directory: &Path) 
         let node = nodes.node_mut(id);
         node.stop()?;
         let code = fail_to_start(node, &builds.current, REMEDY)?;
-        ensure!(code == USAGE, "node {id} has refused to start with code {code}, not {USAGE}");
+        ensure!(code == FAULT, "node {id} has refused to start with code {code}, not {FAULT}");
         produce(&old, &mut records, &format!("without node {id}"))?;
 
         node.program = builds.released.as_path().into();
