@@ -43,7 +43,7 @@ const UNSEEN_ANOMALIES: &[Anomaly] = &[Anomaly::LostWrite, Anomaly::Unseen];
 
 /// A history in Jepsen's format, and the anomalies found in it.
 #[derive(Clone, Debug)]
-pub struct HistoryReport {
+pub(crate) struct HistoryReport {
     history: jepsen::History,
     findings: Vec<AnomalyReport>,
     transactions: Box<TransactionReport>,
@@ -51,13 +51,13 @@ pub struct HistoryReport {
 
 /// One occurrence of an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AnomalyReport {
+pub(crate) struct AnomalyReport {
     /// The type of the anomaly.
-    pub anomaly: Anomaly,
+    pub(crate) anomaly: Anomaly,
     /// The affected partition, if there is one.
-    pub partition: Option<TopicPartition>,
+    pub(crate) partition: Option<TopicPartition>,
     /// The evidence.
-    pub evidence: String,
+    pub(crate) evidence: String,
 }
 
 impl HistoryReport {
@@ -65,29 +65,29 @@ impl HistoryReport {
     ///
     /// # Errors
     /// The history is malformed, which is a bug in a workload.
-    pub fn check(account: &HistoryLog) -> Result<Self> {
-        let translation = Translation::of(account).context("malformed client history")?;
-        let mut charges = Vec::new();
+    pub(crate) fn check(log: &HistoryLog) -> Result<Self> {
+        let translation = Translation::of(log).context("malformed client history")?;
+        let mut reports = Vec::new();
         // An empty history has no anomalies.
         if !translation.history.ops().is_empty() {
             let verdict = jepsen::analysis(&translation.history, &Options::default());
             let findings = verdict.errors.values().flatten();
-            let findings = findings.filter(|finding| !is_permitted(finding, account, &translation));
-            charges.extend(findings.map(|finding| AnomalyReport::of(finding, &translation)));
+            let findings = findings.filter(|finding| !is_permitted(finding, log, &translation));
+            reports.extend(findings.map(|finding| AnomalyReport::of(finding, &translation)));
         }
-        let transactions = Box::new(TransactionReport::check(&account.transactions));
-        Ok(Self { history: translation.history, findings: charges, transactions })
+        let transactions = Box::new(TransactionReport::check(&log.transactions));
+        Ok(Self { history: translation.history, findings: reports, transactions })
     }
 
     /// The history in Jepsen's format. Acknowledgements that guarantee nothing appear as `info`.
     #[must_use]
-    pub fn history(&self) -> &jepsen::History {
+    pub(crate) fn history(&self) -> &jepsen::History {
         &self.history
     }
 
     /// The names of the anomalies found, the most severe first.
     #[must_use]
-    pub fn anomalies(&self) -> Vec<&'static str> {
+    pub(crate) fn anomalies(&self) -> Vec<&'static str> {
         let mut names: Vec<_> =
             self.findings.iter().map(|finding| finding.anomaly.name()).collect();
         names.dedup();
@@ -98,13 +98,13 @@ impl HistoryReport {
     /// The number of anomalies in transactions of protocol 1 that were traced to a late EndTxn.
     /// They are no violations.
     #[must_use]
-    pub fn late_end_txn_anomalies(&self) -> usize {
+    pub(crate) fn late_end_txn_anomalies(&self) -> usize {
         self.transactions.excused
     }
 
     /// A violation that reports the most severe anomaly and its number of occurrences.
     #[must_use]
-    pub fn violation(&self) -> Option<Violation> {
+    pub(crate) fn violation(&self) -> Option<Violation> {
         let Some(AnomalyReport { anomaly, partition, .. }) = self.findings.first() else {
             return self.transactions.violation.clone();
         };
@@ -113,12 +113,6 @@ impl HistoryReport {
         let shown = evidence[..evidence.len().min(SHOWN_MAX)].join("\n");
         let details = format!("{} occurrences in the client history: {shown}", evidence.len());
         Some(Violation { property: anomaly.name(), partition: partition.clone(), details })
-    }
-
-    /// All occurrences of anomalies outside transactions.
-    #[must_use]
-    pub fn findings(&self) -> &[AnomalyReport] {
-        &self.findings
     }
 }
 
@@ -136,16 +130,16 @@ impl fmt::Display for AnomalyReport {
 }
 
 /// Whether the topic's guarantee or the producer's settings permit a finding.
-fn is_permitted(finding: &Finding<'_>, account: &HistoryLog, translation: &Translation) -> bool {
+fn is_permitted(finding: &Finding<'_>, log: &HistoryLog, translation: &Translation) -> bool {
     let Some(key) = finding.key() else { return false };
     let partition = translation.partition(key);
     let anomaly = finding.anomaly();
     if LOSS_ANOMALIES.contains(&anomaly)
-        && account.guarantee_of(&partition.topic) == DurabilityGuarantee::Nothing
+        && log.guarantee_of(&partition.topic) == DurabilityGuarantee::Nothing
     {
         return true;
     }
-    if UNSEEN_ANOMALIES.contains(&anomaly) && !account.is_read_to_the_end(partition) {
+    if UNSEEN_ANOMALIES.contains(&anomaly) && !log.is_read_to_the_end(partition) {
         return true;
     }
     matches!(finding, Finding::Duplicate(found) if !translation.is_idempotent(found.value))

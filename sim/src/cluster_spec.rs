@@ -9,29 +9,30 @@ mod user;
 use std::net::{IpAddr, Ipv4Addr};
 
 use broker::{InitialController, InitialControllers, config::Address};
+use metadata::MetadataVersion;
 use protocol::{BrokerId, DirectoryId, Uuid};
 
 use crate::entity::{Rng, task_rng};
 
 pub(crate) use host_names::address_of_name;
-pub use security::{SUPER_USER, USERS, password_of};
+pub(crate) use security::{SUPER_USER, password_of};
 pub(crate) use tiered_storage::{LONG_ORPHAN_GRACE, SHORT_ORPHAN_GRACE};
 pub(crate) use user::RACKS;
 
 /// The port of the broker listener.
-pub const BROKER_PORT: u16 = 9092;
+pub(crate) const BROKER_PORT: u16 = 9092;
 
 /// The port of the controller listener.
-pub const CONTROLLER_PORT: u16 = 9093;
+pub(crate) const CONTROLLER_PORT: u16 = 9093;
 
 /// The log directory.
-pub const LOG_DIR: &str = "/data";
+pub(crate) const LOG_DIR: &str = "/data";
 
 /// The second log directory, on machines that have two.
-pub const SECOND_LOG_DIR: &str = "/more-data";
+pub(crate) const SECOND_LOG_DIR: &str = "/more-data";
 
 /// The metadata log directory. It is separate, so that the log directories can be wiped alone.
-pub const METADATA_DIR: &str = "/metadata";
+pub(crate) const METADATA_DIR: &str = "/metadata";
 
 /// The id of the first spare controller.
 const FIRST_SPARE: i32 = 151;
@@ -63,24 +64,26 @@ const CLUSTER_SETTINGS: &[&str] = &[
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
     /// The nodes, ordered by id.
-    pub nodes: Vec<NodeSpec>,
+    pub(crate) nodes: Vec<NodeSpec>,
     /// Settings for all nodes, which override the simulator's defaults.
-    pub settings: Vec<String>,
+    pub(crate) settings: Vec<String>,
     /// Whether the initial voters are set at format time instead of by `controller.quorum.voters`.
-    pub introduces_controllers: bool,
+    pub(crate) has_initial_controllers: bool,
+    /// The level at which the cluster is formatted.
+    pub(crate) metadata_version: MetadataVersion,
 }
 
 /// The id, roles and rack of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NodeSpec {
+pub(crate) struct NodeSpec {
     /// The node id.
-    pub id: BrokerId,
+    pub(crate) id: BrokerId,
     /// Whether it has the broker role.
-    pub is_broker: bool,
+    pub(crate) is_broker: bool,
     /// Whether it has the controller role.
-    pub is_controller: bool,
+    pub(crate) is_controller: bool,
     /// Its `broker.rack`.
-    pub rack: Option<&'static str>,
+    pub(crate) rack: Option<&'static str>,
 }
 
 impl NodeSpec {
@@ -90,19 +93,19 @@ impl NodeSpec {
 
     /// Whether it is a controller that starts as an observer, not as an initial voter.
     #[must_use]
-    pub fn is_spare(&self) -> bool {
+    pub(crate) fn is_spare(&self) -> bool {
         self.is_controller && self.id.0 >= FIRST_SPARE
     }
 
     /// The machine's address.
     #[must_use]
-    pub fn address(&self) -> IpAddr {
+    pub(crate) fn address(&self) -> IpAddr {
         address_of(self.id)
     }
 
     /// The controller's directory id, if the initial voters are set at format time.
     #[must_use]
-    pub fn controllers_directory(&self) -> DirectoryId {
+    pub(crate) fn controllers_directory(&self) -> DirectoryId {
         let number = u128::try_from(self.id.0).expect("node ids are not negative");
         Uuid((1 << 64 | number).to_be_bytes())
     }
@@ -113,7 +116,7 @@ impl NodeSpec {
 /// # Panics
 /// If the id is outside 0 to 255.
 #[must_use]
-pub fn address_of(id: BrokerId) -> IpAddr {
+pub(crate) fn address_of(id: BrokerId) -> IpAddr {
     let host = u8::try_from(id.0).expect("node ids fit a byte");
     IpAddr::V4(Ipv4Addr::new(10, 0, 0, host))
 }
@@ -121,7 +124,7 @@ pub fn address_of(id: BrokerId) -> IpAddr {
 impl ClusterSpec {
     /// A single node, which formats itself.
     #[must_use]
-    pub fn single() -> Self {
+    pub(crate) fn single() -> Self {
         Self::of(vec![NodeSpec::new(1, true, true)])
     }
 
@@ -140,13 +143,18 @@ impl ClusterSpec {
     }
 
     fn of(nodes: Vec<NodeSpec>) -> Self {
-        Self { nodes, settings: Vec::new(), introduces_controllers: false }
+        Self {
+            nodes,
+            settings: Vec::new(),
+            has_initial_controllers: false,
+            metadata_version: MetadataVersion::CURRENT,
+        }
     }
 
     /// A cluster chosen by the seed: three or five combined nodes, or separate roles. Only separate
     /// roles let the controller elect a leader while most brokers are down.
     #[must_use]
-    pub fn random() -> Self {
+    pub(crate) fn random() -> Self {
         let mut rng = task_rng();
         let spec = match rng.gen_range(0..20) {
             0 => Self::separate(7, 3),
@@ -185,9 +193,14 @@ impl ClusterSpec {
     /// Takes a metadata snapshot every `entries` entries, and keeps `kept` entries before it in the
     /// log. A node that lags further receives the snapshot.
     #[must_use]
-    pub fn with_snapshots(self, entries: u64, kept: u64) -> Self {
+    pub(crate) fn with_snapshots(self, entries: u64, kept: u64) -> Self {
         let spec = self.with(format!("ottla.metadata.snapshot.entries={entries}"));
         spec.with(format!("ottla.metadata.log.entries.kept={kept}"))
+    }
+
+    /// Formats the cluster at the `metadata.version` of the previous release.
+    pub(crate) fn at_previous_level(self) -> Self {
+        Self { metadata_version: MetadataVersion::PREVIOUS, ..self }
     }
 
     /// Spreads the nodes over three racks.
@@ -202,15 +215,15 @@ impl ClusterSpec {
     /// Sets the initial voters at format time, so that a controller with a lost disk can be
     /// replaced.
     #[must_use]
-    pub fn with_initial_controllers(mut self) -> Self {
-        self.introduces_controllers = true;
+    pub(crate) fn with_initial_controllers(mut self) -> Self {
+        self.has_initial_controllers = true;
         self
     }
 
     /// Adds dedicated controllers, with ids from 151, that start as observers. No other node's
     /// configuration names them.
     #[must_use]
-    pub fn with_spare_controllers(mut self, count: i32) -> Self {
+    pub(crate) fn with_spare_controllers(mut self, count: i32) -> Self {
         let ids = FIRST_SPARE..FIRST_SPARE + count;
         self.nodes.extend(ids.map(|id| NodeSpec::new(id, false, true)));
         self
@@ -222,37 +235,37 @@ impl ClusterSpec {
 
     /// The initial controllers with which a node is formatted.
     #[must_use]
-    pub fn initial_controllers(&self, to: &NodeSpec) -> InitialControllers {
+    pub(crate) fn initial_controllers(&self, to: &NodeSpec) -> InitialControllers {
         if to.is_spare() {
             // A newcomer with a known directory id, so that its disk can be replaced too.
             return InitialControllers::Replaced(to.controllers_directory());
         }
-        if !self.introduces_controllers || !to.is_controller {
+        if !self.has_initial_controllers || !to.is_controller {
             return InitialControllers::Configured;
         }
-        let introduced = self.initial_voters().map(|node| InitialController {
+        let controllers = self.initial_voters().map(|node| InitialController {
             id: node.id,
             address: Address::new(&self.host_of(node), CONTROLLER_PORT),
             directory_id: node.controllers_directory(),
         });
-        InitialControllers::Known(introduced.collect())
+        InitialControllers::Known(controllers.collect())
     }
 
     /// Whether the cluster has one node.
     #[must_use]
-    pub fn is_single(&self) -> bool {
+    pub(crate) fn is_single(&self) -> bool {
         self.nodes.len() == 1
     }
 
     /// The number of brokers.
     #[must_use]
-    pub fn brokers(&self) -> usize {
+    pub(crate) fn brokers(&self) -> usize {
         self.nodes.iter().filter(|node| node.is_broker).count()
     }
 
     /// All settings of a node, as `key=value` strings.
     #[must_use]
-    pub fn settings_of(&self, node: &NodeSpec) -> Vec<String> {
+    pub(crate) fn settings_of(&self, node: &NodeSpec) -> Vec<String> {
         let host = self.host_of(node);
         let mut settings = vec![format!("node.id={}", node.id)];
         let name = if self.is_secured() { security::BROKER_LISTENER } else { "PLAINTEXT" };
@@ -280,7 +293,7 @@ impl ClusterSpec {
         };
         let voters = self.initial_voters();
         let server = |node: &NodeSpec| format!("{}:{CONTROLLER_PORT}", self.host_of(node));
-        let (key, voters): (_, Vec<_>) = match self.introduces_controllers || node.is_spare() {
+        let (key, voters): (_, Vec<_>) = match self.has_initial_controllers || node.is_spare() {
             true => ("bootstrap.servers", voters.map(server).collect()),
             false => {
                 ("voters", voters.map(|node| format!("{}@{}", node.id, server(node))).collect())

@@ -28,7 +28,7 @@ use quorum_outages::QuorumOutages;
 
 /// The current state of the cluster, for scenarios and faults that target a role. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct ClusterView {
+pub(crate) struct ClusterView {
     state: Arc<Mutex<ViewState>>,
 }
 
@@ -61,7 +61,7 @@ struct ViewState {
 impl ClusterView {
     /// Wraps the observer of one process, so that its events update this view first.
     #[must_use]
-    pub fn wrap_observer(&self, observer: Arc<dyn Observer>) -> Arc<dyn Observer> {
+    pub(crate) fn wrap_observer(&self, observer: Arc<dyn Observer>) -> Arc<dyn Observer> {
         Arc::new(ViewRecorder { view: self.clone(), observer })
     }
 
@@ -72,39 +72,39 @@ impl ClusterView {
 
     /// The latest image that any controller has applied.
     #[must_use]
-    pub fn image(&self) -> ClusterImage {
+    pub(crate) fn image(&self) -> ClusterImage {
         self.state().image.clone()
     }
 
     /// The active controller of the highest term so far.
     #[must_use]
-    pub fn active_controller(&self) -> Option<BrokerId> {
+    pub(crate) fn active_controller(&self) -> Option<BrokerId> {
         self.state().active.map(|(_, node)| node)
     }
 
     /// The voters of the latest membership entry that any controller has applied.
     #[must_use]
-    pub fn voters(&self) -> BTreeSet<BrokerId> {
+    pub(crate) fn voters(&self) -> BTreeSet<BrokerId> {
         self.state().voters.1.clone()
     }
 
     /// The voters of the last membership entry that a controller has appended, committed or not.
     /// [`Self::voters`] if it has appended none.
     #[must_use]
-    pub fn voters_in_log_of(&self, controller: BrokerId) -> BTreeSet<BrokerId> {
+    pub(crate) fn voters_in_log_of(&self, controller: BrokerId) -> BTreeSet<BrokerId> {
         let state = self.state();
         state.voters_in_log.get(&controller).unwrap_or(&state.voters.1).clone()
     }
 
     /// The number of votes that a controller has cast.
     #[must_use]
-    pub fn votes_of(&self, node: BrokerId) -> u64 {
+    pub(crate) fn votes_of(&self, node: BrokerId) -> u64 {
         self.state().votes.get(&node).copied().unwrap_or_default()
     }
 
     /// Whether a controller's log has entries that it has not applied.
     #[must_use]
-    pub fn has_unapplied_entries(&self, controller: BrokerId) -> bool {
+    pub(crate) fn has_unapplied_entries(&self, controller: BrokerId) -> bool {
         let progress = &self.state().progress;
         let end = progress.log_ends.get(&controller).copied().unwrap_or_default();
         progress.applied.get(&controller).is_some_and(|applied| applied + 1 < end)
@@ -124,26 +124,26 @@ impl ClusterView {
 
     /// The leader of a partition.
     #[must_use]
-    pub fn leader_of(&self, partition: &TopicPartition) -> Option<BrokerId> {
+    pub(crate) fn leader_of(&self, partition: &TopicPartition) -> Option<BrokerId> {
         self.partition(partition, |partition| partition.leader).flatten()
     }
 
     /// The leader epoch of a partition.
     #[must_use]
-    pub fn leader_epoch_of(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
+    pub(crate) fn leader_epoch_of(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
         self.partition(partition, |partition| partition.leader_epoch)
     }
 
     /// The ISR of a partition.
     #[must_use]
-    pub fn isr_of(&self, partition: &TopicPartition) -> BTreeSet<BrokerId> {
+    pub(crate) fn isr_of(&self, partition: &TopicPartition) -> BTreeSet<BrokerId> {
         let isr = self.partition(partition, |partition| partition.isr.iter().copied().collect());
         isr.unwrap_or_default()
     }
 
     /// The leader of every partition. A broker appears once for each partition that it leads.
     #[must_use]
-    pub fn leaders(&self) -> Vec<BrokerId> {
+    pub(crate) fn leaders(&self) -> Vec<BrokerId> {
         let image = self.image();
         let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
         partitions.filter_map(|(_, partition)| partition.leader).collect()
@@ -152,7 +152,7 @@ impl ClusterView {
     /// The leader and its successor for every partition that can fail over. The successor is the
     /// first other replica that is in the ISR.
     #[must_use]
-    pub fn successions(&self) -> Vec<(BrokerId, BrokerId)> {
+    pub(crate) fn successions(&self) -> Vec<(BrokerId, BrokerId)> {
         let succession = |partition: &metadata::Partition| {
             let leader = partition.leader?;
             let may_lead =
@@ -166,7 +166,7 @@ impl ClusterView {
 
     /// The replicas that are outside their partition's ISR, and may be about to join it.
     #[must_use]
-    pub fn out_of_sync_replicas(&self) -> Vec<BrokerId> {
+    pub(crate) fn out_of_sync_replicas(&self) -> Vec<BrokerId> {
         let image = self.image();
         let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
         let out_of_sync = partitions.flat_map(|(_, partition)| {
@@ -175,22 +175,9 @@ impl ClusterView {
         out_of_sync.copied().collect()
     }
 
-    /// Whether a broker can lose its data safely: it is in no ISR or ELR, and is not the last known
-    /// leader of any partition.
-    #[must_use]
-    pub fn is_dispensable(&self, broker: BrokerId) -> bool {
-        let image = self.image();
-        let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
-        partitions.all(|(_, partition)| {
-            let mut needed =
-                partition.isr.iter().chain(&partition.elr).chain(partition.last_known_elr.first());
-            needed.all(|needed| *needed != broker)
-        })
-    }
-
     /// Whether no partition is under-replicated. Replicas that a move is adding do not count.
     #[must_use]
-    pub fn is_fully_replicated(&self) -> bool {
+    pub(crate) fn is_fully_replicated(&self) -> bool {
         let image = self.image();
         let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
         partitions.all(|(_, partition)| {
@@ -200,7 +187,7 @@ impl ClusterView {
 
     /// The broker epoch of an active broker.
     #[must_use]
-    pub fn active_broker_epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
+    pub(crate) fn active_broker_epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
         let state = self.state();
         let registered = state.image.brokers().get(broker)?;
         registered.is_active().then_some(registered.epoch)
@@ -208,40 +195,40 @@ impl ClusterView {
 
     /// The highest index of the metadata log that any controller has applied.
     #[must_use]
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         self.state().applied
     }
 
     /// The last index that a controller has applied.
     #[must_use]
-    pub fn applied_by(&self, controller: BrokerId) -> u64 {
+    pub(crate) fn applied_by(&self, controller: BrokerId) -> u64 {
         self.state().progress.applied.get(&controller).copied().unwrap_or_default()
     }
 
     /// The index of the last image that a controller restored, at startup or from the leader's
     /// snapshot.
     #[must_use]
-    pub fn restored_by(&self, controller: BrokerId) -> u64 {
+    pub(crate) fn restored_by(&self, controller: BrokerId) -> u64 {
         self.state().progress.restored.get(&controller).copied().unwrap_or_default()
     }
 
     /// The last index that a controller has purged from its log. A leader postpones a purge while it
     /// tries to send those entries.
     #[must_use]
-    pub fn purged_by(&self, controller: BrokerId) -> u64 {
+    pub(crate) fn purged_by(&self, controller: BrokerId) -> u64 {
         self.state().progress.purged.get(&controller).copied().unwrap_or_default()
     }
 
     /// Whether a broker has published the metadata up to `index`.
     #[must_use]
-    pub fn has_published(&self, broker: BrokerId, index: u64) -> bool {
+    pub(crate) fn has_published(&self, broker: BrokerId, index: u64) -> bool {
         let published = self.state().progress.published.get(&broker).copied();
         published.and_then(|published| u64::try_from(published).ok()) >= Some(index)
     }
 
     /// The offset up to which every ISR member has synced a partition.
     #[must_use]
-    pub fn synced_end_of(&self, partition: &TopicPartition) -> Offset {
+    pub(crate) fn synced_end_of(&self, partition: &TopicPartition) -> Offset {
         let synced = self.isr_of(partition).into_iter().map(|broker| {
             self.replica(partition, broker, |replica| replica.synced_end).unwrap_or_default()
         });
@@ -250,14 +237,14 @@ impl ClusterView {
 
     /// Whether a replica's high watermark has reached its log end offset.
     #[must_use]
-    pub fn is_committed_on(&self, partition: &TopicPartition, broker: BrokerId) -> bool {
+    pub(crate) fn is_committed_on(&self, partition: &TopicPartition, broker: BrokerId) -> bool {
         self.replica(partition, broker, Replica::is_committed).unwrap_or_default()
     }
 
     /// The ISR that a leader has proposed. Empty once the leader has received a new partition
     /// state.
     #[must_use]
-    pub fn isr_proposed_by(
+    pub(crate) fn isr_proposed_by(
         &self,
         leader: BrokerId,
         partition: &TopicPartition,
@@ -267,7 +254,7 @@ impl ClusterView {
 
     /// A leader with a pending proposal to add `broker` to the ISR, if there is one.
     #[must_use]
-    pub fn proposer_of(&self, broker: BrokerId) -> Option<BrokerId> {
+    pub(crate) fn proposer_of(&self, broker: BrokerId) -> Option<BrokerId> {
         let state = self.state();
         let proposes = |(id, replica): &(&ReplicaId, &Replica)| {
             let committed = state.image.topics().partition(id.topic, id.partition);

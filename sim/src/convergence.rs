@@ -37,9 +37,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::convergence::*;
-
 /// The time limit for elections, failure detection and catch-up together.
 const TIME_MAX: Duration = Duration::from_secs(90);
 
@@ -54,14 +51,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// A [`Violation`].
-pub async fn wait_for_convergence(world: &World) -> Result<()> {
+pub(crate) async fn wait_for_convergence(world: &World) -> Result<()> {
     wait_for(world, check_converged).await
 }
 
 /// Waits until every partition has a leader and a full ISR. It does not compare the logs, which is costly while
 /// producers write.
 pub(crate) async fn wait_for_replication(world: World) -> Result<()> {
-    wait_for(&world, |world| check_leaders(&world.cast).and_then(|()| check_full_isrs(&world.cast)))
+    wait_for(&world, |world| check_leaders(&world.view).and_then(|()| check_full_isrs(&world.view)))
         .await
 }
 
@@ -70,8 +67,8 @@ pub(crate) async fn wait_for_replication(world: World) -> Result<()> {
 ///
 /// # Errors
 /// A [`Violation`].
-pub async fn wait_for_quiescence(world: &World) -> Result<()> {
-    wait_for(world, |world| check_converged(world).and_then(|()| check_all_committed(&world.cast)))
+pub(crate) async fn wait_for_quiescence(world: &World) -> Result<()> {
+    wait_for(world, |world| check_converged(world).and_then(|()| check_all_committed(&world.view)))
         .await
 }
 
@@ -85,10 +82,10 @@ pub(crate) async fn wait_for_transactions(world: &World, cluster: &Cluster) -> R
         check_all_ended(world)?;
         world.observer.check_restored_transactions_ended()?;
         check_converged(world)?;
-        check_all_committed(&world.cast)
+        check_all_committed(&world.view)
     })
     .await?;
-    let ends = world.cast.partitions().into_iter().map(|(at, _)| (at, OffsetSpec::End)).collect();
+    let ends = world.view.partitions().into_iter().map(|(at, _)| (at, OffsetSpec::End)).collect();
     let admin = Admin::new(cluster.clone());
     // In this order, an append between the two requests cannot cause a false alarm.
     let high_watermarks = admin.list_offsets(&ends, Isolation::ReadUncommitted).await?;
@@ -129,8 +126,8 @@ async fn wait_for(
 }
 
 fn check_converged(world: &World) -> Result<(), Violation> {
-    check_leaders(&world.cast)?;
-    check_full_isrs(&world.cast)?;
+    check_leaders(&world.view)?;
+    check_full_isrs(&world.view)?;
     // A blind run ignores the remaining checks, and reading the logs is expensive.
     if world.is_blind {
         return Ok(());
@@ -187,7 +184,7 @@ pub(crate) fn check_all_committed(view: &ClusterView) -> Result<(), Violation> {
 /// were offline at the time, and that every move between log directories has ended. No log of an
 /// existing topic may wait in the trash for an operator.
 fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
-    let (image, partitions) = (world.cast.image(), world.cast.partitions());
+    let (image, partitions) = (world.view.image(), world.view.partitions());
     for machine in world.brokers() {
         let assigned = partitions.iter().filter(|(_, one)| one.replicas.contains(&machine.id()));
         let assigned: BTreeSet<String> = assigned.map(|(at, _)| at.to_string()).collect();
@@ -226,7 +223,7 @@ pub(crate) fn topic_id(machine: &Machine, log: &Path) -> Option<TopicId> {
 }
 
 fn check_logs_equal(world: &World) -> Result<(), Violation> {
-    for (at, partition) in world.cast.partitions() {
+    for (at, partition) in world.view.partitions() {
         // Replicas compact independently, so compacted logs are compared in a normal form.
         let config = world.topic_config(&at.topic);
         let is_compacted = world.observer.was_compacted(&at);

@@ -8,7 +8,7 @@ use crate::{journal::Change, nemesis::operations::is_operation, run::Recording};
 
 /// The faults and elections of a run, and the CPU time of its process.
 #[derive(Clone, Copy, Debug)]
-pub struct Density {
+pub(crate) struct Density {
     faults: usize,
     elections: usize,
     cpu_time: Duration,
@@ -18,7 +18,7 @@ pub struct Density {
 impl Density {
     /// Measures the only run that this process has made.
     #[must_use]
-    pub fn of(recording: &Recording) -> Self {
+    pub(crate) fn of(recording: &Recording) -> Self {
         let schedule = &recording.schedule;
         // rustix bypasses libc, whose clocks madsim replaces.
         let cpu_time = clock_gettime(ClockId::ProcessCPUTime);

@@ -6,7 +6,7 @@
 use std::{cell::RefCell, collections::BTreeMap, future::poll_fn, mem::swap, sync::Arc};
 
 use madsim::rand::{Error, RngCore};
-pub use madsim::rand::{Rng, seq};
+pub(crate) use madsim::rand::{Rng, seq};
 use tokio::task::JoinHandle;
 
 // Each run has its own thread.
@@ -136,12 +136,11 @@ pub(crate) fn current_name() -> Option<Arc<str>> {
 
 /// The generator that [`task_rng`] returns.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct TaskRng;
+pub(crate) struct TaskRng;
 
 /// Draws from the stream of the entity that is running, or else from madsim's shared stream.
 #[must_use]
-pub fn task_rng() -> TaskRng {
+pub(crate) fn task_rng() -> TaskRng {
     TaskRng
 }
 

@@ -23,7 +23,7 @@ const SMALL_STEP_MS_MAX: i64 = 10_000;
 
 /// A machine's wall clock: simulated time plus an adjustable skew.
 #[derive(Debug)]
-pub struct SkewedClock {
+pub(crate) struct SkewedClock {
     started: Instant,
     skew_ms: AtomicI64,
     /// The lowest skew that the machine's process may take for the right time.
@@ -33,12 +33,12 @@ pub struct SkewedClock {
 impl SkewedClock {
     /// Creates a clock that counts from `started` and is off by `skew_ms`.
     #[must_use]
-    pub fn new(started: Instant, skew_ms: i64) -> Self {
+    pub(crate) fn new(started: Instant, skew_ms: i64) -> Self {
         Self { started, skew_ms: AtomicI64::new(skew_ms), trusted_skew_ms: AtomicI64::new(skew_ms) }
     }
 
     /// Replaces the skew, which makes the clock jump.
-    pub fn skew(&self, skew_ms: i64) {
+    pub(crate) fn skew(&self, skew_ms: i64) {
         self.skew_ms.store(skew_ms, Ordering::SeqCst);
 
         let step_ms = skew_ms - self.trusted_skew_ms.load(Ordering::SeqCst);
@@ -75,12 +75,12 @@ impl Clock for SkewedClock {
 
 /// Random bytes derived from the seed.
 #[derive(Debug)]
-pub struct SeededEntropy(Mutex<StdRng>);
+pub(crate) struct SeededEntropy(Mutex<StdRng>);
 
 impl SeededEntropy {
     /// Creates an independent entropy source for one node.
     #[must_use]
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self(Mutex::new(StdRng::seed_from_u64(seed)))
     }
 }

@@ -2,13 +2,19 @@
 //! `docs/develop/simulate.md` has an example and the build settings.
 
 mod test_cluster;
+mod test_world;
 
 use std::{fmt, ops::RangeInclusive, path::PathBuf, thread};
 
 use anyhow::{Context, Result, ensure};
 use futures_util::FutureExt;
 
-pub use self::test_cluster::TestCluster;
+pub use self::{test_cluster::TestCluster, test_world::TestWorld};
+pub use crate::{
+    machine::Machine,
+    net::{Network, NetworkPartition},
+};
+
 use crate::{
     cluster_spec::ClusterSpec,
     nemesis::Fault,
@@ -22,7 +28,7 @@ use crate::{
 const SEEDS_VARIABLE: &str = "OTTLA_SIM_SEEDS";
 
 /// The directory for the reports of failures.
-pub const REPORTS_VARIABLE: &str = "OTTLA_SIM_REPORTS";
+pub(crate) const REPORTS_VARIABLE: &str = "OTTLA_SIM_REPORTS";
 
 /// Defaults that keep a run short. The spec's own settings override them.
 const SETTINGS: [&str; 4] = [

@@ -21,29 +21,26 @@ use crate::{
     trace::now,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::history::*;
-
 /// A logical process. The id is unique in a run and belongs to one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ProcessId(pub u32);
+pub(crate) struct ProcessId(pub(crate) u32);
 
 /// One entry of the history: the invocation or the completion of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Op {
+pub(crate) struct Op {
     /// The process that performs the operation.
-    pub process: ProcessId,
+    pub(crate) process: ProcessId,
     /// The time since the start of the run.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The type of the entry.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The operation.
-    pub act: ClientAction,
+    pub(crate) action: ClientAction,
 }
 
 /// Jepsen's entry types: an invocation, or one of three outcomes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// The operation starts.
     Invoke,
     /// The operation succeeded.
@@ -56,24 +53,24 @@ pub enum Kind {
 
 /// The error of a failed or indeterminate operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reason {
+pub(crate) struct Reason {
     /// The broker's error code, if there is one.
-    pub code: Option<ErrorCode>,
+    pub(crate) code: Option<ErrorCode>,
     /// The error message.
-    pub text: String,
+    pub(crate) text: String,
 }
 
 impl Reason {
     /// Converts an error of the client library.
     #[must_use]
-    pub fn of(error: &client::Error) -> Self {
+    pub(crate) fn of(error: &client::Error) -> Self {
         Self { code: error.code(), text: error.to_string() }
     }
 }
 
 /// A client operation, with its arguments and results.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClientAction {
+pub(crate) enum ClientAction {
     /// Produces a record.
     Send {
         /// The target partition, if known.
@@ -83,7 +80,7 @@ pub enum ClientAction {
         /// The offset, if the produce response reported one.
         offset: Option<Offset>,
         /// The producer's settings.
-        care: ProducerMode,
+        mode: ProducerMode,
     },
     /// Polls for records.
     Poll {
@@ -98,7 +95,7 @@ pub enum ClientAction {
         from_the_beginning: bool,
     },
     /// Lists the latest offsets of partitions.
-    AskEnds {
+    LatestOffsets {
         /// For each partition, the offset after the last readable record.
         ends: BTreeMap<TopicPartition, Offset>,
     },
@@ -108,8 +105,8 @@ impl ClientAction {
     /// Applies `log_of` to every partition that the operation names.
     fn map_partitions(self, log_of: impl Fn(TopicPartition) -> TopicPartition) -> Self {
         match self {
-            Self::Send { partition, value, offset, care: mode } => {
-                Self::Send { partition: partition.map(log_of), value, offset, care: mode }
+            Self::Send { partition, value, offset, mode } => {
+                Self::Send { partition: partition.map(log_of), value, offset, mode }
             }
             Self::Poll { records } => {
                 let record = |(at, offset, value)| (log_of(at), offset, value);
@@ -119,9 +116,9 @@ impl ClientAction {
                 let partitions = partitions.into_iter().map(log_of).collect();
                 Self::Assign { partitions, from_the_beginning }
             }
-            Self::AskEnds { ends } => {
+            Self::LatestOffsets { ends } => {
                 let ends = ends.into_iter().map(|(at, end)| (log_of(at), end)).collect();
-                Self::AskEnds { ends }
+                Self::LatestOffsets { ends }
             }
         }
     }
@@ -129,31 +126,31 @@ impl ClientAction {
 
 /// The producer settings that determine a record's guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ProducerMode {
+pub(crate) struct ProducerMode {
     /// The `acks` setting.
-    pub acks: Acks,
+    pub(crate) acks: Acks,
     /// Whether the producer is idempotent, so that a record appears at most once.
-    pub is_idempotent: bool,
+    pub(crate) is_idempotent: bool,
 }
 
 /// The acknowledgements that guarantee durability on a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DurabilityGuarantee {
+pub(crate) enum DurabilityGuarantee {
     /// Records acknowledged with acks=all are durable.
     #[default]
-    OfAll,
+    AcksAll,
     /// Records acknowledged with acks=1 are durable too: the leader never changes and loses no
     /// data.
-    OfTheLeader,
+    AcksLeader,
     /// No guarantee: acknowledged records, and even consumed ones, may be lost.
     Nothing,
 }
 
 /// The recorded operations, and the guarantees to check them against.
 #[derive(Clone, Debug, Default)]
-pub struct HistoryLog {
+pub(crate) struct HistoryLog {
     /// The entries, in the order of recording.
-    pub ops: Vec<Op>,
+    pub(crate) ops: Vec<Op>,
     processes: u32,
     /// The number of times that each topic was deleted and recreated.
     recreations: BTreeMap<TopicName, u32>,
@@ -163,20 +160,20 @@ pub struct HistoryLog {
 }
 
 impl HistoryLog {
-    /// The guarantee of a topic. The default is [`DurabilityGuarantee::OfAll`].
+    /// The guarantee of a topic. The default is [`DurabilityGuarantee::AcksAll`].
     #[must_use]
-    pub fn guarantee_of(&self, topic: &TopicName) -> DurabilityGuarantee {
+    pub(crate) fn guarantee_of(&self, topic: &TopicName) -> DurabilityGuarantee {
         self.guarantees.get(topic).copied().unwrap_or_default()
     }
 
     /// Sets the guarantee of a topic. Call it before the topic is used.
-    pub fn set_guarantee(&mut self, topic: &TopicName, guarantee: DurabilityGuarantee) {
+    pub(crate) fn set_guarantee(&mut self, topic: &TopicName, guarantee: DurabilityGuarantee) {
         let topic = self.incarnation_name(topic);
         self.guarantees.insert(topic, guarantee);
     }
 
     /// Records that these partitions were read to their ends after the last send.
-    pub fn mark_read_to_end(&mut self, partitions: &[TopicPartition]) {
+    pub(crate) fn mark_read_to_end(&mut self, partitions: &[TopicPartition]) {
         let logs: Vec<_> = partitions.iter().map(|at| self.log_of(at.clone())).collect();
         self.read_to_the_end.extend(logs);
     }
@@ -196,7 +193,7 @@ impl HistoryLog {
             Kind::Fail(_) => journal::record_completion(Completion::Failed),
             Kind::Info(_) => journal::record_completion(Completion::Unknown),
         }
-        self.ops.push(Op { process, at: now(), kind, act: operation });
+        self.ops.push(Op { process, at: now(), kind, action: operation });
     }
 
     /// The history's name for the current incarnation of a topic: `orders`, then `orders#2` after
@@ -214,47 +211,47 @@ impl HistoryLog {
 
     /// Whether a partition was read to its end after the last send.
     #[must_use]
-    pub fn is_read_to_the_end(&self, partition: &TopicPartition) -> bool {
+    pub(crate) fn is_read_to_the_end(&self, partition: &TopicPartition) -> bool {
         self.read_to_the_end.contains(partition)
     }
 }
 
 /// The history of a run, as it is being recorded. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct History(Arc<Mutex<HistoryLog>>);
+pub(crate) struct History(Arc<Mutex<HistoryLog>>);
 
 impl History {
     /// Allocates a new process id.
     #[must_use]
-    pub fn new_process(&self) -> ProcessId {
+    pub(crate) fn new_process(&self) -> ProcessId {
         let mut log = self.log();
         log.processes += 1;
         ProcessId(log.processes)
     }
 
     /// Sets the guarantee of a topic. Call it before the topic is used.
-    pub fn set_guarantee(&self, topic: &TopicName, guarantee: DurabilityGuarantee) {
+    pub(crate) fn set_guarantee(&self, topic: &TopicName, guarantee: DurabilityGuarantee) {
         self.log().set_guarantee(topic, guarantee);
     }
 
     /// Records that these partitions were read to their ends after the last send.
-    pub fn mark_read_to_end(&self, partitions: &[TopicPartition]) {
+    pub(crate) fn mark_read_to_end(&self, partitions: &[TopicPartition]) {
         self.log().mark_read_to_end(partitions);
     }
 
     /// Records that a topic was deleted and recreated, so that later operations on its name refer
     /// to new logs. Call it before any client uses the new topic.
-    pub fn mark_recreated(&self, topic: &TopicName) {
+    pub(crate) fn mark_recreated(&self, topic: &TopicName) {
         *self.log().recreations.entry(topic.clone()).or_default() += 1;
     }
 
     /// Records an invocation or a completion.
-    pub fn record(&self, process: ProcessId, kind: Kind, operation: ClientAction) {
+    pub(crate) fn record(&self, process: ProcessId, kind: Kind, operation: ClientAction) {
         self.log().add(process, kind, operation);
     }
 
     /// Records the invocation and the success of an instantaneous operation.
-    pub fn record_completed(&self, process: ProcessId, operation: ClientAction) {
+    pub(crate) fn record_completed(&self, process: ProcessId, operation: ClientAction) {
         self.record(process, Kind::Invoke, operation.clone());
         self.record(process, Kind::Ok, operation);
     }
@@ -266,7 +263,7 @@ impl History {
 
     /// Takes everything recorded so far, and leaves the history empty.
     #[must_use]
-    pub fn take(&self) -> HistoryLog {
+    pub(crate) fn take(&self) -> HistoryLog {
         std::mem::take(&mut self.log())
     }
 
@@ -278,17 +275,17 @@ impl History {
 /// The processes of one client. The pool grows to the client's peak number of concurrent
 /// operations.
 #[derive(Clone, Debug, Default)]
-pub struct ProcessPool(Arc<Mutex<Vec<ProcessId>>>);
+pub(crate) struct ProcessPool(Arc<Mutex<Vec<ProcessId>>>);
 
 impl ProcessPool {
     /// Takes an idle process, or allocates one.
     #[must_use]
-    pub fn acquire(&self, history: &History) -> ProcessId {
+    pub(crate) fn acquire(&self, history: &History) -> ProcessId {
         self.idle().pop().unwrap_or_else(|| history.new_process())
     }
 
     /// Returns a process whose operation has completed with a known outcome.
-    pub fn release(&self, process: ProcessId) {
+    pub(crate) fn release(&self, process: ProcessId) {
         self.idle().push(process);
     }
 

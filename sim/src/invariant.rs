@@ -3,29 +3,24 @@
 //! the data loss that those faults permit. The [`observer`](crate::observer) checks the invariants
 //! of the nodes' internal state.
 
-pub mod committed_offsets;
+pub(crate) mod committed_offsets;
 pub(crate) mod late_end_txn;
-pub mod latest_values;
-pub mod members;
-pub mod producer_ids;
+pub(crate) mod latest_values;
+pub(crate) mod members;
+pub(crate) mod producer_ids;
 pub(crate) mod queue;
-pub mod reads;
-pub mod records;
-pub mod shared_topics;
-pub mod topics;
+pub(crate) mod reads;
+pub(crate) mod records;
+pub(crate) mod shared_topics;
+pub(crate) mod topics;
 pub(crate) mod transactions;
 pub(crate) mod undeletes;
 
-#[allow(deprecated)]
-pub use crate::deprecated::invariant::*;
 use crate::machine::CleanStops;
-
-#[allow(deprecated)]
-pub use crate::deprecated::invariant_items::*;
 
 /// The durability of an acknowledged record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AckGuarantee {
+pub(crate) enum AckGuarantee {
     /// The record is never lost.
     Kept,
     /// Only a power loss can lose the record, and it loses a suffix of the log. A record written

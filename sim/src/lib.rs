@@ -5,56 +5,42 @@
     reason = "madsim intercepts the standard Instant, which tokio re-exports here"
 )]
 
-pub mod checker;
+mod checker;
 mod choices;
+#[doc(hidden)]
+pub mod cli;
 pub mod cluster_spec;
-pub mod cluster_view;
-pub mod convergence;
+mod cluster_view;
+mod convergence;
 mod cpu;
-pub mod density;
-mod deprecated;
-pub mod entity;
-pub mod env;
+mod density;
+mod entity;
+mod env;
 mod format;
 pub mod harness;
-pub mod history;
+mod history;
 mod hold;
-pub mod invariant;
+mod invariant;
 mod journal;
 mod latency;
-pub mod logs;
-pub mod machine;
+mod logs;
+mod machine;
 mod markers;
 pub mod nemesis;
-pub mod net;
+mod net;
 mod object_store;
-pub mod observer;
-pub mod planted_bugs;
-pub mod property;
-pub mod replay;
-pub mod report;
-pub mod run;
-pub mod scenario;
-pub mod schedule;
-pub mod shrink;
-pub mod store;
+mod observer;
+mod planted_bugs;
+mod property;
+mod replay;
+mod report;
+mod run;
+mod scenario;
+mod schedule;
+mod shrink;
+mod store;
 mod stranger;
-pub mod trace;
-pub mod user_config;
-pub mod workload;
-pub mod world;
-
-#[allow(deprecated)]
-pub use crate::deprecated::museum;
-
-#[allow(deprecated)]
-pub use crate::deprecated::cast;
-
-#[allow(deprecated)]
-pub use crate::deprecated::door;
-
-#[allow(deprecated)]
-pub use crate::deprecated::judge;
-
-#[allow(deprecated)]
-pub use crate::deprecated::shape;
+mod trace;
+mod user_config;
+mod workload;
+mod world;

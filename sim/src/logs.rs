@@ -22,9 +22,6 @@ use crate::{
     trace::now,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::logs::*;
-
 /// The module that logs truncations.
 const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::dropping";
 
@@ -53,7 +50,7 @@ thread_local! {
 /// Call this on another thread: a thread's first hash map seeds the order of all later ones, so it
 /// must be created inside the simulation.
 #[must_use]
-pub fn listener() -> Dispatch {
+pub(crate) fn listener() -> Dispatch {
     let captured = Targets::new()
         .with_target(DAMAGE_TARGET, LevelFilter::WARN)
         .with_target(TRUNCATION_TARGET, LevelFilter::INFO);
@@ -74,7 +71,7 @@ pub fn listener() -> Dispatch {
 
 /// The offset ranges that brokers logged as truncated from a partition, in order.
 #[must_use]
-pub fn truncations_of(partition: &TopicPartition) -> Vec<Range<Offset>> {
+pub(crate) fn truncations_of(partition: &TopicPartition) -> Vec<Range<Offset>> {
     let name = partition.to_string();
     TRUNCATIONS.with_borrow(|all| {
         let own = all.iter().filter(|truncation| truncation.partition == name);
@@ -84,7 +81,7 @@ pub fn truncations_of(partition: &TopicPartition) -> Vec<Range<Offset>> {
 
 /// Whether a broker has logged a warning about lost records in a partition.
 #[must_use]
-pub fn has_loss_warning(partition: &TopicPartition) -> bool {
+pub(crate) fn has_loss_warning(partition: &TopicPartition) -> bool {
     WARNINGS.with_borrow(|all| all.contains(&partition.to_string()))
 }
 

@@ -27,6 +27,7 @@ use madsim::{
     runtime::{Handle, NodeHandle},
     task::NodeId,
 };
+use metadata::MetadataVersion;
 use protocol::{BrokerId, Timestamp, TopicPartition, sometimes, sync::Mutex};
 use simdisk::{Breakdown, Call, Crash, SimDisk};
 use storage::{
@@ -59,9 +60,6 @@ use crate::{
 /// The marker of a replica that a failed change has taken offline until the next start.
 const OFFLINE_REPLICA: &str = "a replica is offline until its recovery";
 
-#[allow(deprecated)]
-pub use crate::deprecated::machine::*;
-
 /// The poll interval of the waits in this module.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -72,7 +70,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The time of the last clean shutdown in each power cycle, keyed by the number of earlier power
 /// losses.
-pub type CleanStops = BTreeMap<u32, Duration>;
+pub(crate) type CleanStops = BTreeMap<u32, Duration>;
 
 /// A handle to a simulated machine. Clones refer to the same machine.
 #[derive(Clone)]
@@ -90,6 +88,8 @@ struct Shared {
     needs_format: bool,
     /// The initial controllers for the first format.
     initial: InitialControllers,
+    /// The `metadata.version` with which the cluster starts.
+    level: MetadataVersion,
     config: BrokerConfig,
     disk: SimDisk,
     stores: Arc<SimStores>,
@@ -98,7 +98,7 @@ struct Shared {
     entropy: Arc<dyn Entropy>,
     network: Network,
     trace: Trace,
-    cast: ClusterView,
+    view: ClusterView,
     observer: Observer,
     bucket: Option<SimBucket>,
     state: Mutex<MachineState>,
@@ -109,7 +109,9 @@ struct Shared {
 
 /// An exclusive claim on a machine's process. No other fault targets the process while it exists.
 #[derive(Debug)]
-pub struct Reservation(#[expect(dead_code, reason = "only the reference count matters")] Arc<()>);
+pub(crate) struct Reservation(
+    #[expect(dead_code, reason = "only the reference count matters")] Arc<()>,
+);
 
 /// The state of the current process, and facts about earlier ones.
 #[derive(Default)]
@@ -168,7 +170,7 @@ impl Machine {
         network: &Network,
         trace: &Trace,
         directory: &Path,
-        (cast, observer, bucket): (&ClusterView, &Observer, Option<&SimBucket>),
+        (view, observer, bucket): (&ClusterView, &Observer, Option<&SimBucket>),
     ) -> Result<Self> {
         let address = node_spec.address();
         let node = Handle::current().create_node().name(address.to_string()).build();
@@ -181,6 +183,7 @@ impl Machine {
             node: node.id(),
             needs_format: !spec.is_single(),
             initial: spec.initial_controllers(node_spec),
+            level: spec.metadata_version,
             config: configuration(spec, node_spec)?,
             disk: SimDisk::new(stream.next_u64()),
             stores: SimStores::new(Arc::new(RocksStores::strict()), directory, stream.next_u64()),
@@ -189,7 +192,7 @@ impl Machine {
             entropy: Arc::new(SeededEntropy::new(stream.next_u64())),
             network: network.clone(),
             trace: trace.clone(),
-            cast: cast.clone(),
+            view: view.clone(),
             observer: observer.clone(),
             bucket: bucket.cloned(),
             state: Mutex::new(MachineState { stream, ..MachineState::default() }),
@@ -270,15 +273,12 @@ impl Machine {
             let replaced = InitialControllers::Replaced(node_spec.controllers_directory());
             let initial = if self.state().is_replaced { &replaced } else { &self.shared.initial };
             let cluster_id = self.shared.observer.cluster_id();
-            format(&config, &env, cluster_id, initial).map_err(|error| error.to_string())?;
+            format(&config, &env, cluster_id, initial, self.shared.level)
+                .map_err(|error| error.to_string())?;
             self.state().is_formatted = true;
         }
-        let started = match &self.shared.bucket {
-            Some(bucket) => {
-                Node::start_with_object_store(config, env, bucket.client(self.id())).await
-            }
-            None => Node::start(config, env).await,
-        };
+        let object_store = self.shared.bucket.as_ref().map(|bucket| bucket.client(self.id()));
+        let started = Node::start(config, Env { object_store, ..env }).await;
         let node = started.map_err(|error| {
             self.state().found_no_controller = match &error {
                 Error::NotRegistered { .. } | Error::NotInService(_) => true,
@@ -366,7 +366,7 @@ impl Machine {
 
     /// Fails one sync after `syncs` successful ones. Its data is lost; the device otherwise keeps
     /// working.
-    pub fn fail_a_sync_after(&self, syncs: u64) {
+    pub(crate) fn fail_a_sync_after(&self, syncs: u64) {
         self.note(format_args!("a sync is going to fail, after {syncs} more"));
         self.state().may_fail_to_sync = true;
         self.shared.disk.fail_after(Call::Sync, syncs);
@@ -386,7 +386,7 @@ impl Machine {
     }
 
     /// Reports an injected disk fault to the observer, which then tolerates the resulting damage.
-    pub fn mark_disk_damaged(&self) {
+    pub(crate) fn mark_disk_damaged(&self) {
         self.shared.observer.disk_damaged(self.id());
         self.expect_damage_reports();
     }
@@ -397,14 +397,14 @@ impl Machine {
     }
 
     /// Like [`Machine::mark_disk_damaged`], for damage that lasts until the disk is replaced.
-    pub fn mark_disk_for_replacement(&self) {
+    pub(crate) fn mark_disk_for_replacement(&self) {
         self.mark_disk_damaged();
         self.state().needs_new_disk = true;
     }
 
     /// Whether the disk must be replaced.
     #[must_use]
-    pub fn needs_new_disk(&self) -> bool {
+    pub(crate) fn needs_new_disk(&self) -> bool {
         self.state().needs_new_disk
     }
 
@@ -433,7 +433,7 @@ impl Machine {
     ///
     /// # Errors
     /// The simulated disk failed.
-    pub fn wipe(&self) -> Result<()> {
+    pub(crate) fn wipe(&self) -> Result<()> {
         self.lose_power();
         let files = self.files();
         for log_dir in &self.shared.config.log_dirs {
@@ -456,7 +456,7 @@ impl Machine {
     ///
     /// # Errors
     /// A disk or store operation failed.
-    pub fn replace(&self) -> Result<()> {
+    pub(crate) fn replace(&self) -> Result<()> {
         self.wipe()?;
         let (files, metadata) = (self.files(), &self.shared.config.metadata_log_dir);
         files.remove_dir_all(metadata).context("wiping the metadata directory")?;
@@ -485,14 +485,14 @@ impl Machine {
 
     /// Reserves the process, unless it is already reserved.
     #[must_use]
-    pub fn try_reserve(&self) -> Option<Reservation> {
+    pub(crate) fn try_reserve(&self) -> Option<Reservation> {
         let reservation = &self.shared.reservation;
         (Arc::strong_count(reservation) == 1).then(|| Reservation(Arc::clone(reservation)))
     }
 
     /// Clears all lasting faults. Kills a process whose disk or store has failed, since it would
     /// soon exit anyway.
-    pub fn recover(&self) {
+    pub(crate) fn recover(&self) {
         self.resume();
         self.clock().skew(0);
         self.latency().reset();
@@ -526,7 +526,7 @@ impl Machine {
     ///
     /// # Errors
     /// Neither happens within the time limit.
-    pub async fn crash_while_starting(&self, changes: u64, crash: Crash) -> Result<()> {
+    pub(crate) async fn crash_while_starting(&self, changes: u64, crash: Crash) -> Result<()> {
         self.shared.disk.crash_after(changes);
         let watched = async {
             while !self.shared.disk.is_down() && !self.serves() && self.is_running() {
@@ -540,7 +540,7 @@ impl Machine {
 
     /// Crashes the machine in the middle of a disk change, after `changes` complete ones, or after
     /// `at_most` at the latest.
-    pub async fn crash_within(&self, changes: u64, at_most: Duration, crash: Crash) {
+    pub(crate) async fn crash_within(&self, changes: u64, at_most: Duration, crash: Crash) {
         self.shared.disk.crash_after(changes);
         let deadline = Instant::now() + at_most;
         while !self.shared.disk.is_down() && Instant::now() < deadline && self.is_running() {
@@ -604,7 +604,7 @@ impl Machine {
     ///
     /// # Errors
     /// The node keeps running, or exits without an error.
-    pub async fn wait_for_exit_error(&self) -> Result<String> {
+    pub(crate) async fn wait_for_exit_error(&self) -> Result<String> {
         let ended = async {
             while self.is_running() {
                 sleep(POLL_INTERVAL).await;
@@ -616,7 +616,7 @@ impl Machine {
 
     /// The error with which the process exited, unless it only failed to find a controller.
     #[must_use]
-    pub fn fatal_error(&self) -> Option<String> {
+    pub(crate) fn fatal_error(&self) -> Option<String> {
         let state = self.state();
         state.exit_error.clone().filter(|_| !state.found_no_controller)
     }
@@ -629,7 +629,7 @@ impl Machine {
 
     /// Whether the process is shutting down.
     #[must_use]
-    pub fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         let process = self.state().process.clone();
         process.is_some_and(|process| process.stop_requested.load(Ordering::SeqCst))
     }
@@ -644,7 +644,7 @@ impl Machine {
     /// The machine's count of power losses at the time when it sent a response that arrives now.
     /// `None` if the response may have been in flight during the last power loss.
     #[must_use]
-    pub fn power_losses_of_sender(&self) -> Option<u32> {
+    pub(crate) fn power_losses_of_sender(&self) -> Option<u32> {
         let state = self.state();
         let is_clear = state.power_lost_at.is_none_or(|at| now() > at + DELAY_MAX);
         is_clear.then_some(state.power_losses)
@@ -652,19 +652,19 @@ impl Machine {
 
     /// The times of the node's clean shutdowns.
     #[must_use]
-    pub fn clean_stops(&self) -> CleanStops {
+    pub(crate) fn clean_stops(&self) -> CleanStops {
         self.state().clean_stops.clone()
     }
 
     /// The disk, for fault injection.
     #[must_use]
-    pub fn disk(&self) -> &SimDisk {
+    pub(crate) fn disk(&self) -> &SimDisk {
         &self.shared.disk
     }
 
     /// The stores, for fault injection.
     #[must_use]
-    pub fn stores(&self) -> &SimStores {
+    pub(crate) fn stores(&self) -> &SimStores {
         &self.shared.stores
     }
 
@@ -679,14 +679,14 @@ impl Machine {
 
     /// A handle to the disk, with the same view as the process.
     #[must_use]
-    pub fn files(&self) -> SimDisk {
+    pub(crate) fn files(&self) -> SimDisk {
         self.shared.disk.reopen()
     }
 
     /// The partition directories in all log directories, including those being deleted, but not those in
     /// the trash.
     #[must_use]
-    pub fn logs(&self) -> Vec<PathBuf> {
+    pub(crate) fn logs(&self) -> Vec<PathBuf> {
         let log_dirs = self.shared.config.log_dirs.iter();
         let all = log_dirs.flat_map(|log_dir| self.directories_in(log_dir));
         all.filter(|path| !path.ends_with(trash::DIRECTORY) && EntryName::of(path).is_none())
@@ -714,13 +714,13 @@ impl Machine {
 
     /// The wall clock, for fault injection.
     #[must_use]
-    pub fn clock(&self) -> &SkewedClock {
+    pub(crate) fn clock(&self) -> &SkewedClock {
         &self.shared.clock
     }
 
     /// The current time on the machine's wall clock.
     #[must_use]
-    pub fn wall_clock(&self) -> Timestamp {
+    pub(crate) fn wall_clock(&self) -> Timestamp {
         client::env::Clock::now(&*self.shared.clock)
     }
 
@@ -738,13 +738,13 @@ impl Machine {
 
     /// Whether this is the only node of its cluster.
     #[must_use]
-    pub fn is_alone(&self) -> bool {
+    pub(crate) fn is_alone(&self) -> bool {
         !self.shared.needs_format
     }
 
     /// The node's id, roles and rack.
     #[must_use]
-    pub fn spec(&self) -> &NodeSpec {
+    pub(crate) fn spec(&self) -> &NodeSpec {
         &self.shared.spec
     }
 
@@ -755,7 +755,7 @@ impl Machine {
 
     fn record(&self, state: ProcessState) {
         journal::record(Change::Process { node: self.id(), state });
-        self.shared.cast.process_changed(self.id(), state);
+        self.shared.view.process_changed(self.id(), state);
     }
 
     /// Whether the process runs on this node of madsim.
@@ -764,7 +764,7 @@ impl Machine {
     }
 
     fn env(&self, disk: SimDisk) -> Env {
-        let Shared { network, stores, clock, entropy, address, cast, observer, .. } = &*self.shared;
+        let Shared { network, stores, clock, entropy, address, view, observer, .. } = &*self.shared;
         let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
         let process_observer = observer.process_started(self.id(), Arc::new(files));
@@ -780,7 +780,8 @@ impl Machine {
             clock: Arc::clone(clock) as _,
             entropy: Arc::clone(entropy),
             quorum_runtime: tokio::runtime::Handle::current(),
-            witness: cast.wrap_observer(process_observer),
+            observer: view.wrap_observer(process_observer),
+            object_store: None,
         }
     }
 

@@ -1,35 +1,35 @@
 //! Fault injection at random times, on machines chosen at random or by role. The nemesis is
 //! independent of the workloads and the invariants.
 
-pub mod bit_rot;
+pub(crate) mod bit_rot;
 mod broken_disk;
-pub mod budget;
-pub mod clock;
-pub mod double_failover;
-pub mod election;
+pub(crate) mod budget;
+pub(crate) mod clock;
+pub(crate) mod double_failover;
+pub(crate) mod election;
 mod fault;
 pub(crate) mod file_damage;
-pub mod full_disk;
+pub(crate) mod full_disk;
 pub(crate) mod holds;
-pub mod io_error;
-pub mod kill;
-pub mod late_duplicate;
+pub(crate) mod io_error;
+pub(crate) mod kill;
+pub(crate) mod late_duplicate;
 pub(crate) mod mirror;
 pub(crate) mod object_store;
 pub(crate) mod offline_damage;
 pub(crate) mod operations;
-pub mod partition;
-pub mod pause;
-pub mod power_loss;
-pub mod reset;
-pub mod restart;
-pub mod schedule;
-pub mod silence;
+pub(crate) mod partition;
+pub(crate) mod pause;
+pub(crate) mod power_loss;
+pub(crate) mod reset;
+pub(crate) mod restart;
+pub(crate) mod schedule;
+pub(crate) mod silence;
 mod slips;
 mod slow_disk;
-pub mod slow_link;
-pub mod store_error;
-pub mod wipe;
+pub(crate) mod slow_link;
+pub(crate) mod store_error;
+pub(crate) mod wipe;
 
 use std::{iter::successors, time::Duration};
 
@@ -47,16 +47,6 @@ use crate::{
 
 pub use fault::Fault;
 pub(crate) use fault::Impact;
-
-#[allow(deprecated)]
-pub use crate::deprecated::nemesis_storm as storm;
-#[allow(deprecated)]
-pub use crate::deprecated::{
-    fault_kind::{
-        CLUSTER_FAULTS, FaultKind, SINGLE_NODE_FAULTS, WITHOUT_POWER_LOSS, inject_sequentially,
-    },
-    nemesis::*,
-};
 
 /// The delay between killing a process and restarting it, in which its tasks are dropped.
 pub(crate) const TEARDOWN_DELAY: Duration = Duration::from_millis(2);
@@ -77,7 +67,7 @@ pub(crate) fn event_times(duration: Duration, mut gap: impl FnMut() -> Duration)
 ///
 /// # Errors
 /// A node fails to start, or to repair a log.
-pub async fn heal(world: &World) -> Result<()> {
+pub(crate) async fn heal(world: &World) -> Result<()> {
     world.trace.note("heal");
     world.network.heal();
     choices::allow_rare_paths(false);

@@ -43,7 +43,7 @@ pub(crate) use names::LookupFailure;
 use names::resolve;
 pub use partition::NetworkPartition;
 use requests::Recent;
-pub use requests::Request;
+pub(crate) use requests::Request;
 
 /// The size of a listener's accept queue.
 const BACKLOG_MAX: usize = 128;
@@ -110,13 +110,13 @@ type Service = (IpAddr, SocketAddr);
 impl Network {
     /// Creates a network whose delivery tasks run on `carrier`.
     #[must_use]
-    pub fn new(carrier: NodeHandle) -> Self {
+    pub(crate) fn new(carrier: NodeHandle) -> Self {
         Self { state: Arc::default(), carrier: Arc::new(carrier) }
     }
 
     /// The [`Net`] of the machine with this address.
     #[must_use]
-    pub fn for_machine(&self, address: IpAddr) -> Arc<dyn Net> {
+    pub(crate) fn for_machine(&self, address: IpAddr) -> Arc<dyn Net> {
         Arc::new(MachineNet { network: self.clone(), address })
     }
 
@@ -138,18 +138,18 @@ impl Network {
     }
 
     /// Blocks a machine's connections to one port on all machines.
-    pub fn block_port(&self, from: IpAddr, port: u16) {
+    pub(crate) fn block_port(&self, from: IpAddr, port: u16) {
         *self.state().blocked_ports.entry((from, port)).or_default() += 1;
     }
 
     /// Removes one block added by [`Network::block_port`]. Does nothing if there is none.
-    pub fn unblock_port(&self, from: IpAddr, port: u16) {
+    pub(crate) fn unblock_port(&self, from: IpAddr, port: u16) {
         remove_block(&mut self.state().blocked_ports, (from, port));
     }
 
     /// Blocks inbound connections to a machine, like a misconfigured firewall. Its outbound
     /// connections still work.
-    pub fn make_unreachable(&self, address: IpAddr) {
+    pub(crate) fn make_unreachable(&self, address: IpAddr) {
         self.state().unreachable.insert(address);
     }
 
@@ -169,7 +169,7 @@ impl Network {
     /// Adds a delay to each delivery in one direction. Later deliveries queue behind it.
     ///
     /// # Panics
-    /// If the delay exceeds [`SLOWNESS_MAX`].
+    /// If the delay exceeds 400 ms.
     pub fn slow_down(&self, from: IpAddr, to: IpAddr, slowness: Duration) {
         assert!(slowness <= SLOWNESS_MAX, "the delay exceeds SLOWNESS_MAX");
         self.state().slowness.insert((from, to), slowness);
@@ -195,7 +195,7 @@ impl Network {
     }
 
     /// Resends a random recent request after `delay`, unless the network is healed first.
-    pub async fn send_again(&self, delay: Duration) {
+    pub(crate) async fn send_again(&self, delay: Duration) {
         let request = self.state().recent.random();
         if let Some(request) = request {
             self.send_after(delay, request).await;
@@ -212,13 +212,13 @@ impl Network {
 
     /// A machine's last request to an API, if it is among the recent requests.
     #[must_use]
-    pub fn last_request(&self, from: IpAddr, api: ApiKey) -> Option<Request> {
+    pub(crate) fn last_request(&self, from: IpAddr, api: ApiKey) -> Option<Request> {
         self.state().recent.last(from, api)
     }
 
     /// Resends a request on a new connection, and discards the response. Does nothing if the
     /// connection cannot be opened.
-    pub async fn send(&self, request: Request) {
+    pub(crate) async fn send(&self, request: Request) {
         let Request { from, to, frame, sent_at } = request;
         sleep(self.delay((from, to.ip()))).await;
         if self.is_blocked((from, to.ip()), (from, to)) {
@@ -251,7 +251,7 @@ impl Network {
     }
 
     /// Powers a machine off. Its connections go silent.
-    pub fn power_off(&self, address: IpAddr) {
+    pub(crate) fn power_off(&self, address: IpAddr) {
         let mut state = self.state();
         state.without_power.insert(address);
         state.listeners.retain(|listening, _| listening.ip() != address);
@@ -261,13 +261,13 @@ impl Network {
     }
 
     /// Powers a machine on. It remembers none of its connections.
-    pub fn power_on(&self, address: IpAddr) {
+    pub(crate) fn power_on(&self, address: IpAddr) {
         self.state().without_power.remove(&address);
     }
 
     /// Removes the listeners of a machine whose process has ended. Its connections close when its
     /// tasks are dropped.
-    pub fn process_ended(&self, address: IpAddr) {
+    pub(crate) fn process_ended(&self, address: IpAddr) {
         self.state().listeners.retain(|listening, _| listening.ip() != address);
     }
 
@@ -384,7 +384,7 @@ impl fmt::Debug for Network {
 pub(crate) const DELAY_MAX: Duration = LATENCY_MAX.saturating_add(SLOWNESS_MAX);
 
 /// The longest extra delay of a slow link.
-pub const SLOWNESS_MAX: Duration = Duration::from_millis(400);
+pub(crate) const SLOWNESS_MAX: Duration = Duration::from_millis(400);
 
 const LATENCY_MAX: Duration = Duration::from_millis(100);
 

@@ -29,8 +29,8 @@ pub(crate) mod answers;
 pub(crate) mod backups;
 mod bucket;
 mod compaction;
-pub mod coverage;
-pub mod disk;
+pub(crate) mod coverage;
+pub(crate) mod disk;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod invariant;
@@ -65,8 +65,8 @@ use protocol::{
 };
 use tokio::sync::Notify;
 
-pub use coverage::Reached;
-pub use disk::{DiskFiles, LogFiles};
+pub(crate) use coverage::Reached;
+pub(crate) use disk::{DiskFiles, LogFiles};
 pub(crate) use invariant::last_copy::COORDINATOR_TOPICS;
 pub(crate) use snapshots::SavedReplicas;
 pub(crate) use watched_disk::WatchedDisk;
@@ -85,12 +85,9 @@ use crate::{
     trace::{Trace, now},
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::observer::*;
-
 /// The way in which a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExitKind {
+pub(crate) enum ExitKind {
     /// A graceful shutdown: all files are synced and closed.
     Clean,
     /// A kill or an error exit: all writes survive.
@@ -101,7 +98,7 @@ pub enum ExitKind {
 
 /// The observer of a simulation. Clones share the state.
 #[derive(Clone)]
-pub struct Observer(Arc<Shared>);
+pub(crate) struct Observer(Arc<Shared>);
 
 struct Shared {
     trace: Trace,
@@ -115,7 +112,7 @@ impl Observer {
     /// Creates an observer for a cluster with this static broker configuration and this number of
     /// voters. It writes violations to the trace.
     #[must_use]
-    pub fn new(trace: &Trace, static_config: Overrides, voters: usize) -> Self {
+    pub(crate) fn new(trace: &Trace, static_config: Overrides, voters: usize) -> Self {
         let quorum = Quorum::new(voters);
         Self(Arc::new(Shared {
             trace: trace.clone(),
@@ -150,7 +147,7 @@ impl Observer {
     /// Records the start of a process, and returns the hook to which the process reports events.
     /// Events from the node's earlier processes are ignored from now on.
     #[must_use]
-    pub fn process_started(
+    pub(crate) fn process_started(
         &self,
         broker: BrokerId,
         files: Arc<dyn LogFiles>,
@@ -167,22 +164,22 @@ impl Observer {
     }
 
     /// Records that a broker has started to serve requests.
-    pub fn process_serves(&self, broker: BrokerId) {
+    pub(crate) fn process_serves(&self, broker: BrokerId) {
         self.check(|model| model.serves(broker));
     }
 
     /// Records the end of a node's process. Its later events are ignored.
-    pub fn process_ended(&self, broker: BrokerId, exit_kind: ExitKind) {
+    pub(crate) fn process_ended(&self, broker: BrokerId, exit_kind: ExitKind) {
         self.model().process_ended(broker, exit_kind);
     }
 
     /// Records that the log directories of a stopped node were emptied.
-    pub fn wiped(&self, broker: BrokerId) {
+    pub(crate) fn wiped(&self, broker: BrokerId) {
         self.model().wiped(broker);
     }
 
     /// Records that the controller of a stopped node lost its store.
-    pub fn controller_store_lost(&self, controller: BrokerId) {
+    pub(crate) fn controller_store_lost(&self, controller: BrokerId) {
         self.model().history_of(controller).quorum.voter_lost_disk(controller);
     }
 
@@ -197,7 +194,7 @@ impl Observer {
     }
 
     /// Records an injected disk fault, so that the damage is not reported as a violation.
-    pub fn disk_damaged(&self, broker: BrokerId) {
+    pub(crate) fn disk_damaged(&self, broker: BrokerId) {
         self.model().disk_damaged(broker);
     }
 
@@ -255,7 +252,7 @@ impl Observer {
     }
 
     /// Records that an operator is about to request unclean elections for a topic.
-    pub fn unclean_election_requested(&self, topic: &TopicName) {
+    pub(crate) fn unclean_election_requested(&self, topic: &TopicName) {
         self.model().unclean_election_requested(topic);
     }
 
@@ -320,25 +317,20 @@ impl Observer {
         look(&self.model().transactions)
     }
 
-    /// Counts a coverage point that the observer cannot detect itself.
-    pub fn reach(&self, point: &'static str) {
-        self.model().coverage.reach(point);
-    }
-
     /// The hit count of each coverage point.
     #[must_use]
-    pub fn reached(&self) -> Reached {
+    pub(crate) fn reached(&self) -> Reached {
         self.model().coverage.reached().clone()
     }
 
     /// The first violation, if there is one.
     #[must_use]
-    pub fn violation(&self) -> Option<Violation> {
+    pub(crate) fn violation(&self) -> Option<Violation> {
         self.0.violation.lock().clone()
     }
 
     /// Waits for the first violation. Only one task may wait at a time.
-    pub async fn violated(&self) -> Violation {
+    pub(crate) async fn violated(&self) -> Violation {
         loop {
             if let Some(violation) = self.violation() {
                 return violation;

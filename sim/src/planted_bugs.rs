@@ -20,10 +20,7 @@ mod trash;
 
 use protocol::Bug;
 
-use crate::{
-    property,
-    scenario::{CLUSTER_SWARMS, GROUP_SWARMS, PIPELINE_SWARMS, TRANSACTION_SWARMS},
-};
+use crate::scenario::{CLUSTER_SWARMS, GROUP_SWARMS, PIPELINE_SWARMS, TRANSACTION_SWARMS};
 
 /// The scenario for bugs that any producer or consumer can hit.
 const CLUSTER_SWARM: &str = CLUSTER_SWARMS[0].name;
@@ -39,33 +36,22 @@ const PIPELINE_SWARM: &str = PIPELINE_SWARMS[0].name;
 
 /// A planted bug, and how the simulator is expected to detect it.
 #[derive(Clone, Copy, Debug)]
-pub struct PlantedBug {
+pub(crate) struct PlantedBug {
     /// The switch that enables it.
-    pub bug: Bug,
+    pub(crate) bug: Bug,
     /// A one-line description.
-    pub title: &'static str,
+    pub(crate) title: &'static str,
     /// The limit on the seeds needed to detect it.
-    pub tier: Tier,
+    pub(crate) tier: Tier,
     /// The name of the scenario that runs with this bug by default.
-    #[deprecated(note = "use `scenario()`")]
-    pub hunting_ground: &'static str,
-    /// The ids of the [properties](property) that are expected to detect it, the likeliest first.
-    pub properties: &'static [&'static str],
-}
-
-/// The fields of a [`PlantedBug`] under their current names. A released field can have no alias.
-#[derive(Clone, Copy)]
-struct Definition {
-    bug: Bug,
-    title: &'static str,
-    tier: Tier,
-    scenario: &'static str,
-    properties: &'static [&'static str],
+    pub(crate) scenario: &'static str,
+    /// The [properties](crate::property) that are expected to detect it, the likeliest first.
+    pub(crate) properties: &'static [&'static str],
 }
 
 /// A limit on the number of seeds needed to detect a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tier {
+pub(crate) enum Tier {
     /// Nearly every seed detects the bug.
     Canary,
     /// The bug needs a common combination of faults.
@@ -77,7 +63,7 @@ pub enum Tier {
 impl Tier {
     /// The number of seeds within which the bug must be detected.
     #[must_use]
-    pub fn seeds_max(self) -> u64 {
+    pub(crate) fn seeds_max(self) -> u64 {
         match self {
             Self::Canary => 5,
             Self::A => 50,
@@ -87,7 +73,7 @@ impl Tier {
 
     /// The tier's name in `sim bugs`.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Canary => "canary",
             Self::A => "A",
@@ -97,38 +83,14 @@ impl Tier {
 }
 
 impl PlantedBug {
-    #[allow(deprecated)]
-    const fn new(Definition { bug, title, tier, scenario, properties }: Definition) -> Self {
-        Self { bug, title, tier, hunting_ground: scenario, properties }
-    }
-
-    /// The name of the scenario that runs with this bug by default.
-    #[must_use]
-    #[allow(deprecated)]
-    pub const fn scenario(&self) -> &'static str {
-        self.hunting_ground
-    }
-
-    /// The bug's short code, or its name if it has no code.
-    #[must_use]
-    pub fn id(&self) -> String {
-        self.bug.code().map_or_else(|| self.name(), str::to_owned)
-    }
-
     /// The bug's name.
     #[must_use]
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("{:?}", self.bug)
-    }
-
-    /// The names of [`Self::properties`].
-    #[must_use]
-    pub fn property_names(&self) -> Vec<&'static str> {
-        self.properties.iter().copied().map(property::name).collect()
     }
 }
 
-const TABLES: &[&[Definition]] = &[
+const TABLES: &[&[PlantedBug]] = &[
     replication::BUGS,
     controllers::BUGS,
     storage::BUGS,
@@ -145,13 +107,13 @@ const TABLES: &[&[Definition]] = &[
 ];
 
 /// All planted bugs, in the order of [`Bug::ALL`].
-pub const ALL: &[PlantedBug] = &{
-    let mut all = [PlantedBug::new(TABLES[0][0]); Bug::ALL.len()];
+pub(crate) const ALL: &[PlantedBug] = &{
+    let mut all = [TABLES[0][0]; Bug::ALL.len()];
     let mut tables = TABLES;
     while let [table, later @ ..] = tables {
         let mut bugs = *table;
-        while let [definition, rest @ ..] = bugs {
-            all[definition.bug as usize] = PlantedBug::new(*definition);
+        while let [planted, rest @ ..] = bugs {
+            all[planted.bug as usize] = *planted;
             bugs = rest;
         }
         tables = later;
@@ -159,10 +121,10 @@ pub const ALL: &[PlantedBug] = &{
     all
 };
 
-/// The bug with this name or code, ignoring case.
+/// The bug with this name, ignoring case.
 #[must_use]
-pub fn find(id: &str) -> Option<&'static PlantedBug> {
-    ALL.iter().find(|bug| [bug.name(), bug.id()].iter().any(|it| it.eq_ignore_ascii_case(id)))
+pub(crate) fn find(name: &str) -> Option<&'static PlantedBug> {
+    ALL.iter().find(|bug| bug.name().eq_ignore_ascii_case(name))
 }
 
 #[cfg(test)]
@@ -179,16 +141,16 @@ mod tests {
     #[test]
     fn every_default_scenario_exists() {
         for planted in ALL {
-            let name = planted.scenario();
+            let name = planted.scenario;
             assert_eq!(scenario::pick(Some(name), 0).unwrap().name, name);
         }
     }
 
     #[test]
-    fn bugs_are_found_by_name_and_by_code() {
+    fn bugs_are_found_by_name_in_any_case() {
         for planted in ALL {
-            for id in [planted.name(), planted.id(), planted.id().to_lowercase()] {
-                assert_eq!(find(&id).map(|found| found.bug), Some(planted.bug), "{id}");
+            for name in [planted.name(), planted.name().to_lowercase()] {
+                assert_eq!(find(&name).map(|found| found.bug), Some(planted.bug), "{name}");
             }
         }
         assert!(find("NoSuchBug").is_none());

@@ -16,7 +16,7 @@ use crate::{
 ///
 /// # Errors
 /// The file cannot be read, or is no schedule.
-pub fn load(file: &Path) -> Result<Schedule> {
+pub(crate) fn load(file: &Path) -> Result<Schedule> {
     let read = || Ok::<_, anyhow::Error>(serde_json::from_str(&std::fs::read_to_string(file)?)?);
     read().with_context(|| format!("reading the schedule {}", file.display()))
 }
@@ -25,7 +25,7 @@ pub fn load(file: &Path) -> Result<Schedule> {
 ///
 /// # Errors
 /// The schedule names a scenario, bug or action that this build lacks.
-pub fn replay(schedule: &Schedule) -> Result<Recording> {
+pub(crate) fn replay(schedule: &Schedule) -> Result<Recording> {
     let scenario = scenario::pick(Some(&schedule.scenario), schedule.seed)?;
     let find =
         |name: &String| planted_bugs::find(name).with_context(|| format!("unknown bug {name}"));

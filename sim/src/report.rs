@@ -22,12 +22,11 @@ const TRACE_LINES_MAX: usize = 60;
 
 /// The files of a report.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct Report {
+pub(crate) struct Report {
     /// The schedule, as JSON.
-    pub schedule: PathBuf,
+    pub(crate) schedule: PathBuf,
     /// The timeline.
-    pub timeline: PathBuf,
+    pub(crate) timeline: PathBuf,
 }
 
 /// Quotes a word of the command that repeats a run.
@@ -39,7 +38,7 @@ pub(crate) fn shell_word(text: &str) -> String {
 ///
 /// # Errors
 /// A file cannot be written.
-pub fn write(recording: &Recording, stem: &Path, command: &str) -> Result<Report> {
+pub(crate) fn write(recording: &Recording, stem: &Path, command: &str) -> Result<Report> {
     let report = Report {
         schedule: stem.with_added_extension("json"),
         timeline: stem.with_added_extension("html"),
@@ -61,7 +60,7 @@ fn page(recording: &Recording, command: &str) -> Result<String, fmt::Error> {
     let error = result.as_ref().err().map(|failure| &failure.error);
     let violation = error.and_then(|error| error.downcast_ref::<Violation>());
     let verdict = match (violation, error) {
-        (Some(violation), _) => format!("{} is violated", violation.name()),
+        (Some(violation), _) => format!("{} is violated", violation.property),
         (None, Some(_)) => "The run failed".to_owned(),
         (None, None) => "The run passed".to_owned(),
     };
@@ -171,7 +170,8 @@ mod tests {
                 })
             },
         );
-        let page = page(&record(Plan::new(Box::leak(Box::new(scenario)), 1)), "a && b").unwrap();
+        let page =
+            page(&record(Plan::new(Box::leak(Box::new(scenario)), 1), None), "a && b").unwrap();
         for text in [
             ">node 3<",
             ">writer 1<",

@@ -15,7 +15,7 @@ use madsim::{Config, runtime::Runtime};
 use protocol::Bug;
 use tokio::select;
 
-pub use self::scenario::Scenario;
+pub(crate) use self::scenario::Scenario;
 use crate::{
     checker::HistoryReport,
     choices,
@@ -39,96 +39,86 @@ const STACK_BYTES: usize = 64 << 20;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The scenario to run.
-    pub scenario: &'static Scenario,
+    pub(crate) scenario: &'static Scenario,
     /// The seed of all randomness.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The planted bug to enable.
-    pub bug: Option<Bug>,
+    pub(crate) bug: Option<Bug>,
     /// Whether only the client history is checked. The observer's violations and the scenario's own
     /// result are then ignored.
-    pub is_blind: bool,
+    pub(crate) is_blind: bool,
 }
 
+#[cfg(test)]
 impl Plan {
     /// Creates a plan with all checks and no planted bug.
     #[must_use]
-    pub fn new(scenario: &'static Scenario, seed: u64) -> Self {
+    pub(crate) fn new(scenario: &'static Scenario, seed: u64) -> Self {
         Self { scenario, seed, bug: None, is_blind: false }
     }
 }
 
 /// The result of a successful run.
 #[derive(Debug)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// The hash of the trace.
-    pub trace: u64,
+    pub(crate) trace: u64,
     /// The simulated duration.
-    pub simulated: Duration,
+    pub(crate) simulated: Duration,
     /// The checked client history.
-    pub testimony: HistoryReport,
+    pub(crate) history_report: HistoryReport,
     /// The failure that a blind run ignored.
-    pub not_minded: Option<anyhow::Error>,
+    pub(crate) ignored_error: Option<anyhow::Error>,
 }
 
 /// The result of a failed run.
 #[derive(Debug)]
-pub struct Failure {
+pub(crate) struct Failure {
     /// The violation, or the error that stopped the run.
-    pub error: anyhow::Error,
+    pub(crate) error: anyhow::Error,
     /// The number of times that the planted bug's code ran.
-    pub times_met: u64,
+    pub(crate) times_met: u64,
     /// The client history up to the failure.
-    pub testimony: Option<HistoryReport>,
+    pub(crate) history_report: Option<HistoryReport>,
 }
 
 impl Failure {
-    /// The id of the violated property, if the failure is a violation.
-    #[must_use]
-    pub fn property(&self) -> Option<&'static str> {
-        self.error.downcast_ref::<Violation>().map(|violation| violation.property)
-    }
-
     /// The name of the violated property, if the failure is a violation.
     #[must_use]
-    pub fn property_name(&self) -> Option<&'static str> {
-        self.error.downcast_ref::<Violation>().map(Violation::name)
+    pub(crate) fn property(&self) -> Option<&'static str> {
+        self.error.downcast_ref::<Violation>().map(|violation| violation.property)
     }
 }
 
-/// Runs a scenario with a seed. The client history is checked even if all other checks pass.
+/// Like [`record`], but returns only the result.
 ///
 /// # Errors
 /// A property is violated, the scenario failed, or a task panicked.
-pub fn run(plan: Plan) -> Result<Outcome, Failure> {
-    record(plan).result
+#[cfg(test)]
+pub(crate) fn run(plan: Plan) -> Result<Outcome, Failure> {
+    record(plan, None).result
 }
 
 /// A run's result, with all that is needed to replay and to explain it.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct Recording {
-    /// The result, as [`run`] returns it.
-    pub result: Result<Outcome, Failure>,
+pub(crate) struct Recording {
+    /// The outcome, or the violation or error that ended the run.
+    pub(crate) result: Result<Outcome, Failure>,
     /// The schedule that the run followed.
-    pub schedule: Schedule,
+    pub(crate) schedule: Schedule,
     /// How often each coverage marker was reached.
-    pub reached: Reached,
+    pub(crate) reached: Reached,
     /// The planted bugs whose switches were reached. No other bug can change this run.
-    pub switches: Vec<Bug>,
+    pub(crate) switches: Vec<Bug>,
     pub(crate) journal: Vec<journal::Entry>,
 }
 
-/// Like [`run`], but also returns the run's schedule and coverage.
+/// Runs a scenario with a seed. The client history is checked even if all other checks pass. With a
+/// user's own cluster, the scenario must be the swarm.
 #[must_use]
-pub fn record(plan: Plan) -> Recording {
-    record_on(plan, None)
-}
-
-/// Like [`record`], on a user's own cluster if there is one. The scenario must then be the swarm.
-#[must_use]
-pub fn record_on(plan: Plan, cluster: Option<UserCluster>) -> Recording {
+pub(crate) fn record(plan: Plan, cluster: Option<UserCluster>) -> Recording {
     let header = Schedule {
         scenario: plan.scenario.name.to_owned(),
         seed: plan.seed,
@@ -185,7 +175,7 @@ impl Setup<'_> {
         let times_met = Bug::times_met();
         let switches = Bug::reached();
         Bug::arm(None);
-        let failure = |(error, testimony)| Failure { error, times_met, testimony };
+        let failure = |(error, history_report)| Failure { error, times_met, history_report };
         Recording {
             result: state.finish(header.blind, result).map_err(failure),
             schedule: self.scheduler.recorded(),
@@ -247,7 +237,7 @@ impl RunState {
             Ok(report) => report,
             Err(error) => return Err((result.err().unwrap_or(error), None)),
         };
-        let (error, not_minded) = match result {
+        let (error, ignored_error) = match result {
             Err(error) if !is_blind => (Some(error), None),
             result => (report.violation().map(anyhow::Error::from), result.err()),
         };
@@ -255,7 +245,7 @@ impl RunState {
             Some(error) => Err((error, Some(report))),
             None => {
                 let (trace, simulated) = (self.trace.hash(), self.simulated.get());
-                Ok(Outcome { trace, simulated, testimony: report, not_minded })
+                Ok(Outcome { trace, simulated, history_report: report, ignored_error })
             }
         }
     }

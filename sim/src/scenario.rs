@@ -82,17 +82,15 @@ use self::conformance::{
     leader, log, log_reports, repair, retention, share_partition, topic_settings,
     transaction_coordinator, waiting_requests,
 };
-pub use self::swarm::{plan::allowed_pairs, presets::*};
-#[allow(deprecated)]
-pub use crate::deprecated::scenario::*;
-pub use crate::run::Scenario;
-use crate::{cluster_spec::ClusterSpec, deprecated};
+pub(crate) use self::swarm::{plan::allowed_pairs, presets::*};
+use crate::cluster_spec::ClusterSpec;
+pub(crate) use crate::run::Scenario;
 
 macro_rules! scenarios {
     ($($group:ident on ($shape:expr) { $($module:ident::$name:ident,)+ })+) => {
         $(
             /// A group of scenarios that run on the same cluster shape.
-            pub const $group: &[Scenario] = &[$(
+            const $group: &[Scenario] = &[$(
                 Scenario::new(stringify!($name), $shape, |world| {
                     checks::without_false_damage(Box::pin($module::$name(world)))
                 }),
@@ -118,10 +116,12 @@ scenarios! {
         failover::controller_failover_during_metadata_change,
         power_loss::synced_records_survive_cluster_power_loss,
         power_loss::cluster_power_loss_loses_only_unsynced_tail,
-        upgrade::metadata_version_upgrade_and_downgrade,
         full_disk::leader_with_a_full_disk_is_replaced,
         clocks::clock_that_is_ahead_expires_no_record_early,
         clocks::records_expire_after_a_week_without_power,
+    }
+    UPGRADE on (|| three_nodes().at_previous_level()) {
+        upgrade::metadata_version_rises_under_faults,
     }
     FAILURE_DETECTION_ON_COMBINED_NODES on (failure_detection::combined_nodes) {
         failure_detection::unresponsive_broker_is_replaced_within_3_s,
@@ -130,7 +130,7 @@ scenarios! {
     FAILURE_DETECTION on (failure_detection::separate_controllers) {
         failure_detection::one_broken_link_deposes_no_leader,
         failure_detection::loaded_cluster_moves_no_leader,
-        failure_detection::early_fencing_needs_metadata_version_3,
+        failure_detection::paused_broker_is_fenced_as_unresponsive,
         failure_detection::coordinator_lease_ends_before_early_fencing,
         failure_detection::stalled_disk_loses_its_leaders_within_10_s,
     }
@@ -164,7 +164,7 @@ scenarios! {
         awaited_brokers::election_waits_for_brokers_that_recover_their_logs,
         awaited_brokers::time_limit_starts_when_a_hung_broker_is_stopped,
     }
-    COPIES on (copies::three_introduced_controllers) {
+    COPIES on (copies::three_initial_controllers) {
         copies::cloned_voter_takes_no_address,
         copies::drill_stops_no_controller,
         copies::brokers_refuse_a_drill_at_a_controllers_address,
@@ -355,7 +355,6 @@ scenarios! {
         journal::journal_revives_no_truncated_record,
         journal::journal_revives_no_record_of_a_deleted_topic,
         journal::acked_records_survive_a_damaged_journal,
-        journal::downgrade_drains_and_removes_the_journal,
     }
     BACKGROUND_SYNC on (background_sync::three_brokers) {
         background_sync::cluster_power_loss_loses_only_the_last_seconds,
@@ -395,8 +394,10 @@ scenarios! {
     TRANSACTION_CONFORMANCE on (conformance::with_short_lived_producers) {
         transaction_coordinator::transaction_coordinator_conforms,
     }
-    SCRIPTED_BROKERS on (conformance::for_scripted_brokers) {
+    CONTROLLER_CONFORMANCE on (conformance::for_scripted_brokers_at_either_level) {
         controller::controller_conforms_to_model,
+    }
+    SCRIPTED_BROKERS on (conformance::for_scripted_brokers) {
         leader::leader_conforms,
     }
     RECOVERY_CONFORMANCE on (conformance::for_recovery) {
@@ -542,7 +543,7 @@ fn three_brokers_and_controllers(controllers: i32) -> ClusterSpec {
 }
 
 /// All scenarios.
-pub fn all() -> impl Iterator<Item = &'static Scenario> {
+pub(crate) fn all() -> impl Iterator<Item = &'static Scenario> {
     PRESETS.iter().chain(GROUPS).copied().flatten()
 }
 
@@ -567,8 +568,9 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
         FAST_TIERING,
     ]),
     ("conformance", &[
-        CONFORMANCE, OFFSET_EXPIRY_CONFORMANCE, TRANSACTION_CONFORMANCE, SCRIPTED_BROKERS,
-        RECOVERY_CONFORMANCE, REPAIR_CONFORMANCE, SHARE_CONFORMANCE, TOPIC_SETTINGS, WAITING_REQUESTS,
+        CONFORMANCE, OFFSET_EXPIRY_CONFORMANCE, TRANSACTION_CONFORMANCE, CONTROLLER_CONFORMANCE,
+        SCRIPTED_BROKERS, RECOVERY_CONFORMANCE, REPAIR_CONFORMANCE, SHARE_CONFORMANCE, TOPIC_SETTINGS,
+        WAITING_REQUESTS,
     ]),
 ];
 
@@ -578,8 +580,8 @@ const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
 ///
 /// # Errors
 /// No scenario has that name.
-pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
-    let name = deprecated::current_scenario_name(name.unwrap_or(SWARM[0].name));
+pub(crate) fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
+    let name = name.unwrap_or(SWARM[0].name);
     let seed = usize::try_from(seed).unwrap_or(usize::MAX);
     if let Some((_, groups)) = CAMPAIGNS.iter().find(|(campaign, _)| *campaign == name) {
         let group = groups[seed % groups.len()];

@@ -18,37 +18,36 @@ use crate::entity::{Entity, Stream, draw_seed};
 /// Everything that determines a run of a given build.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Schedule {
+pub(crate) struct Schedule {
     /// The name of the scenario.
-    pub scenario: String,
+    pub(crate) scenario: String,
     /// The seed of all streams but those of the events.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The seed of the order in which tasks run. A run of a seed uses that seed.
-    pub task_order: u64,
+    pub(crate) task_order: u64,
     /// The name of the planted bug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bug: Option<String>,
+    pub(crate) bug: Option<String>,
     /// Whether only the client history is checked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub blind: bool,
+    pub(crate) blind: bool,
     /// The user's own cluster, in place of one that the seed draws.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cluster: Option<UserCluster>,
+    pub(crate) cluster: Option<UserCluster>,
     /// The optional clients that run.
-    pub clients: Vec<String>,
+    pub(crate) clients: Vec<String>,
     /// A swarm's drawn features, settings, limits and rare paths.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub choices: Vec<String>,
+    pub(crate) choices: Vec<String>,
     /// The scenario's periods of random faults, in order. A directed scenario has none.
-    pub periods: Vec<Period>,
+    pub(crate) periods: Vec<Period>,
 }
 
 /// The nodes and settings that a user's `server.properties` stands for. A schedule holds them, so
 /// that a replay needs no file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct UserCluster {
+pub(crate) struct UserCluster {
     pub(crate) brokers: u8,
     pub(crate) controllers: u8,
     /// Otherwise the first brokers are the controllers.
@@ -66,34 +65,32 @@ pub struct UserCluster {
 /// A period of random faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Period {
+pub(crate) struct Period {
     /// Its length.
-    pub duration_ms: u32,
+    pub(crate) duration_ms: u32,
     /// Its faults and operations.
-    pub events: Vec<Event>,
+    pub(crate) events: Vec<Event>,
 }
 
 /// A fault or an operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Event {
+pub(crate) struct Event {
     /// When it is due, from the start of its period.
-    pub at_ms: u32,
+    pub(crate) at_ms: u32,
     /// The name of the fault or the operation.
-    pub action: String,
+    pub(crate) action: String,
     /// The target of a fault. Without one, the stream picks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<i32>,
+    pub(crate) node: Option<i32>,
     /// A coverage marker. The fault waits for it, and hits the node that reaches it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub when: Option<String>,
+    pub(crate) when: Option<String>,
     /// The seed of the event's own choices, such as its duration.
-    pub stream: u64,
+    pub(crate) stream: u64,
     /// Whether it started in the recorded run. The fault budget refuses some. A replay ignores this.
     #[serde(default)]
-    pub started: bool,
+    pub(crate) started: bool,
 }
 
 impl Event {
@@ -105,7 +102,7 @@ impl Event {
 
 impl Schedule {
     /// The events that started in the recorded run.
-    pub fn started(&self) -> impl Iterator<Item = &Event> {
+    pub(crate) fn started(&self) -> impl Iterator<Item = &Event> {
         self.periods.iter().flat_map(|period| &period.events).filter(|event| event.started)
     }
 }

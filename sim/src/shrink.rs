@@ -20,27 +20,26 @@ const LEAD_OUT_MS: u32 = 5_000;
 
 /// Identifies a failure across runs: the violated property, or else the message without numbers.
 #[must_use]
-pub fn signature(failure: &Failure) -> String {
+pub(crate) fn signature(failure: &Failure) -> String {
     let message = || failure.error.to_string().replace(|c: char| c.is_ascii_digit(), "");
     failure.property().map_or_else(message, str::to_owned)
 }
 
 /// The result of a search.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct Shrunk {
+pub(crate) struct Shrunk {
     /// The smallest schedule that was seen to fail.
-    pub schedule: Schedule,
+    pub(crate) schedule: Schedule,
     /// The number of replays.
-    pub runs: usize,
+    pub(crate) runs: usize,
     /// False if the time ran out first.
-    pub is_minimal: bool,
+    pub(crate) is_minimal: bool,
 }
 
 /// Shrinks the recorded schedule of a failed run, with up to `jobs` replays at a time.
 ///
 /// `fails` replays a schedule, and returns its recorded form if it fails in the same way.
-pub fn shrink(
+pub(crate) fn shrink(
     schedule: Schedule,
     time_max: Duration,
     jobs: usize,

@@ -31,7 +31,7 @@ pub(crate) type StoresSnapshot = BTreeMap<PathBuf, Vec<Entry>>;
 
 /// A factory of stores that simulate crashes.
 #[derive(Debug)]
-pub struct SimStores {
+pub(crate) struct SimStores {
     inner: Arc<dyn Stores>,
     /// The real directory that holds all stores, regardless of their simulated paths.
     root: PathBuf,
@@ -60,7 +60,7 @@ impl SimStores {
     /// Wraps `inner`, whose stores are kept in the existing directory `root`. The seed determines
     /// which batches a power loss drops.
     #[must_use]
-    pub fn new(inner: Arc<dyn Stores>, root: &Path, seed: u64) -> Arc<Self> {
+    pub(crate) fn new(inner: Arc<dyn Stores>, root: &Path, seed: u64) -> Arc<Self> {
         let rng = Mutex::new(StdRng::seed_from_u64(seed));
         Arc::new(Self { inner, root: root.to_owned(), volumes: Mutex::default(), rng })
     }
@@ -75,7 +75,7 @@ impl SimStores {
     }
 
     /// Simulates a process crash: closes all stores, and keeps all writes.
-    pub fn crash_process(&self) {
+    pub(crate) fn crash_process(&self) {
         for volume in self.volumes.lock().values() {
             volume.lock().close();
         }
@@ -83,7 +83,7 @@ impl SimStores {
 
     /// Simulates a power loss: keeps a random prefix of the unsynced batches. Returns the number of
     /// batches lost.
-    pub fn lose_power(&self) -> usize {
+    pub(crate) fn lose_power(&self) -> usize {
         let mut lost = 0;
         for volume in self.volumes.lock().values() {
             let mut volume = volume.lock();
@@ -97,7 +97,7 @@ impl SimStores {
 
     /// Makes every open store fail after `writes` more writes, until it is reopened. RocksDB
     /// behaves like this when it cannot write its write-ahead log.
-    pub fn fail_after(&self, writes: u32) {
+    pub(crate) fn fail_after(&self, writes: u32) {
         for volume in self.volumes.lock().values() {
             let mut volume = volume.lock();
             volume.fails_after = volume.base.is_some().then_some(writes);
@@ -107,12 +107,12 @@ impl SimStores {
     /// Whether a write to a store has failed since it was last opened. A node that is exiting for that
     /// reason may have closed it already.
     #[must_use]
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.volumes.lock().values().any(|volume| volume.lock().has_failed)
     }
 
     /// Cancels the injected failures that have not occurred yet.
-    pub fn cancel_failures(&self) {
+    pub(crate) fn cancel_failures(&self) {
         for volume in self.volumes.lock().values() {
             volume.lock().fails_after = None;
         }
@@ -156,7 +156,7 @@ impl SimStores {
     ///
     /// # Errors
     /// A store is open, or its real files cannot be removed.
-    pub fn destroy_all(&self) -> Result<(), Error> {
+    pub(crate) fn destroy_all(&self) -> Result<(), Error> {
         let paths: Vec<PathBuf> = self.volumes.lock().keys().cloned().collect();
         paths.iter().try_for_each(|path| self.destroy(path))
     }

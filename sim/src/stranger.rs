@@ -164,7 +164,8 @@ impl Stranger {
             clock: Arc::new(SkewedClock::new(Instant::now(), 0)),
             entropy: Arc::new(SeededEntropy::new(stream.next_u64())),
             quorum_runtime: tokio::runtime::Handle::current(),
-            witness: Arc::new(NoopObserver),
+            observer: Arc::new(NoopObserver),
+            object_store: None,
         })
     }
 }

@@ -10,11 +10,11 @@ use crate::journal::{self, Change};
 
 /// The running hash of a run's trace lines. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Trace(Arc<Mutex<Hash>>);
+pub(crate) struct Trace(Arc<Mutex<Hash>>);
 
 impl Trace {
     /// Adds a line. `RUST_LOG=sim=info` shows it.
-    pub fn note(&self, line: impl fmt::Display) {
+    pub(crate) fn note(&self, line: impl fmt::Display) {
         let line = format!("{:.6} {line}", now().as_secs_f64());
         tracing::info!(target: "sim", "{line}");
         let mut hash = self.0.lock();
@@ -25,7 +25,7 @@ impl Trace {
 
     /// The hash of all lines.
     #[must_use]
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.0.lock().0
     }
 }

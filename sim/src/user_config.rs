@@ -15,7 +15,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use broker::config::broker_key;
 use storage::properties;
 
-pub use self::flags::ClusterFlags;
+pub(crate) use self::flags::ClusterFlags;
 use self::{
     guarantees::{Durability, REPLICATED},
     keys::Treatment,
@@ -41,7 +41,7 @@ type File = BTreeMap<String, String>;
 
 /// A user's configuration, as the simulator runs it. It displays as a description for that user.
 #[derive(Debug)]
-pub struct UserConfig {
+pub(crate) struct UserConfig {
     cluster: UserCluster,
     /// The treatment of each key of the file.
     treatments: BTreeMap<String, Treatment>,
@@ -52,7 +52,7 @@ impl UserConfig {
     ///
     /// # Errors
     /// A value that the simulator would use is invalid, or the cluster cannot be simulated.
-    pub fn parse(text: &str, nodes: Option<u8>, racks: Option<u8>) -> Result<Self> {
+    pub(crate) fn parse(text: &str, nodes: Option<u8>, racks: Option<u8>) -> Result<Self> {
         let properties = properties::parse(text)
             .map_err(|bad| anyhow!("line {} has a malformed escape", bad.line))?;
         let trimmed = |line: properties::Property| (line.key, line.value.trim().to_owned());
@@ -85,7 +85,7 @@ impl UserConfig {
 
     /// The cluster to simulate.
     #[must_use]
-    pub fn into_cluster(self) -> UserCluster {
+    pub(crate) fn into_cluster(self) -> UserCluster {
         self.cluster
     }
 

@@ -3,29 +3,29 @@
 
 pub(crate) mod access_changes;
 pub(crate) mod backups;
-pub mod churn;
-pub mod consume;
+pub(crate) mod churn;
+pub(crate) mod consume;
 pub(crate) mod coordinator_link;
-pub mod latest;
-pub mod members;
+pub(crate) mod latest;
+pub(crate) mod members;
 pub(crate) mod mirror;
-pub mod poll_recorder;
+pub(crate) mod poll_recorder;
 pub(crate) mod probe;
-pub mod produce;
-pub mod producer_ids;
+pub(crate) mod produce;
+pub(crate) mod producer_ids;
 pub(crate) mod purged_topic;
 pub(crate) mod queue;
-pub mod registers;
+pub(crate) mod registers;
 pub(crate) mod registry;
-pub mod sender;
-pub mod shared_topics;
+pub(crate) mod sender;
+pub(crate) mod shared_topics;
 pub(crate) mod source_changes;
 pub(crate) mod streams;
 pub(crate) mod tiered_topics;
-pub mod topics;
+pub(crate) mod topics;
 pub(crate) mod transactions;
 pub(crate) mod trash;
-pub mod unclean_topic;
+pub(crate) mod unclean_topic;
 pub(crate) mod undeletes;
 
 use std::{
@@ -41,42 +41,30 @@ use client::{Admin, Cluster, NewTopic, Offsets};
 use protocol::{ErrorCode, GroupId, PartitionIndex, TopicPartition};
 use tokio::time::sleep;
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload::*;
-
-#[allow(deprecated)]
-pub use crate::deprecated::workload_items::*;
-
-#[allow(deprecated)]
-pub use crate::deprecated::workload_gamble as gamble;
-
-#[allow(deprecated)]
-pub use crate::deprecated::workload_witness as witness;
-
 /// The topics of a run without the fault budget, each with its first replication factor.
 pub(crate) const FEW_REPLICAS: [(&str, i16); 3] =
     [("one-replica", 1), ("two-replicas", 2), ("three-replicas", 3)];
 
 /// Signals workloads to stop. Clones share the signal.
 #[derive(Clone, Debug, Default)]
-pub struct StopSignal(Arc<AtomicBool>);
+pub(crate) struct StopSignal(Arc<AtomicBool>);
 
 impl StopSignal {
     /// Stops the workloads from starting new operations.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.0.store(true, Ordering::SeqCst);
     }
 
     /// Whether [`Self::stop`] was called.
     #[must_use]
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.0.load(Ordering::SeqCst)
     }
 }
 
 /// When a partition's log is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flush {
+pub(crate) enum Flush {
     /// Before every acknowledgement (`flush.messages=1`).
     BeforeAcknowledging,
     /// At the broker's discretion, which is the default.
@@ -87,7 +75,7 @@ pub enum Flush {
 ///
 /// # Errors
 /// The topic could not be created.
-pub async fn create_topic(
+pub(crate) async fn create_topic(
     cluster: &Cluster,
     name: &str,
     partitions: i32,
@@ -99,7 +87,7 @@ pub async fn create_topic(
 /// A topic with small segments, so that logs roll often. It has the cluster's default replication
 /// factor.
 #[must_use]
-pub fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic {
+pub(crate) fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic {
     let topic = NewTopic::new(name)
         .partitions(partitions)
         .config("internal.segment.bytes", "6000")
@@ -114,7 +102,7 @@ pub fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic {
 ///
 /// # Errors
 /// The topic could not be created.
-pub async fn create(cluster: &Cluster, topic: NewTopic) -> Result<Vec<TopicPartition>> {
+pub(crate) async fn create(cluster: &Cluster, topic: NewTopic) -> Result<Vec<TopicPartition>> {
     let assigned = i32::try_from(topic.assignments.as_ref().map_or(1, Vec::len))?;
     let (name, count) = (topic.name.clone(), topic.partitions.unwrap_or(assigned));
     let results = Admin::new(cluster.clone()).create_topics(&[topic], false).await?;
@@ -134,7 +122,11 @@ pub async fn create(cluster: &Cluster, topic: NewTopic) -> Result<Vec<TopicParti
 ///
 /// # Errors
 /// The commit fails with any error other than UNKNOWN_TOPIC_OR_PARTITION.
-pub async fn commit_first(cluster: &Cluster, group: &GroupId, offsets: &Offsets) -> Result<()> {
+pub(crate) async fn commit_first(
+    cluster: &Cluster,
+    group: &GroupId,
+    offsets: &Offsets,
+) -> Result<()> {
     let admin = Admin::new(cluster.clone());
     while let Err(error) = admin.alter_consumer_group_offsets(group, offsets).await {
         ensure!(error.code() == Some(ErrorCode::UnknownTopicOrPartition), error);

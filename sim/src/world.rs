@@ -44,19 +44,19 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The whole simulation. Clones share the state.
 #[derive(Clone)]
-pub struct World {
+pub(crate) struct World {
     /// The network between all machines and clients.
-    pub network: Network,
+    pub(crate) network: Network,
     /// The trace of the run.
-    pub trace: Trace,
+    pub(crate) trace: Trace,
     /// The current roles of the nodes: leaders, ISRs and the active controller.
-    pub cast: ClusterView,
+    pub(crate) view: ClusterView,
     /// The checker of the nodes' internal invariants.
-    pub observer: Observer,
+    pub(crate) observer: Observer,
     /// The history of client operations.
-    pub history: History,
+    pub(crate) history: History,
     /// Whether only the client history is checked, and the observer's violations are ignored.
-    pub is_blind: bool,
+    pub(crate) is_blind: bool,
     /// The object store of a cluster with tiered storage.
     pub(crate) bucket: Option<SimBucket>,
     pub(crate) scheduler: Scheduler,
@@ -74,7 +74,7 @@ impl World {
     ///
     /// # Errors
     /// The settings are invalid, or a directory cannot be created.
-    pub fn new(directory: &Path, spec: ClusterSpec, trace: Trace) -> Result<Self> {
+    pub(crate) fn new(directory: &Path, spec: ClusterSpec, trace: Trace) -> Result<Self> {
         let carrier = Handle::current().create_node().name("network").build();
         let (static_config, voters) = static_config_and_voters(&spec)?;
         let observer = Observer::new(&trace, static_config, voters);
@@ -88,7 +88,7 @@ impl World {
         trace: &Trace,
         observer: Observer,
     ) -> Result<Self> {
-        let cast = ClusterView::default();
+        let view = ClusterView::default();
         let bucket = spec.orphan_grace().map(|_| SimBucket::new(&spec, &observer));
         let machine = |node| {
             let directory = stores_of(directory, node)?;
@@ -98,7 +98,7 @@ impl World {
                 network,
                 trace,
                 &directory,
-                (&cast, &observer, bucket.as_ref()),
+                (&view, &observer, bucket.as_ref()),
             )
         };
         let machines = spec.nodes.iter().map(machine).collect::<Result<Vec<_>>>()?;
@@ -106,7 +106,7 @@ impl World {
         Ok(Self {
             network: network.clone(),
             trace: trace.clone(),
-            cast,
+            view,
             observer,
             history: History::default(),
             is_blind: false,
@@ -123,7 +123,7 @@ impl World {
     ///
     /// # Errors
     /// A node fails to start.
-    pub async fn start(&self) -> Result<()> {
+    pub(crate) async fn start(&self) -> Result<()> {
         for machine in self.machines() {
             machine.start();
         }
@@ -134,7 +134,7 @@ impl World {
     ///
     /// # Errors
     /// A node exits or times out.
-    pub async fn wait_until_all_serve(&self) -> Result<()> {
+    pub(crate) async fn wait_until_all_serve(&self) -> Result<()> {
         for machine in self.machines() {
             let serves = machine.wait_until_serving().await;
             serves.with_context(|| format!("node {}", machine.id()))?;
@@ -144,23 +144,23 @@ impl World {
 
     /// The spec of the cluster.
     #[must_use]
-    pub fn spec(&self) -> &ClusterSpec {
+    pub(crate) fn spec(&self) -> &ClusterSpec {
         &self.spec
     }
 
     /// All machines, in the order of their ids.
     #[must_use]
-    pub fn machines(&self) -> &[Machine] {
+    pub(crate) fn machines(&self) -> &[Machine] {
         &self.machines
     }
 
     /// The machines with the broker role.
-    pub fn brokers(&self) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn brokers(&self) -> impl Iterator<Item = &Machine> {
         self.machines().iter().filter(|machine| machine.spec().is_broker)
     }
 
     /// The machines with the controller role.
-    pub fn controllers(&self) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn controllers(&self) -> impl Iterator<Item = &Machine> {
         self.machines().iter().filter(|machine| machine.spec().is_controller)
     }
 
@@ -169,7 +169,7 @@ impl World {
     /// # Panics
     /// If there is none.
     #[must_use]
-    pub fn machine(&self, id: BrokerId) -> &Machine {
+    pub(crate) fn machine(&self, id: BrokerId) -> &Machine {
         let found = self.machines().iter().find(|machine| machine.id() == id);
         found.expect("the node id belongs to the cluster")
     }
@@ -179,7 +179,7 @@ impl World {
     /// # Panics
     /// If the cluster has several nodes.
     #[must_use]
-    pub fn single_machine(&self) -> &Machine {
+    pub(crate) fn single_machine(&self) -> &Machine {
         assert!(self.spec.is_single(), "the cluster has more than one machine");
         &self.machines[0]
     }
@@ -188,7 +188,7 @@ impl World {
     ///
     /// # Errors
     /// No broker responds.
-    pub async fn client(&self) -> Result<Cluster> {
+    pub(crate) async fn client(&self) -> Result<Cluster> {
         self.connect_client(self.brokers().map(Machine::address).collect(), CLIENT_RETRY_TIMEOUT)
             .await
     }
@@ -197,7 +197,7 @@ impl World {
     ///
     /// # Errors
     /// No broker responds.
-    pub async fn client_without_retries(&self) -> Result<Cluster> {
+    pub(crate) async fn client_without_retries(&self) -> Result<Cluster> {
         let addresses: Vec<_> = self.brokers().map(Machine::address).collect();
         let deadline = Instant::now() + CLIENT_RETRY_TIMEOUT;
         loop {
@@ -213,7 +213,7 @@ impl World {
     ///
     /// # Errors
     /// The node does not respond.
-    pub async fn client_of(&self, machine: &Machine) -> Result<Cluster> {
+    pub(crate) async fn client_of(&self, machine: &Machine) -> Result<Cluster> {
         self.connect_client(vec![machine.address()], CLIENT_RETRY_TIMEOUT).await
     }
 
@@ -257,14 +257,14 @@ impl World {
 
     /// The address of the clients' host.
     #[must_use]
-    pub fn clients(&self) -> IpAddr {
+    pub(crate) fn clients(&self) -> IpAddr {
         address_of(CLIENTS)
     }
 
     /// The machine's count of power losses at the time when it sent a response that arrives now.
     /// `None` if that is ambiguous, as it always is with several machines.
     #[must_use]
-    pub fn power_losses_of_sender(&self) -> Option<u32> {
+    pub(crate) fn power_losses_of_sender(&self) -> Option<u32> {
         match &*self.machines {
             [only] => only.power_losses_of_sender(),
             _ => None,
@@ -274,7 +274,7 @@ impl World {
     /// A topic's settings, with the cluster's defaults.
     pub(crate) fn topic_config(&self, topic: &TopicName) -> TopicConfig {
         let defaults = &self.machines[0].config().static_overrides;
-        TopicConfig::resolve(&self.cast.image().configs().layers(topic.as_str(), defaults))
+        TopicConfig::resolve(&self.view.image().configs().layers(topic.as_str(), defaults))
     }
 
     /// The object store, which the cluster must have.
@@ -284,7 +284,7 @@ impl World {
 
     /// The partitions of all topics that have a remote log.
     pub(crate) fn tiered_partitions(&self) -> Vec<TopicPartition> {
-        let image = self.cast.image();
+        let image = self.view.image();
         let topics =
             image.remote_logs().all_active().filter_map(|log| image.topics().by_id(log.topic_id));
         let names = topics.flat_map(|topic| {

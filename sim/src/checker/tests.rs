@@ -24,7 +24,7 @@ fn fully_read_log() -> HistoryLog {
 fn add(log: &mut HistoryLog, process: u32, invocation: ClientAction, completion: ClientAction) {
     for (kind, operation) in [(Kind::Invoke, invocation), (Kind::Ok, completion)] {
         let at = Duration::from_millis(log.ops.len() as u64);
-        log.ops.push(Op { process: ProcessId(process), at, kind, act: operation });
+        log.ops.push(Op { process: ProcessId(process), at, kind, action: operation });
     }
 }
 
@@ -34,7 +34,7 @@ fn send(log: &mut HistoryLog, value: &'static str, offset: i64, mode: ProducerMo
         partition: Some(partition()),
         value: Bytes::from_static(value.as_bytes()),
         offset,
-        care: mode,
+        mode,
     };
     add(log, 1, operation(None), operation(Some(Offset(offset))));
 }
@@ -75,8 +75,8 @@ fn lost_record_counts_only_if_the_log_was_read_to_its_end() {
 #[test]
 fn acks_1_counts_only_under_the_leader_guarantee() {
     for (guarantee, expected) in [
-        (DurabilityGuarantee::OfAll, false),
-        (DurabilityGuarantee::OfTheLeader, true),
+        (DurabilityGuarantee::AcksAll, false),
+        (DurabilityGuarantee::AcksLeader, true),
         (DurabilityGuarantee::Nothing, false),
     ] {
         let mut log = fully_read_log();
@@ -129,7 +129,7 @@ fn partition_of_a_record_is_inferred_from_later_operations() {
         partition,
         value: value.clone(),
         offset: None,
-        care: SAFE,
+        mode: SAFE,
     };
     add(&mut log, 1, operation(None), operation(Some(partition())));
     poll(&mut log, 2, &[(0, "a")]);

@@ -76,7 +76,7 @@ impl<'a> Translator<'a> {
     fn add(&mut self, op: &'a Op) {
         let time = nanos(op.at);
         if op.kind == Kind::Invoke {
-            if let Some(action) = self.invocation(&op.act) {
+            if let Some(action) = self.invocation(&op.action) {
                 let thread = Thread(u64::from(op.process.0));
                 let pending = self.recorder.invoke(thread, time, action);
                 self.pending.insert(op.process, pending);
@@ -86,12 +86,12 @@ impl<'a> Translator<'a> {
         // A send whose partition never became known is left out.
         let Some(mut pending) = self.pending.remove(&op.process) else { return };
         match &op.kind {
-            Kind::Ok if self.lacks_guarantee(&op.act) => {
+            Kind::Ok if self.lacks_guarantee(&op.action) => {
                 pending.error("the acks setting does not guarantee durability");
                 self.recorder.info(pending, time);
             }
             Kind::Ok => {
-                self.add_results(&mut pending, &op.act);
+                self.add_results(&mut pending, &op.action);
                 self.recorder.ok(pending, time);
             }
             Kind::Fail(Reason { text, .. }) => {
@@ -109,7 +109,7 @@ impl<'a> Translator<'a> {
     /// The invocation of an operation. `None` for a send whose partition is unknown.
     fn invocation(&mut self, operation: &'a ClientAction) -> Option<Action> {
         Some(match operation {
-            ClientAction::Send { partition, value, care: mode, .. } => {
+            ClientAction::Send { partition, value, mode, .. } => {
                 let target =
                     partition.as_ref().or_else(|| self.inferred_partitions.get(value).copied())?;
                 let (key, value) = (self.key(target), self.value(value));
@@ -123,7 +123,7 @@ impl<'a> Translator<'a> {
                 keys: partitions.iter().map(|partition| self.key(partition)).collect(),
                 seek_to_beginning: *from_the_beginning,
             },
-            ClientAction::AskEnds { .. } => Action::LatestOffsets(BTreeMap::new()),
+            ClientAction::LatestOffsets { .. } => Action::LatestOffsets(BTreeMap::new()),
         })
     }
 
@@ -145,7 +145,7 @@ impl<'a> Translator<'a> {
                 pending.polled(0, polled);
             }
             ClientAction::Assign { .. } => {}
-            ClientAction::AskEnds { ends } => {
+            ClientAction::LatestOffsets { ends } => {
                 for (partition, end) in ends {
                     pending.latest(self.key(partition), jepsen::Offset(end.0));
                 }
@@ -155,12 +155,12 @@ impl<'a> Translator<'a> {
 
     /// Whether a send's `acks` is too weak for the topic's guarantee.
     fn lacks_guarantee(&self, operation: &ClientAction) -> bool {
-        let ClientAction::Send { partition: Some(partition), care: mode, .. } = operation else {
+        let ClientAction::Send { partition: Some(partition), mode, .. } = operation else {
             return false;
         };
         match self.log.guarantee_of(&partition.topic) {
-            DurabilityGuarantee::OfAll => mode.acks != Acks::All,
-            DurabilityGuarantee::OfTheLeader => mode.acks == Acks::None,
+            DurabilityGuarantee::AcksAll => mode.acks != Acks::All,
+            DurabilityGuarantee::AcksLeader => mode.acks == Acks::None,
             DurabilityGuarantee::Nothing => true,
         }
     }
@@ -189,7 +189,7 @@ impl<'a> Translator<'a> {
 
 /// The partitions, as far as responses reveal them, of the records that were sent without one.
 fn inferred_partitions(ops: &[Op]) -> BTreeMap<&Bytes, &TopicPartition> {
-    let unassigned = ops.iter().filter_map(|op| match &op.act {
+    let unassigned = ops.iter().filter_map(|op| match &op.action {
         ClientAction::Send { partition: None, value, .. } => Some(value),
         _ => None,
     });
@@ -199,7 +199,7 @@ fn inferred_partitions(ops: &[Op]) -> BTreeMap<&Bytes, &TopicPartition> {
         return inferred_partitions;
     }
     for op in ops {
-        match &op.act {
+        match &op.action {
             ClientAction::Send { partition: Some(partition), value, .. }
                 if unassigned.contains(value) =>
             {

@@ -6,13 +6,13 @@ use super::ClusterSpec;
 pub(super) const BROKER_LISTENER: &str = "BROKER";
 
 /// The super user as whom the default clients log in.
-pub const SUPER_USER: &str = "admin";
+pub(crate) const SUPER_USER: &str = "admin";
 
 /// The super user as whom the nodes log in to each other.
 const NODE_USER: &str = "node";
 
 /// The PLAIN users that have no rights until an ACL grants them.
-pub const USERS: [&str; 3] = ["alice", "bob", "carol"];
+const USERS: [&str; 3] = ["alice", "bob", "carol"];
 
 const PROTOCOL_MAP: &str =
     "listener.security.protocol.map=BROKER:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT";
@@ -30,7 +30,7 @@ const SETTINGS: &[&str] = &[
 
 /// The password of a PLAIN user.
 #[must_use]
-pub fn password_of(user: &str) -> String {
+pub(crate) fn password_of(user: &str) -> String {
     format!("{user}-secret")
 }
 
@@ -38,7 +38,7 @@ impl ClusterSpec {
     /// Secures all listeners with SASL_PLAINTEXT, and enables the authorizer. The nodes and the
     /// default clients are super users. The brokers' listener, `BROKER`, also accepts SCRAM.
     #[must_use]
-    pub fn with_security(mut self) -> Self {
+    pub(crate) fn with_security(mut self) -> Self {
         let accepted = [NODE_USER, SUPER_USER].into_iter().chain(USERS);
         let accepted: Vec<String> =
             accepted.map(|user| format!("user_{user}=\"{}\"", password_of(user))).collect();
@@ -65,7 +65,7 @@ impl ClusterSpec {
 
     /// Whether [`Self::with_security`] was applied.
     #[must_use]
-    pub fn is_secured(&self) -> bool {
+    pub(crate) fn is_secured(&self) -> bool {
         self.settings.iter().any(|setting| setting == PROTOCOL_MAP)
     }
 }

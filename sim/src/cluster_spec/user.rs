@@ -29,7 +29,7 @@ impl UserCluster {
             }
         }
 
-        spec.introduces_controllers = !self.has_static_voters && !spec.is_single();
+        spec.has_initial_controllers = !self.has_static_voters && !spec.is_single();
         spec
     }
 

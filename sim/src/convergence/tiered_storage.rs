@@ -67,7 +67,7 @@ pub(crate) async fn wait_for_tiering(world: &World) -> Result<()> {
 /// Whether the brokers have to repeat their search for remote logs. Recovered metadata that names no store cannot
 /// tell a cluster that has never tiered from one with the wrong bucket.
 fn looks_for_its_store(world: &World, bucket: &SimBucket) -> bool {
-    let image = world.cast.image();
+    let image = world.view.image();
     image.generation().is_recovered()
         && image.remote_logs().store_id().is_none()
         && !bucket.has_remote_log()
@@ -95,7 +95,7 @@ fn check_copied(world: &World, at: &TopicPartition) -> Result<(), Violation> {
     let config = world.topic_config(&at.topic);
     let active = active_segment(world, at).filter(|_| !config.remote.is_copy_disabled);
     let found = world.observer.highest_manifest(at).map(|it| (it.id.leader_epoch, it.end_offset));
-    let epoch = world.cast.leader_epoch_of(at);
+    let epoch = world.view.leader_epoch_of(at);
     if found.is_some_and(|(written_in, end)| Some(written_in) == epoch && Some(end) >= active) {
         return Ok(());
     }
@@ -107,7 +107,7 @@ fn check_copied(world: &World, at: &TopicPartition) -> Result<(), Violation> {
 
 /// The base offset of the leader's last segment.
 fn active_segment(world: &World, at: &TopicPartition) -> Option<Offset> {
-    let leader = world.machine(world.cast.leader_of(at)?);
+    let leader = world.machine(world.view.leader_of(at)?);
     let log = leader.log_of(at)?;
     let base = |name: &str| name.strip_suffix(".log")?.parse().ok().map(Offset);
     leader.disk().look_at_names(&log, |names| names.filter_map(base).max())?
@@ -115,7 +115,7 @@ fn active_segment(world: &World, at: &TopicPartition) -> Option<Offset> {
 
 async fn check_producers(world: &World) -> Result<()> {
     let (pool, tiered) = (Pool::new(world.client().await?), world.tiered_partitions());
-    for (at, partition) in world.cast.partitions().into_iter().filter(|(at, _)| tiered.contains(at))
+    for (at, partition) in world.view.partitions().into_iter().filter(|(at, _)| tiered.contains(at))
     {
         let topic = TopicRequest { name: at.topic.clone(), partition_indexes: vec![at.partition] };
         let request = DescribeProducersRequest { topics: vec![topic] };

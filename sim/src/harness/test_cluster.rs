@@ -13,6 +13,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
+use super::TestWorld;
 use crate::{
     convergence,
     entity::{self, Entity, seq::SliceRandom, task_rng},
@@ -41,6 +42,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct TestCluster {
     world: World,
+    handle: TestWorld,
     faults: FaultPlan,
     /// For each application, the signal that crashes its process.
     applications: RefCell<Vec<Arc<Notify>>>,
@@ -54,13 +56,14 @@ impl TestCluster {
             at_once_max: FAULTS_AT_ONCE_MAX,
             flush: Flush::Sometime,
         };
-        Self { world, faults, applications: RefCell::default() }
+        let handle = TestWorld::new(world.clone());
+        Self { world, handle, faults, applications: RefCell::default() }
     }
 
     /// The machines and the network, for faults at chosen times.
     #[must_use]
-    pub fn world(&self) -> &World {
-        &self.world
+    pub fn world(&self) -> &TestWorld {
+        &self.handle
     }
 
     /// Connects a client whose retries outlast any fault.

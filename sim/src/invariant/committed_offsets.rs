@@ -17,15 +17,11 @@ use crate::{
 };
 
 /// Checks the fetched offsets. A deposed coordinator may serve stale offsets for up to `stale_max`.
+/// The fetches that `may_be_stale` selects may return any offset that was committed.
 ///
 /// # Errors
 /// A fetched offset was never committed, or is older than an acknowledged commit.
-pub fn check(attempts: &[Attempt], stale_max: Duration) -> Result<(), Violation> {
-    check_except(attempts, stale_max, &|_| false)
-}
-
-/// Like [`check`], but the fetches that `may_be_stale` selects may return any offset that was committed.
-pub(crate) fn check_except(
+pub(crate) fn check(
     attempts: &[Attempt],
     stale_max: Duration,
     may_be_stale: &dyn Fn(&Attempt) -> bool,
@@ -97,7 +93,8 @@ mod tests {
             outcome: *outcome,
         };
         let attempts: Vec<_> = (0..).zip(outcomes).map(attempt).collect();
-        check(&attempts, Duration::from_secs(stale_max)).err().map(|violation| violation.property)
+        let result = check(&attempts, Duration::from_secs(stale_max), &|_| false);
+        result.err().map(|violation| violation.property)
     }
 
     const fn committed(offset: i64) -> Outcome {

@@ -14,7 +14,10 @@ use crate::{
 ///
 /// # Errors
 /// A key's last value is neither the last acknowledged one nor one whose outcome is unknown.
-pub fn check(written: &Values, remaining: &BTreeMap<u32, Vec<u64>>) -> Result<(), Violation> {
+pub(crate) fn check(
+    written: &Values,
+    remaining: &BTreeMap<u32, Vec<u64>>,
+) -> Result<(), Violation> {
     let result = written.iter().try_for_each(|(key, latest)| {
         let last = remaining.get(key).and_then(|values| values.last().copied());
         check_key(*key, latest, last)

@@ -27,7 +27,7 @@ use crate::{
     workload::members::{ConsumerId, Event, EventKind, GroupResult},
 };
 
-const SKIPPED: &str = "group reads";
+const SKIPPED: &str = "group-reads";
 
 /// For this long after a commit, a deposed coordinator may still serve the previous offset, and
 /// commit responses may arrive out of order.
@@ -37,9 +37,9 @@ const UNCERTAINTY_WINDOW: Duration = Duration::from_secs(20);
 ///
 /// # Errors
 /// One of the guarantees is violated.
-pub fn check(record: &GroupResult) -> Result<(), Violation> {
+pub(crate) fn check(record: &GroupResult) -> Result<(), Violation> {
     let mut group = GroupModel::default();
-    let applied = record.diary.iter().try_for_each(|event| group.apply(event));
+    let applied = record.events.iter().try_for_each(|event| group.apply(event));
     let result = applied.and_then(|()| group.check_final_offsets(&record.committed));
     result.map_err(|Finding { property, details }| Violation {
         property,
@@ -116,8 +116,8 @@ struct Ownership {
 }
 
 impl GroupModel {
-    fn apply(&mut self, Event { at, consumer, news }: &Event) -> Verdict {
-        match news {
+    fn apply(&mut self, Event { at, consumer, kind }: &Event) -> Verdict {
+        match kind {
             EventKind::Began { instance, commits_by_hand } => {
                 if *commits_by_hand {
                     self.manual_committers.insert(*consumer);
@@ -294,15 +294,15 @@ mod tests {
     }
 
     /// Checks consecutive events that are one second apart.
-    fn violated_property(news: &[(u32, EventKind)]) -> Option<&'static str> {
-        let event = |(second, (consumer, news)): (u64, &(u32, EventKind))| Event {
+    fn violated_property(steps: &[(u32, EventKind)]) -> Option<&'static str> {
+        let event = |(second, (consumer, kind)): (u64, &(u32, EventKind))| Event {
             at: Duration::from_secs(second),
             consumer: ConsumerId(*consumer),
-            news: news.clone(),
+            kind: kind.clone(),
         };
-        let diary = (0..).zip(news).map(event).collect();
-        let group = Group { name: "group", sharing: RebalanceProtocol::Eager, seats: 2 };
-        let record = GroupResult { group, diary, committed: BTreeMap::new() };
+        let events = (0..).zip(steps).map(event).collect();
+        let group = Group { name: "group", protocol: RebalanceProtocol::Eager, size: 2 };
+        let record = GroupResult { group, events, committed: BTreeMap::new() };
         check(&record).err().map(|violation| violation.property)
     }
 
@@ -324,13 +324,13 @@ mod tests {
             ])
         };
         assert_eq!(begin_at(1), None);
-        assert_eq!(begin_at(2), Some("group reads"), "offset 1 was skipped");
+        assert_eq!(begin_at(2), Some("group-reads"), "offset 1 was skipped");
     }
 
     #[test]
     fn lost_committed_offset_is_detected() {
         let begins_at = |second: u64, offset| {
-            let mut news = vec![
+            let mut steps = vec![
                 (1, began(None)),
                 (1, assigned(1)),
                 (1, delivered(0)),
@@ -338,9 +338,9 @@ mod tests {
                 (1, EventKind::Commits { offsets: BTreeMap::from([(first(), Offset(1))]) }),
                 (1, committed(1, 4)),
             ];
-            news.resize(usize::try_from(second).unwrap(), (2, began(None)));
-            news.extend([(2, assigned(2)), (2, delivered(offset))]);
-            violated_property(&news)
+            steps.resize(usize::try_from(second).unwrap(), (2, began(None)));
+            steps.extend([(2, assigned(2)), (2, delivered(offset))]);
+            violated_property(&steps)
         };
         assert_eq!(begins_at(30, 0), Some(COMMITTED_OFFSET_DURABLE));
         assert_eq!(begins_at(30, 1), None);
@@ -350,13 +350,13 @@ mod tests {
     #[test]
     fn non_consecutive_delivery_is_detected() {
         let began = began(None);
-        let news = [(1, began), (1, assigned(1)), (1, delivered(0)), (1, delivered(0))];
-        assert_eq!(violated_property(&news), Some("group reads"));
+        let steps = [(1, began), (1, assigned(1)), (1, delivered(0)), (1, delivered(0))];
+        assert_eq!(violated_property(&steps), Some("group-reads"));
     }
 
     #[test]
     fn undelivered_record_is_detected() {
-        assert_eq!(violated_property(&[(1, delivered(0)), (2, delivered(2))]), Some("group reads"));
+        assert_eq!(violated_property(&[(1, delivered(0)), (2, delivered(2))]), Some("group-reads"));
     }
 
     #[test]
@@ -371,10 +371,10 @@ mod tests {
 
     #[test]
     fn commit_of_a_previous_owner_is_detected() {
-        let news = |commit| [(1, assigned(1)), (2, assigned(2)), (1, commit)];
-        assert_eq!(violated_property(&news(committed(1, 2))), Some(COMMIT_FENCING));
+        let steps = |commit| [(1, assigned(1)), (2, assigned(2)), (1, commit)];
+        assert_eq!(violated_property(&steps(committed(1, 2))), Some(COMMIT_FENCING));
         assert_eq!(
-            violated_property(&news(committed(1, 1))),
+            violated_property(&steps(committed(1, 1))),
             None,
             "the commit started before the handover"
         );
@@ -384,7 +384,7 @@ mod tests {
     fn commit_of_a_replaced_static_member_is_detected_unless_it_rejoined() {
         let (old, new) = (began(Some(1)), began(Some(1)));
         let replaced = [(1, old), (1, assigned(1)), (2, new), (2, assigned(1))];
-        let then = |news: &[(u32, EventKind)]| violated_property(&[&replaced[..], news].concat());
+        let then = |steps: &[(u32, EventKind)]| violated_property(&[&replaced[..], steps].concat());
         assert_eq!(then(&[(1, committed(1, 5))]), Some(COMMIT_FENCING));
         assert_eq!(then(&[(2, committed(1, 5))]), None);
         // The old process was paused and received its assignment late, or it fenced the new one.
@@ -394,7 +394,7 @@ mod tests {
 
     #[test]
     fn decreasing_generation_is_detected() {
-        let news = [(1, assigned(2)), (2, began(None)), (2, assigned(1))];
-        assert_eq!(violated_property(&news), Some(GENERATIONS_INCREASE));
+        let steps = [(1, assigned(2)), (2, began(None)), (2, assigned(1))];
+        assert_eq!(violated_property(&steps), Some(GENERATIONS_INCREASE));
     }
 }

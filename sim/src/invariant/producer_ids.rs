@@ -10,7 +10,7 @@ use crate::workload::producer_ids::Ids;
 ///
 /// # Errors
 /// An id was allocated twice.
-pub fn check(ids: &Ids) -> Result<()> {
+pub(crate) fn check(ids: &Ids) -> Result<()> {
     let mut seen = BTreeSet::new();
     for id in ids {
         ensure!(seen.insert(id), "producer id {id} was allocated twice");

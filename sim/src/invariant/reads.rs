@@ -6,22 +6,21 @@ use anyhow::{Result, ensure};
 use client::ConsumerRecord;
 use protocol::TopicPartition;
 
-use crate::workload::consume::{Logs, Reads};
-
-#[allow(deprecated)]
-pub use crate::deprecated::invariant_reads::*;
+use crate::workload::consume::{Logs, Reads, UnexpectedRecord};
 
 /// Checks a consumer's reads against the final logs. It applies only to runs that may lose no
 /// acknowledged data, in which every record that was served must survive.
 ///
 /// # Errors
 /// The consumer got an error, an unexpected record or a wrong offset for a timestamp.
-pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
+pub(crate) fn check(reads: &Reads, logs: &Logs) -> Result<()> {
     if let Some(error) = reads.errors.first() {
         anyhow::bail!("a consumer got an error: {error}");
     }
-    if let Some(unexpected) = reads.surprises.first() {
-        anyhow::bail!("a consumer received a record out of order: {unexpected:?}");
+    if let Some(UnexpectedRecord { partition, offset, expected }) = reads.unexpected.first() {
+        anyhow::bail!(
+            "a consumer received offset {offset} of {partition}, but expected {expected:?}"
+        );
     }
     if let Some((partition, offset)) = reads.while_paused.first() {
         anyhow::bail!("a consumer received offset {offset} of {partition} while it was paused");
@@ -57,7 +56,7 @@ pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
 ///
 /// # Errors
 /// The consumed records differ from a log.
-pub fn check_complete(reads: &Reads, logs: &Logs) -> Result<()> {
+pub(crate) fn check_complete(reads: &Reads, logs: &Logs) -> Result<()> {
     let mut seen: BTreeMap<&TopicPartition, Vec<&ConsumerRecord>> = BTreeMap::new();
     for record in &reads.records {
         seen.entry(&record.partition).or_default().push(record);

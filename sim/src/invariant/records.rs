@@ -16,14 +16,11 @@ use crate::workload::{
     produce::{Acknowledged, RecordId, Sends, Sent},
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::invariant_records::*;
-
 /// Checks the final logs against the records that were sent.
 ///
 /// # Errors
 /// A record is missing, altered, duplicated, out of order or was never sent.
-pub fn check(sends: &Sends, logs: &Logs, guarantee: &AckGuarantee) -> Result<()> {
+pub(crate) fn check(sends: &Sends, logs: &Logs, guarantee: &AckGuarantee) -> Result<()> {
     let mut seen = BTreeSet::new();
     for (partition, log) in logs {
         check_dense_offsets(log).with_context(|| partition.to_string())?;
@@ -190,9 +187,8 @@ fn id_of(record: &ConsumerRecord) -> Option<RecordId> {
 ///
 /// # Errors
 /// Such a producer failed to deliver a record.
-pub fn check_retries_succeed(sends: &Sends, longest_outage: Duration) -> Result<()> {
-    for (id, sent) in
-        sends.iter().filter(|(_, sent)| sent.writer.delivery_timeout() > longest_outage)
+pub(crate) fn check_retries_succeed(sends: &Sends, longest_outage: Duration) -> Result<()> {
+    for (id, sent) in sends.iter().filter(|(_, sent)| sent.writer.delivery_timeout > longest_outage)
     {
         ensure!(sent.acknowledged.is_some(), "{id} was never acknowledged");
     }

@@ -12,7 +12,7 @@ use crate::workload::shared_topics::{Operation, Operations, Outcome};
 ///
 /// # Errors
 /// A response fits no order of the requests.
-pub fn check(requests: &Operations) -> Result<()> {
+pub(crate) fn check(requests: &Operations) -> Result<()> {
     for (topic, calls) in requests {
         if let Err(at) = linearizability::check(0, calls, step) {
             bail!(
@@ -27,14 +27,14 @@ pub fn check(requests: &Operations) -> Result<()> {
 /// The sequential model: the topic's partition count after a request, where 0 means that the topic
 /// does not exist. `None` if the response is impossible in state `before`.
 fn step(before: &usize, request: &Operation) -> Option<usize> {
-    let Operation { creates, partitions, is_hypothetical, answer } = *request;
+    let Operation { creates, partitions, validate_only, outcome } = *request;
     let (before, exists) = (*before, *before > 0);
     let applies = if creates { !exists } else { exists && before < partitions };
-    let done = if is_hypothetical { before } else { partitions };
-    match answer {
+    let done = if validate_only { before } else { partitions };
+    match outcome {
         Outcome::Done => applies.then_some(done),
         // A broker may have retried the request after its first attempt succeeded.
-        Outcome::Needless if applies => (!is_hypothetical).then_some(done),
+        Outcome::Needless if applies => (!validate_only).then_some(done),
         Outcome::Needless => exists.then_some(before),
         Outcome::Missing => (!creates && !exists).then_some(before),
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     fn create(partitions: usize) -> Operation {
-        Operation { creates: true, partitions, is_hypothetical: false, answer: Outcome::Done }
+        Operation { creates: true, partitions, validate_only: false, outcome: Outcome::Done }
     }
 
     fn grow(partitions: usize) -> Operation {
@@ -58,11 +58,11 @@ mod tests {
     }
 
     fn validate_only(request: Operation) -> Operation {
-        Operation { is_hypothetical: true, ..request }
+        Operation { validate_only: true, ..request }
     }
 
     fn needless(request: Operation) -> Operation {
-        Operation { answer: Outcome::Needless, ..request }
+        Operation { outcome: Outcome::Needless, ..request }
     }
 
     /// Whether these requests, run one after another, are linearizable.
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn consistent_responses_pass() {
-        let missing = Operation { answer: Outcome::Missing, ..grow(2) };
+        let missing = Operation { outcome: Outcome::Missing, ..grow(2) };
         assert!(is_linearizable(&[
             missing,
             validate_only(create(1)),
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn stale_response_is_detected() {
-        let missing = Operation { answer: Outcome::Missing, ..grow(2) };
+        let missing = Operation { outcome: Outcome::Missing, ..grow(2) };
         for late in [validate_only(create(1)), validate_only(grow(3)), create(2), grow(3), missing]
         {
             assert!(!is_linearizable(&[create(2), grow(3), late]), "{late:?}");

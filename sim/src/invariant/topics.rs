@@ -15,7 +15,7 @@ use crate::workload::topics::{DescribedTopic, ExpectedTopic, TopicState, TopicSt
 ///
 /// # Errors
 /// An acknowledged change is lost.
-pub fn check(
+pub(crate) fn check(
     expectations: &TopicStates,
     topics: &BTreeMap<TopicName, DescribedTopic>,
 ) -> Result<()> {

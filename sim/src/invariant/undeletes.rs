@@ -25,7 +25,7 @@ pub(crate) async fn check(
     id: TopicId,
     expected: &Generation,
 ) -> Result<()> {
-    let image = world.cast.image();
+    let image = world.view.image();
     ensure!(!image.deleted_topics().is_restorable(id), "topic {id} is still in the trash");
     let Some(topic) = image.topics().by_id(id) else { return Ok(()) };
     let named = |partition| TopicPartition { topic: topic.name.clone(), partition };

@@ -60,7 +60,8 @@ impl Machine {
             clock: Arc::clone(clock) as _,
             entropy: Arc::clone(entropy),
             quorum_runtime: tokio::runtime::Handle::current(),
-            witness: Arc::new(NoopObserver),
+            observer: Arc::new(NoopObserver),
+            object_store: None,
         }
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn allows(
 /// Whether all replicas are in the ISR and all brokers are serving. A serving broker has
 /// registered, so its previous incarnation is in no ISR.
 fn is_fully_replicated(world: &World) -> bool {
-    world.brokers().all(Machine::serves) && world.cast.is_fully_replicated()
+    world.brokers().all(Machine::serves) && world.view.is_fully_replicated()
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Deposes a leader, and then its successor.
 pub(super) async fn inject(world: &World) {
-    let succession = world.cast.successions().choose(&mut task_rng()).copied();
+    let succession = world.view.successions().choose(&mut task_rng()).copied();
     let Some((first, successor)) = succession else { return };
     world.trace.note(format_args!("node {first} is to be deposed, and then node {successor}"));
     let _successor_behind = stop_fetching(world, [world.machine(successor)]);
@@ -55,5 +55,5 @@ fn stop_fetching<'a>(
 /// accepting records, and cannot shrink the ISR.
 async fn depose(world: &World, leader: BrokerId) {
     let _muted = NetworkPartition::of_controller_requests(world, world.machine(leader));
-    poll_until(FAILOVER_TIMEOUT, POLL_INTERVAL, || !world.cast.leaders().contains(&leader)).await;
+    poll_until(FAILOVER_TIMEOUT, POLL_INTERVAL, || !world.view.leaders().contains(&leader)).await;
 }

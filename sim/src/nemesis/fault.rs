@@ -141,10 +141,9 @@ impl Fault {
         Self::ALL.iter().copied().filter(|fault| !Self::OF_KERNEL.contains(fault))
     }
 
-    /// The fault that has this name in a schedule. Those of 0.2.0 have `Slowness`.
+    /// The fault that has this name in a schedule.
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let found = Self::ALL.iter().copied().find(|fault| fault.name() == name);
-        found.or_else(|| (name == "Slowness").then_some(Self::SlowLink))
+        Self::ALL.iter().copied().find(|fault| fault.name() == name)
     }
 
     pub(crate) fn name(self) -> String {
@@ -155,7 +154,7 @@ impl Fault {
     ///
     /// # Errors
     /// The node failed to start or stop, or the injection itself failed.
-    pub async fn inject(self, world: &World, target: &Machine) -> Result<()> {
+    pub(crate) async fn inject(self, world: &World, target: &Machine) -> Result<()> {
         world.trace.note(format_args!("nemesis: {self:?} of node {}", target.id()));
         journal::record(Change::FaultStarted { node: target.id(), fault: self.name() });
         let _ended = FaultEnd(self, target.id());
@@ -166,7 +165,7 @@ impl Fault {
     pub(super) fn pick_target(self, world: &World) -> &Machine {
         let mut voters: Vec<_> = world.controllers().collect();
         // The active controller neither requests nor grants votes.
-        voters.retain(|voter| world.cast.active_controller() != Some(voter.id()));
+        voters.retain(|voter| world.view.active_controller() != Some(voter.id()));
         match self {
             Self::PowerLossAfterVote if !voters.is_empty() => {
                 voters[task_rng().gen_range(0..voters.len())]
@@ -205,10 +204,10 @@ fn pick_machine(world: &World) -> &Machine {
     let machines = world.machines();
     let mut roles: Vec<BrokerId> = Vec::new();
     if rng.gen_bool(0.5) {
-        match (rng.gen_range(0..10), world.cast.active_controller()) {
+        match (rng.gen_range(0..10), world.view.active_controller()) {
             (0..4, Some(active)) => roles.push(active),
-            (4..6, _) => roles.extend(world.cast.out_of_sync_replicas()),
-            _ => roles.extend(world.cast.leaders()),
+            (4..6, _) => roles.extend(world.view.out_of_sync_replicas()),
+            _ => roles.extend(world.view.leaders()),
         }
     }
     match roles.as_slice() {

@@ -125,7 +125,7 @@ async fn damage_outdated_logs(world: &World, target: &Machine) -> Result<()> {
 
 /// A broker's logs with the name of one of the [`RECREATED_TOPICS`], each with the id of the topic that has it now.
 fn logs_of_recreated_topics(world: &World, target: &Machine) -> Vec<(PathBuf, TopicId)> {
-    let image = world.cast.image();
+    let image = world.view.image();
     let mut logs = Vec::new();
     for topic in RECREATED_TOPICS.into_iter().filter_map(|name| image.topics().get(name)) {
         for (partition, _) in topic.partitions().filter(|(_, state)| state.replicas.len() > 1) {
@@ -255,7 +255,7 @@ pub(super) async fn wait_for_repair(world: &World, target: &Machine) {
 /// Fails unless all replicas on the broker are intact and in sync.
 pub(crate) async fn scrub(world: &World, target: &Machine) -> Result<()> {
     let connection = Pool::new(world.client().await?).connection(target.id()).await?;
-    let (image, id, mut failure) = (world.cast.image(), target.id(), None);
+    let (image, id, mut failure) = (world.view.image(), target.id(), None);
     for topic in image.topics().iter() {
         for (partition_index, state) in
             topic.partitions().filter(|(_, it)| it.replicas.contains(&id))

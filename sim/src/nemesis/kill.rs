@@ -53,9 +53,9 @@ pub(super) async fn inject_during_disk_change(target: &Machine) {
 /// AlterPartition request is delayed, so it may arrive with a stale broker epoch.
 pub(super) async fn inject_while_joining(world: &World, target: &Machine) {
     inject(target).await;
-    poll_until(PROPOSAL_TIMEOUT, POLL_INTERVAL, || world.cast.proposer_of(target.id()).is_some())
+    poll_until(PROPOSAL_TIMEOUT, POLL_INTERVAL, || world.view.proposer_of(target.id()).is_some())
         .await;
-    let Some(leader) = world.cast.proposer_of(target.id()) else { return };
+    let Some(leader) = world.view.proposer_of(target.id()) else { return };
     let blocked = NetworkPartition::of_controller_requests(world, world.machine(leader));
     let arriving = async {
         sleep(log_uniform(REQUEST_DELAY_MIN, REQUEST_DELAY_MAX)).await;
@@ -119,7 +119,7 @@ mod tests {
             world.start().await?;
             create(&world.client().await?, small_topic("t", 1, Flush::Sometime)).await?;
             for machine in world.machines().iter().cycle().take(9) {
-                world.wait_for("full replication", || world.cast.is_fully_replicated()).await?;
+                world.wait_for("full replication", || world.view.is_fully_replicated()).await?;
                 inject_while_joining(&world, machine).await;
                 machine.wait_until_serving().await?;
             }

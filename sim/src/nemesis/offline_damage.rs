@@ -149,7 +149,7 @@ async fn flip_epoch_starts(world: &World, target: &Machine) -> Result<()> {
     sleep(TEARDOWN_DELAY).await;
 
     if world.observer.has_intact_copies_without(&[target.id()]) {
-        for (partition, state) in world.cast.partitions() {
+        for (partition, state) in world.view.partitions() {
             // Only a committed batch is sure to have another copy.
             if is_replicated_on(&state, target)
                 && let Some((offset, path, bytes)) = last_epoch_start(target, &partition)
@@ -208,11 +208,11 @@ async fn flip_new_epoch(world: &World, target: &Machine) -> Result<()> {
     };
     let machines: Vec<_> = [target].into_iter().chain(peers).collect();
     let leader = || {
-        let id = world.cast.leader_of(&partition)?;
+        let id = world.view.leader_of(&partition)?;
         machines.iter().copied().find(|machine| machine.id() == id)
     };
 
-    let former_epoch = world.cast.leader_epoch_of(&partition);
+    let former_epoch = world.view.leader_epoch_of(&partition);
     if let Some(leader) = leader() {
         leader.kill();
     }
@@ -299,7 +299,7 @@ fn pick_partition<'a>(
     world: &'a World,
     target: &Machine,
 ) -> Option<(TopicPartition, Vec<&'a Machine>)> {
-    let mut partitions = world.cast.partitions();
+    let mut partitions = world.view.partitions();
     partitions.retain(|(_, state)| is_replicated_on(state, target));
     let (name, state) = partitions.choose(&mut task_rng())?;
     Some((

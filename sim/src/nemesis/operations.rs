@@ -234,7 +234,7 @@ impl Operator<'_> {
 
     async fn reconfigure(&self) {
         let (key, value) = settings::draw_dynamic();
-        let mut partitions = self.world.cast.partitions();
+        let mut partitions = self.world.view.partitions();
         // The topic admin checks the settings of its topics, and the fault budget relies on `flush.messages`.
         partitions.retain(|(at, _)| !at.topic.as_str().starts_with(topics::PREFIX));
         let topic_key = settings::topic_key_of(key)
@@ -250,7 +250,7 @@ impl Operator<'_> {
 
     async fn remove_limits(&self) -> Result<()> {
         let throttles = THROTTLES.map(|key| (ConfigResource::EveryBroker, key));
-        let image = self.world.cast.image();
+        let image = self.world.view.image();
         let own = self.world.brokers().flat_map(|broker| {
             let keys = image.configs().of(&metadata::ConfigResource::broker(broker.id())).iter();
             let keys = keys.map(|(key, _)| &key[..]).chain([CORDONED_LOG_DIRS]);

@@ -5,8 +5,6 @@ use std::{net::IpAddr, time::Duration};
 use tokio::time::sleep;
 
 use super::{fault_time, random_duration};
-#[allow(deprecated)]
-pub use crate::deprecated::nemesis_partition::*;
 use crate::{
     cluster_spec::CONTROLLER_PORT,
     entity::{Rng, seq::SliceRandom, task_rng},
@@ -22,7 +20,7 @@ const DURATION_MAX: Duration = Duration::from_secs(60);
 impl NetworkPartition {
     /// Isolates a machine from all other nodes, but not from clients.
     #[must_use]
-    pub fn around(world: &World, machine: &Machine) -> Self {
+    pub(crate) fn around(world: &World, machine: &Machine) -> Self {
         let own = machine.address();
         let others = world.machines().iter().map(Machine::address).filter(|other| *other != own);
         let links = others.flat_map(|other| [(own, other), (other, own)]).collect();
@@ -32,9 +30,9 @@ impl NetworkPartition {
     /// Delays a broker's requests to the active controller. The controller keeps its quorum and
     /// continues to commit changes.
     #[must_use]
-    pub fn of_controller_requests(world: &World, broker: &Machine) -> Self {
+    pub(crate) fn of_controller_requests(world: &World, broker: &Machine) -> Self {
         let own = broker.address();
-        if world.cast.active_controller() == Some(broker.id()) {
+        if world.view.active_controller() == Some(broker.id()) {
             Self::of_links(&world.network, vec![(own, own)])
         } else {
             Self::of_ports(&world.network, vec![(own, CONTROLLER_PORT)])
@@ -62,7 +60,7 @@ pub(super) async fn inject(world: &World, target: &Machine) {
 /// Cuts the active controller off from its quorum for a while. It keeps handling requests at first,
 /// and must not expose changes that its successor will lack.
 pub(super) async fn isolate_active_controller(world: &World) {
-    let Some(active) = world.cast.active_controller() else { return };
+    let Some(active) = world.view.active_controller() else { return };
     let ports = vec![(world.machine(active).address(), CONTROLLER_PORT)];
     let partition = NetworkPartition::of_ports(&world.network, ports);
     world.trace.note(format_args!("cut: {:?}", partition.ports));

@@ -44,10 +44,10 @@ pub(super) async fn inject_during_disk_change(target: &Machine) {
 /// and the candidate has appended nothing. To force an election, it isolates the active controller,
 /// unless that is this machine.
 pub(super) async fn inject_after_vote(world: &World, target: &Machine) {
-    let active = world.cast.active_controller().filter(|active| *active != target.id());
+    let active = world.view.active_controller().filter(|active| *active != target.id());
     let _isolated = active.map(|active| NetworkPartition::around(world, world.machine(active)));
-    let votes = world.cast.votes_of(target.id());
-    poll_until(VOTE_TIMEOUT, POLL_INTERVAL, || world.cast.votes_of(target.id()) != votes).await;
+    let votes = world.view.votes_of(target.id());
+    poll_until(VOTE_TIMEOUT, POLL_INTERVAL, || world.view.votes_of(target.id()) != votes).await;
     sleep(POLL_INTERVAL * task_rng().gen_range(0..4)).await;
     inject(target).await;
 }

@@ -20,9 +20,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::fault_kind::FaultSchedule;
-
 /// In half of the periods, this share of the faults that can wait for a marker does so.
 const WAITING_SHARE: f64 = 0.6;
 

@@ -37,7 +37,7 @@ pub(super) async fn unregister(world: &World, target: &Machine) {
 }
 
 pub(super) async fn mistype(world: &World) -> Result<()> {
-    let Some((at, mut partition)) = world.cast.partitions().choose(&mut task_rng()).cloned() else {
+    let Some((at, mut partition)) = world.view.partitions().choose(&mut task_rng()).cloned() else {
         return Ok(());
     };
     let settings = [("retention.ms", "1h"), ("min.insync.replicas", "0"), ("retention.byte", "1")];

@@ -32,10 +32,10 @@ pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
 /// a removal in progress could leave it in a quorum of two. A disaster recovery leaves one voter.
 fn can_lose_store(world: &World, target: &Machine) -> bool {
     let is_intact =
-        |voter: &Machine| !voter.has_lost_store() && world.cast.applied_by(voter.id()) > 0;
+        |voter: &Machine| !voter.has_lost_store() && world.view.applied_by(voter.id()) > 0;
     target.spec().is_controller
         && world.controllers().count() >= 3
-        && !world.cast.image().generation().is_recovered()
+        && !world.view.image().generation().is_recovered()
         && world
             .controllers()
             .all(|controller| is_intact(controller) && !controller.spec().is_spare())

@@ -33,13 +33,13 @@ pub(super) struct ApiFaults {
 impl Network {
     /// Loses responses of an API with the given probability, until [`Network::heal`]. The server
     /// handles the request, and the connection is reset in place of the response.
-    pub fn lose_responses(&self, api: ApiKey, probability: f64) {
+    pub(crate) fn lose_responses(&self, api: ApiKey, probability: f64) {
         self.state().api_faults.response_loss.insert(api as i16, probability);
     }
 
     /// How many responses [`Network::lose_responses`] has picked so far.
     #[must_use]
-    pub fn responses_lost(&self) -> u64 {
+    pub(crate) fn responses_lost(&self) -> u64 {
         self.state().responses_lost
     }
 

@@ -15,7 +15,7 @@ pub struct NetworkPartition {
 impl NetworkPartition {
     /// Blocks each link in the direction `(from, to)`.
     #[must_use]
-    pub fn of_links(network: &Network, links: Vec<(IpAddr, IpAddr)>) -> Self {
+    pub(crate) fn of_links(network: &Network, links: Vec<(IpAddr, IpAddr)>) -> Self {
         for (from, to) in &links {
             network.block_one_way(*from, *to);
         }
@@ -24,7 +24,7 @@ impl NetworkPartition {
 
     /// Blocks the traffic from each address to the given port of every machine.
     #[must_use]
-    pub fn of_ports(network: &Network, ports: Vec<(IpAddr, u16)>) -> Self {
+    pub(crate) fn of_ports(network: &Network, ports: Vec<(IpAddr, u16)>) -> Self {
         for (from, port) in &ports {
             network.block_port(*from, *port);
         }

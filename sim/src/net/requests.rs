@@ -26,7 +26,7 @@ const NON_IDEMPOTENT_APIS: &[i16] =
 
 /// A captured request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Request {
+pub(crate) struct Request {
     pub(super) from: IpAddr,
     pub(super) to: SocketAddr,
     /// The frame, including its length prefix.

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 /// The hit count of each coverage point, by name.
-pub type Reached = BTreeMap<&'static str, u64>;
+pub(crate) type Reached = BTreeMap<&'static str, u64>;
 
 macro_rules! coverage_points {
     ($( $(#[$doc:meta])* $name:ident = $text:literal; )*) => {
-        $( $(#[$doc])* pub const $name: &str = $text; )*
+        $( $(#[$doc])* pub(crate) const $name: &str = $text; )*
 
         /// All coverage points that the observer detects.
-        pub const ALL: &[&str] = &[$( $name ),*];
+        pub(crate) const ALL: &[&str] = &[$( $name ),*];
     };
 }
 

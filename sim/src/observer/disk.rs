@@ -17,7 +17,7 @@ use storage::formats::{JOURNAL_FILES, journal_entries, journal_marker_name};
 use super::log::{BatchInfo, Log};
 
 /// Read access to a machine's partition directories.
-pub trait LogFiles: Send + Sync {
+pub(crate) trait LogFiles: Send + Sync {
     /// The files, by name, of a partition directory such as `orders-0`. If several log directories
     /// have one, prefers the one with this topic id. `None` if there is none.
     fn partition(&self, directory: &str, topic: TopicId) -> Option<BTreeMap<String, Vec<u8>>>;
@@ -50,7 +50,7 @@ pub trait LogFiles: Send + Sync {
 }
 
 /// The [`LogFiles`] of a simulated disk.
-pub struct DiskFiles {
+pub(crate) struct DiskFiles {
     disk: SimDisk,
     log_dirs: Vec<PathBuf>,
 }
@@ -65,7 +65,7 @@ pub(super) struct Segment {
 impl DiskFiles {
     /// Reads from these log directories of `disk`.
     #[must_use]
-    pub fn new(disk: SimDisk, log_dirs: Vec<PathBuf>) -> Self {
+    pub(crate) fn new(disk: SimDisk, log_dirs: Vec<PathBuf>) -> Self {
         Self { disk, log_dirs }
     }
 

@@ -68,7 +68,7 @@ fn events_of_dead_processes_are_ignored() {
 #[test]
 fn external_coverage_points_are_counted() {
     let observer = observer();
-    observer.reach("a client was throttled");
-    observer.reach("a client was throttled");
+    observer.model().coverage.reach("a client was throttled");
+    observer.model().coverage.reach("a client was throttled");
     assert_eq!(observer.reached(), BTreeMap::from([("a client was throttled", 2)]));
 }

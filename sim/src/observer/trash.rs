@@ -6,17 +6,14 @@
 use std::{collections::BTreeMap, path::Path};
 
 use broker::observer::{EraseCause, ReplicaId};
-use metadata::{ClusterImage, MetadataVersion};
+use metadata::ClusterImage;
 use protocol::{Offset, Timestamp, TopicId, TopicPartition};
 use storage::trash::TrashClass;
 
 use super::{Observer, log::Log, model::Model, partition::PartitionId};
 use crate::property::{LSO_ADVANCES, Violation};
 
-const KEPT_REASON: &str = "kept_by_recovery";
-
-/// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`. Below
-/// metadata.version 7, a log that a recovery keeps is named `TOPIC-N.ID-kept`.
+/// The facts in the name of an entry's directory, `TOPIC-N.ID-REASON-TIME-CRC-trash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryName<'a> {
     pub(crate) reason: &'a str,
@@ -28,10 +25,6 @@ impl<'a> EntryName<'a> {
     /// `None` if the directory is not an entry.
     pub(crate) fn of(directory: &'a Path) -> Option<Self> {
         let name = directory.file_name()?.to_str()?;
-        if name.ends_with("-kept") {
-            return Some(Self { reason: KEPT_REASON, time: None });
-        }
-
         let mut fields = name.strip_suffix("-trash")?.rsplit('-');
         let time = fields.nth(1)?.parse().ok().map(Timestamp);
         Some(Self { reason: fields.next()?, time })
@@ -39,7 +32,7 @@ impl<'a> EntryName<'a> {
 
     /// Whether a disaster recovery keeps the log.
     pub(crate) fn is_kept(self) -> bool {
-        self.reason == KEPT_REASON
+        self.reason == "kept_by_recovery"
     }
 
     /// Whether it has the records that a follower has truncated.
@@ -61,11 +54,9 @@ impl<'a> EntryName<'a> {
 impl Model {
     /// Notes the topics that an image has purged or renamed, and the retention of deleted ones.
     pub(super) fn follow_trash(&mut self, image: &ClusterImage) {
-        if image.metadata_version() >= MetadataVersion::TRASH {
-            let retention_ms = image.deleted_topic_retention_ms(&self.static_config);
-            let shortest = self.last_copies.deleted_topic_retention_ms.get_or_insert(retention_ms);
-            *shortest = retention_ms.min(*shortest);
-        }
+        let retention_ms = image.deleted_topic_retention_ms(&self.static_config);
+        let shortest = self.last_copies.deleted_topic_retention_ms.get_or_insert(retention_ms);
+        *shortest = retention_ms.min(*shortest);
 
         // One entry may delete and undelete a topic.
         for restored in image.restorations().iter() {
@@ -202,12 +193,9 @@ mod tests {
     }
 
     #[test]
-    fn kept_log_is_an_entry_in_both_layouts() {
-        let name = |text: &'static str| EntryName::of(Path::new(text));
-        let kept = name("/data/a-3.01-kept").unwrap();
+    fn kept_log_stays_until_a_command() {
+        let directory = Path::new("/data/trash/a-3.01-kept_by_recovery-none-0badf00d-trash");
+        let kept = EntryName::of(directory).unwrap();
         assert_eq!((kept.class(), kept.is_kept()), (TrashClass::UntilCommand, true));
-
-        assert_eq!(name("/data/trash/a-3.01-kept_by_recovery-none-0badf00d-trash"), Some(kept));
-        assert_eq!(name("/data/a-kept-3"), None);
     }
 }

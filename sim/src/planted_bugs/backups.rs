@@ -2,12 +2,12 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::{BACKUP_IS_CONSISTENT, BACKUP_IS_WHOLE};
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // A transaction returns in part, or a group disagrees with its outputs.
-    Definition {
+    PlantedBug {
         bug: Bug::BackupSkipsCut,
         title: "a backup reads its offsets while commits go on, and calls itself consistent",
         tier: Tier::Canary,
@@ -15,7 +15,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[BACKUP_IS_CONSISTENT],
     },
     // A restored group lacks its next records, or a key has a value that was deleted before the cut.
-    Definition {
+    PlantedBug {
         bug: Bug::BackupTrustsTails,
         title: "a backup accepts a tail from which the cleaner or a purge has removed records",
         tier: Tier::Canary,

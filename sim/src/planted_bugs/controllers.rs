@@ -2,7 +2,7 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, Definition, Tier};
+use super::{CLUSTER_SWARM, PlantedBug, Tier};
 use crate::property::{
     ACKED_CHANGE_DURABLE, ACKED_DURABLE, ACKED_RECORDS_PRESENT, ACLS_ENFORCED, BALANCER_RESTRAINT,
     CONTROLLER_ELECTED, CREDENTIALS_REVOKED, ELECTION_SAFETY, EPOCHS_INCREASE, LAST_COPY_KEPT,
@@ -11,11 +11,11 @@ use crate::property::{
     REPLICAS_CONVERGE, REPLICATION_QUORUM_SUPERSET, SESSIONS_EXPIRE, STATE_MACHINE_SAFETY,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // A controller grants a vote, loses power, and restarts without a record of it. It votes for
     // another candidate in the same term, and two leaders of that term write different entries at the
     // same index.
-    Definition {
+    PlantedBug {
         bug: Bug::VoteBeforeSync,
         title: "A vote is granted before it is synced",
         tier: Tier::A,
@@ -26,7 +26,7 @@ pub(super) const BUGS: &[Definition] = &[
     // acknowledgement and responded to the client. With one more controller down, the remaining
     // majority can elect a leader without the entry: a topic whose creation was acknowledged does not
     // exist.
-    Definition {
+    PlantedBug {
         bug: Bug::AppendAckBeforeSync,
         title: "A Raft log entry is acknowledged before it is synced",
         tier: Tier::A,
@@ -36,7 +36,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A snapshot holds a later state than its index. A controller that restores or receives it applies
     // the entries in between a second time and diverges from its peers: an epoch is bumped twice, or a
     // block of producer ids is allocated twice. State and index must be written atomically.
-    Definition {
+    PlantedBug {
         bug: Bug::AppliedIndexWrittenSeparately,
         title: "A snapshot's state and applied index are not written atomically",
         tier: Tier::A,
@@ -46,7 +46,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The active controller is isolated from the other voters, but not from brokers and clients. It
     // keeps accepting heartbeats and serves stale metadata, so its brokers never move to the new
     // controller. A controller may act as active only while a majority has responded to it recently.
-    Definition {
+    PlantedBug {
         bug: Bug::ActiveWithoutQuorumCheck,
         title: "A controller stays active without a quorum",
         tier: Tier::A,
@@ -56,7 +56,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A controller elects a partition leader and publishes the record before a majority has it. The
     // controller dies, the record is lost, and its successor elects another leader with the same
     // leader epoch. Two brokers append in one epoch, and their divergence cannot be detected.
-    Definition {
+    PlantedBug {
         bug: Bug::PublishUncommittedMetadata,
         title: "A controller publishes uncommitted metadata",
         tier: Tier::A,
@@ -71,7 +71,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // Before KIP-368, a connection kept its principal for as long as it stayed open. A client whose
     // token had expired, or whose password had been deleted, only had to avoid reconnecting.
-    Definition {
+    PlantedBug {
         bug: Bug::SessionOutlivesExpiry,
         title: "A SASL session serves requests after its expiry",
         tier: Tier::Canary,
@@ -82,7 +82,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A controller rebuilds its image from its own log before it hears from the quorum. If an ACL was
     // revoked while it was down, its holder can use this controller until it has caught up, which takes
     // as long as the controller is cut off.
-    Definition {
+    PlantedBug {
         bug: Bug::ControllerServesStoredAcls,
         title: "A restarted controller authorizes with its stored ACLs",
         tier: Tier::Canary,
@@ -92,7 +92,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A broker adds the ACLs of a snapshot to those that it had.
     // A snapshot has no record of a removal. A broker that was cut off during a revocation, and catches
     // up from a snapshot, keeps the revoked ACL in force until it restarts.
-    Definition {
+    PlantedBug {
         bug: Bug::SnapshotKeepsRevokedAcls,
         title: "A broker keeps revoked ACLs across a snapshot",
         tier: Tier::Canary,
@@ -102,7 +102,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A controller accepts the users that it was formatted with whenever it knows no leader.
     // It needs them only until it has its first metadata, to admit the brokers. Later, each restart or
     // election would let a deleted initial user log in again, or one with its first password.
-    Definition {
+    PlantedBug {
         bug: Bug::LeaderlessControllerAcceptsInitialUsers,
         title: "A controller without a leader accepts its initial users",
         tier: Tier::Canary,
@@ -113,7 +113,7 @@ pub(super) const BUGS: &[Definition] = &[
     // voters vote for no other candidate during that time. A voter that restarts does not remember its
     // last response. If it votes at once, two controllers are active, and the first serves metadata
     // that the second has already changed.
-    Definition {
+    PlantedBug {
         bug: Bug::VoteImmediatelyAfterRestart,
         title: "A restarted controller votes immediately",
         tier: Tier::A,
@@ -124,7 +124,7 @@ pub(super) const BUGS: &[Definition] = &[
     // previous process, so it stays in the ISR without its unsynced records. Every start must register
     // again, with the broker epoch of the last clean shutdown if there was one, so that no two
     // processes serve with the same broker epoch.
-    Definition {
+    PlantedBug {
         bug: Bug::RestartedBrokerKeepsRegistration,
         title: "A restarted broker keeps its registration",
         tier: Tier::A,
@@ -134,7 +134,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A change is committed on two of three controllers. One of them gets an empty disk while the
     // other is briefly down. The wiped voter and the third controller form a quorum that lacks the
     // change. In KIP-853, such a voter has a new identity, which the quorum must admit first.
-    Definition {
+    PlantedBug {
         bug: Bug::WipedVoterVotes,
         title: "A controller that lost its disk votes immediately",
         tier: Tier::A,
@@ -144,7 +144,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A tool changes a configuration through one broker and reads it back through another, which has
     // not applied the change yet. The acknowledged change appears to be lost. Apache Kafka behaves
     // this way, and its tools wait and retry.
-    Definition {
+    PlantedBug {
         bug: Bug::DescribeConfigsSkipsReadBarrier,
         title: "DescribeConfigs skips the read barrier",
         tier: Tier::Canary,
@@ -155,7 +155,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A broker that the controller cannot reach also has a broken link to one follower. The controller
     // believes that follower, although another one still gets responses, and deposes a leader that is
     // serving its clients. A response to any witness must refute the others' reports.
-    Definition {
+    PlantedBug {
         bug: Bug::OneWitnessFencesBroker,
         title: "One follower's report fences a responsive broker",
         tier: Tier::Canary,
@@ -166,7 +166,7 @@ pub(super) const BUGS: &[Definition] = &[
     // openraft lets an observer lead. An operator who removes a controller in order to switch it off
     // would then cause an unplanned failover. The leader must fall silent once its removal is committed
     // (Ongaro 2014, section 4.2.2).
-    Definition {
+    PlantedBug {
         bug: Bug::RemovedLeaderStaysActive,
         title: "A removed voter stays the active controller",
         tier: Tier::A,
@@ -176,7 +176,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A leader needs no acknowledgement for its lease whenever the quorum has one voter.
     // That voter is another controller while the leader of two voters removes itself. If the two are
     // then cut off from each other, the other elects itself, and both are active.
-    Definition {
+    PlantedBug {
         bug: Bug::LeaseAssumesSoleVoterIsLeader,
         title: "A leader that is removing itself keeps its lease without the remaining voter",
         tier: Tier::A,
@@ -185,7 +185,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A replica that left the ISR after the survivor's last entry lacks committed records. As the leader
     // it makes the other replicas truncate them.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryTrustsStaleIsr,
         title: "A recovery elects leaders from its stale ISR",
         tier: Tier::A,
@@ -194,7 +194,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // After a crash, the high watermark of a returning broker no longer shows that its last records were
     // committed, so it truncates them without setting them aside.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryElectionNotLossy,
         title: "A recovery does not record its elections as lossy",
         tier: Tier::A,
@@ -203,7 +203,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The blocks that the lost entries allocated are allocated again. A partition then takes the batches
     // of a new producer for duplicates of an earlier one's.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryKeepsProducerIds,
         title: "A recovery does not advance the producer ids",
         tier: Tier::A,
@@ -211,7 +211,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[EPOCHS_INCREASE],
     },
     // It takes a topic that was created after the backup for one that was deleted.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryDeletesUnknownLogs,
         title: "A broker deletes the logs that recovered metadata lacks",
         tier: Tier::A,
@@ -219,7 +219,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ACKED_RECORDS_PRESENT],
     },
     // If a majority of the old controllers returns, two quorums then elect leaders for one partition.
-    Definition {
+    PlantedBug {
         bug: Bug::BrokerAcceptsOlderGeneration,
         title: "A broker follows the controllers of an older generation",
         tier: Tier::A,
@@ -229,7 +229,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The balancer rebuilds the replicas of a broker as soon as it is fenced.
     // Every rolling restart then copies each broker's data twice: away from it, and back. The balancer
     // must wait for `ottla.balancer.broker.gone.ms`.
-    Definition {
+    PlantedBug {
         bug: Bug::BalancerReactsToRestart,
         title: "The balancer rebuilds the replicas of a broker that only restarts",
         tier: Tier::Canary,
@@ -239,7 +239,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The balancer goes on while a rack or over a third of the brokers is down.
     // It then copies a large part of the cluster's data to the brokers that already carry the extra
     // load, although the outage will probably end for all brokers at once.
-    Definition {
+    PlantedBug {
         bug: Bug::BalancerIgnoresOutage,
         title: "The balancer rebuilds replicas while a rack is down",
         tier: Tier::Canary,
@@ -249,7 +249,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A broker uses any controller that has its cluster id.
     // A node that was formatted again as its own quorum has none of the topics. A broker that applies its
     // metadata gives up every log.
-    Definition {
+    PlantedBug {
         bug: Bug::BrokerFollowsOtherQuorum,
         title: "A broker follows a controller of another quorum",
         tier: Tier::A,
@@ -258,7 +258,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The active controller gets no responses from itself, so it takes its own clone for itself after
     // a move. The other nodes then send their requests to the clone.
-    Definition {
+    PlantedBug {
         bug: Bug::CloneTakesVotersAddress,
         title: "A clone takes the address of a running voter",
         tier: Tier::A,
@@ -266,7 +266,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ELECTION_SAFETY],
     },
     // A spare node that was recovered from a backup then stops every healthy controller, for good.
-    Definition {
+    PlantedBug {
         bug: Bug::ControllerYieldsToDrill,
         title: "A controller stops for a generation that no broker has joined",
         tier: Tier::A,
@@ -274,7 +274,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[CONTROLLER_ELECTED],
     },
     // One connection to a spare node is then enough to leave a healthy quorum, which stops in turn.
-    Definition {
+    PlantedBug {
         bug: Bug::BrokerJoinsDrill,
         title: "A broker joins a newer generation while its own quorum works",
         tier: Tier::A,
@@ -283,7 +283,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A controller keeps its connection to a node that refuses to be the voter at that address.
     // The connection is healthy, so the name is never resolved again, and no leader is elected.
-    Definition {
+    PlantedBug {
         bug: Bug::RaftKeepsWrongPeer,
         title: "A controller keeps its connection to the wrong voter",
         tier: Tier::A,
@@ -291,7 +291,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[CONTROLLER_ELECTED],
     },
     // The operator is told that the cluster survives a loss, after which producers fail.
-    Definition {
+    PlantedBug {
         bug: Bug::RehearsalIgnoresMinIsr,
         title: "A rehearsal ignores the minimum ISR",
         tier: Tier::A,
@@ -299,7 +299,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[REHEARSAL_HOLDS],
     },
     // No promise of such a rehearsal is ever broken, so only the exact comparison finds it.
-    Definition {
+    PlantedBug {
         bug: Bug::RehearsalOnlyWarns,
         title: "A rehearsal warns of every partition that loses a replica",
         tier: Tier::A,

@@ -2,18 +2,18 @@
 
 use protocol::Bug;
 
-use super::{Definition, GROUP_SWARM, Tier};
+use super::{GROUP_SWARM, PlantedBug, Tier};
 use crate::property::{
     COMMIT_FENCING, COMMITTED_OFFSET_DURABLE, LIVE_MEMBER_NOT_FENCED, ONE_COORDINATOR,
     ONE_PARTITION_OWNER,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // A member is paused for longer than its session timeout. Another member takes over its
     // partitions, consumes and commits. The first member resumes and commits its old position, so the
     // next consumer reads those records again. A commit must carry the member id and generation, and
     // the coordinator must reject stale ones.
-    Definition {
+    PlantedBug {
         bug: Bug::OffsetCommitSkipsFencing,
         title: "OffsetCommit does not fence a zombie member",
         tier: Tier::A,
@@ -23,7 +23,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The coordinator assigns a partition to its new owner at once. The old owner keeps consuming
     // until its next heartbeat, so two healthy members process the same records (KAFKA-16147). A
     // partition is free only after its owner has acknowledged the revocation.
-    Definition {
+    PlantedBug {
         bug: Bug::AssignBeforeRevocation,
         title: "A partition is assigned before its owner has revoked it",
         tier: Tier::A,
@@ -33,7 +33,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The coordinator responds as soon as it has appended the offset. If it dies before a follower
     // fetches the record, the next coordinator lacks the commit, and the group consumes the records
     // again. The response must wait for the high watermark.
-    Definition {
+    PlantedBug {
         bug: Bug::OffsetCommitAckBeforeReplication,
         title: "An offset commit is acknowledged before it is replicated",
         tier: Tier::A,
@@ -44,7 +44,7 @@ pub(super) const BUGS: &[Definition] = &[
     // follower. Members that are still connected to it miss rebalances, and consume partitions that
     // have new owners. A coordinator must unload its groups when it loses leadership, and respond with
     // NOT_COORDINATOR.
-    Definition {
+    PlantedBug {
         bug: Bug::CoordinatorDoesNotResign,
         title: "A deposed coordinator keeps serving its groups",
         tier: Tier::B,
@@ -55,7 +55,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The controller fences an isolated broker within seconds, and its successor rebalances the groups.
     // The old coordinator trusts its last confirmation for a whole session, and keeps responding to their
     // heartbeats. A lease must end before the earliest time at which its holder can be replaced.
-    Definition {
+    PlantedBug {
         bug: Bug::CoordinatorLeaseLastsSession,
         title: "A coordinator's lease outlasts its early fencing",
         tier: Tier::Canary,
@@ -65,7 +65,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The retention period of offsets must not run while the group has members, even if a partition is
     // idle and gets no commits, or the group is rebalancing when expiry is checked (KIP-211,
     // KAFKA-13636). Otherwise the partition's consumer resets its position after the next rebalance.
-    Definition {
+    PlantedBug {
         bug: Bug::OffsetsExpireWithMembers,
         title: "Offsets expire while the group has members",
         tier: Tier::B,
@@ -76,7 +76,7 @@ pub(super) const BUGS: &[Definition] = &[
     // for a moment. State loaded up to that offset lacks the last commits, so OffsetFetch returns an
     // older offset or none, and the member resets its position. The coordinator must first load up to
     // its log end offset at the time of its election.
-    Definition {
+    PlantedBug {
         bug: Bug::CoordinatorServesBeforeLoad,
         title: "A new coordinator serves requests before it has loaded its partition",
         tier: Tier::A,
@@ -86,7 +86,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A commit is acknowledged at the high watermark, and reaches the view later, with others. A member
     // that takes over a partition in between would start at an older offset. OffsetFetch must first have
     // the view catch up.
-    Definition {
+    PlantedBug {
         bug: Bug::OffsetFetchReadsLaggingView,
         title: "OffsetFetch reads a view that lacks acknowledged commits",
         tier: Tier::Canary,
@@ -97,7 +97,7 @@ pub(super) const BUGS: &[Definition] = &[
     // If it gets the old one, the coordinator cannot distinguish the two processes, and an old process
     // that was only paused consumes and commits the same partitions. A join with the instance id must
     // fence all earlier processes (KIP-345).
-    Definition {
+    PlantedBug {
         bug: Bug::StaticMemberNotFenced,
         title: "A static member's old process is not fenced",
         tier: Tier::A,
@@ -107,7 +107,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The member acknowledges one revocation, and the response carries both a new epoch and the next
     // revocation. If that response is lost, the retry claims revoked partitions in the previous epoch.
     // The member is fenced, and its uncommitted records are processed twice (KAFKA-19974).
-    Definition {
+    PlantedBug {
         bug: Bug::EpochAdvancesBetweenRevocations,
         title: "A member's epoch advances between two revocations",
         tier: Tier::A,
@@ -117,7 +117,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The coordinator remembers one previous epoch. If it reconciles a member that retries with that
     // epoch, it overwrites the only epoch that the member knows, and a second lost response gets the
     // member fenced. The retry must get the lost response again.
-    Definition {
+    PlantedBug {
         bug: Bug::RetriedHeartbeatAdvancesEpoch,
         title: "A retried heartbeat advances the member's epoch again",
         tier: Tier::A,
@@ -128,7 +128,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A follower cancels its fetch and sends another when it is assigned a further partition. Both wait
     // in the sockets of a paused leader, which resumes after it has been replaced, and serves its groups
     // for another lease. Only an incremental fetch is known to follow a response.
-    Definition {
+    PlantedBug {
         bug: Bug::QueuedFetchesConfirmLeadership,
         title: "Fetches that were queued during a pause renew a coordinator's lease",
         tier: Tier::Canary,
@@ -138,7 +138,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A coordinator serves OffsetFetch while its lease lasts.
     // Only fencing waits for the lease. A reassignment moves the coordinator at once, so one that has
     // not received the metadata returns offsets that its successor has replaced.
-    Definition {
+    PlantedBug {
         bug: Bug::OffsetFetchTrustsLease,
         title: "A coordinator that was moved serves offsets until its lease ends",
         tier: Tier::Canary,

@@ -2,15 +2,15 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::{
     ACKED_RECORDS_PRESENT, LAST_COPY_KEPT, LIVES_ISOLATED, RESTORE_MATCHES, SCHEMAS_KEPT,
     UNIQUE_PRODUCER_IDS,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // A rehearsal of the recovery then replaces the manifests of the running cluster.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryWritesWithoutTakeover,
         title: "A recovered cluster writes to the bucket before the operator finishes the recovery",
         tier: Tier::Canary,
@@ -18,7 +18,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[LIVES_ISOLATED],
     },
     // After the loss of all disks, that upload has the last copy of the schemas or the offsets.
-    Definition {
+    PlantedBug {
         bug: Bug::UploadReplacesUnread,
         title: "An upload deletes its predecessors unread",
         tier: Tier::Canary,
@@ -26,7 +26,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[LAST_COPY_KEPT, SCHEMAS_KEPT],
     },
     // The newest topic of a name wins, which is the stray cluster's.
-    Definition {
+    PlantedBug {
         bug: Bug::RestoreMixesLives,
         title: "A restore takes all lives of a cluster id for one",
         tier: Tier::Canary,
@@ -34,7 +34,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[RESTORE_MATCHES],
     },
     // A restore then returns records that nobody can decode.
-    Definition {
+    PlantedBug {
         bug: Bug::NewStoreLacksUploads,
         title: "A new bucket does not get the schemas and offsets that have not changed",
         tier: Tier::Canary,
@@ -42,7 +42,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[RESTORE_MATCHES],
     },
     // Only after a clean stop: an uncleanly elected leader has always waited for the bucket.
-    Definition {
+    PlantedBug {
         bug: Bug::RolledBackLogYieldsToBucket,
         title: "A leader on rolled-back disks takes writes at offsets that the bucket has",
         tier: Tier::A,
@@ -50,7 +50,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ACKED_RECORDS_PRESENT, LIVES_ISOLATED],
     },
     // Its consumers skip to the local start offset.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoverySkipsRemoteLogs,
         title: "An adopted topic does not find its records in the bucket",
         tier: Tier::Canary,
@@ -58,7 +58,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ACKED_RECORDS_PRESENT],
     },
     // A partition drops the batches of one producer as duplicates of the other's.
-    Definition {
+    PlantedBug {
         bug: Bug::ClustersShareProducerIds,
         title: "A standby gives out the producer ids of its primary",
         tier: Tier::Canary,
@@ -66,7 +66,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[UNIQUE_PRODUCER_IDS],
     },
     // Copied records may carry that id, and are then decoded with another schema.
-    Definition {
+    PlantedBug {
         bug: Bug::TakeoverReusesSchemaIds,
         title: "After a failover, the registry gives out an id that the primary has used",
         tier: Tier::Canary,
@@ -74,7 +74,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[SCHEMAS_KEPT],
     },
     // The old primary then gives the standby's ids to other schemas.
-    Definition {
+    PlantedBug {
         bug: Bug::ExclusionHidesSchemaIds,
         title: "A mirror that excludes `_schemas` does not compare the schema ids",
         tier: Tier::Canary,

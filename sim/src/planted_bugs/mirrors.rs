@@ -2,16 +2,16 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::{
     LSO_ADVANCES, MIRROR_CONVERGES, MIRROR_MATCHES_SOURCE, MIRROR_READ_ONLY,
     MIRROR_SKIPS_NO_RECORD, MIRROR_STOPS_CLEANLY, PROMOTION_LOSES_NOTHING,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // Mirrored batches leave producer state.
     // A local producer with the same id is fenced, or its batch is dropped as a duplicate.
-    Definition {
+    PlantedBug {
         bug: Bug::MirrorKeepsProducerState,
         title: "mirrored batches leave producer state",
         tier: Tier::Canary,
@@ -20,7 +20,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A mirror continues from its log end without comparing its log with the source's.
     // After an unclean election in the source, the mirror has records of two histories, and reports nothing.
-    Definition {
+    PlantedBug {
         bug: Bug::MirrorIgnoresDivergence,
         title: "a mirror continues from its log end without comparing its log with the source's",
         tier: Tier::A,
@@ -29,7 +29,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A copied group offset may lie beyond the mirror's high watermark.
     // After a failover the group is out of range, or skips the first local records.
-    Definition {
+    PlantedBug {
         bug: Bug::MirrorOffsetsNotClamped,
         title: "a copied group offset may lie beyond the mirror's high watermark",
         tier: Tier::Canary,
@@ -38,7 +38,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A promotion completes although a partition lags.
     // The source's last records are lost, and local ones get their offsets.
-    Definition {
+    PlantedBug {
         bug: Bug::PromotionIgnoresLag,
         title: "a promotion completes although a partition lags",
         tier: Tier::Canary,
@@ -47,7 +47,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A promotion completes without a last copy of the group offsets.
     // A group repeats the records that it consumed after the last periodic copy.
-    Definition {
+    PlantedBug {
         bug: Bug::PromotionSkipsOffsetCopy,
         title: "a promotion completes without a last copy of the group offsets",
         tier: Tier::Canary,
@@ -56,7 +56,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A failover leaves the mirrored transactions open.
     // No coordinator of this cluster knows them, so `read_committed` consumers stop for ever.
-    Definition {
+    PlantedBug {
         bug: Bug::FailoverKeepsTransactionsOpen,
         title: "a failover leaves the mirrored transactions open",
         tier: Tier::Canary,
@@ -65,7 +65,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A transaction whose marker the source's retention has deleted stays open in the mirror.
     // The last stable offset stays behind, and the producer's next marker ends the transaction.
-    Definition {
+    PlantedBug {
         bug: Bug::SkippedRangeKeepsTransactions,
         title: "a transaction whose marker the source's retention has deleted stays open in the mirror",
         tier: Tier::Canary,
@@ -74,7 +74,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The leader of a read-only mirror topic writes the markers of a local coordinator.
     // The marker takes the offset of the source's next record, and may end a copied transaction.
-    Definition {
+    PlantedBug {
         bug: Bug::MirrorAcceptsLocalMarkers,
         title: "the leader of a read-only mirror topic writes the markers of a local coordinator",
         tier: Tier::Canary,

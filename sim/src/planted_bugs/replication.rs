@@ -2,7 +2,7 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, Definition, Tier};
+use super::{CLUSTER_SWARM, PlantedBug, Tier};
 use crate::property::{
     ACKED_DURABLE, BEST_COPY_LEADS, COMMITTED_OFFSET_DURABLE, DELETION_COMPLETES,
     HIGH_WATERMARK_BOUNDS, ISR_RULES, LEADER_COMPLETENESS, LOG_MATCHING, MIN_ISR,
@@ -11,14 +11,14 @@ use crate::property::{
     UNCLEAN_ONLY_IF_ALLOWED,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // A follower learns the high watermark one round trip late, so records above its own may be
     // committed. With two replicas in the ISR and two acknowledged records, the follower has both and
     // a high watermark that covers one. The leader epoch is bumped, and the follower truncates the
     // second record. If the leader dies before the follower fetches it again, the follower is elected,
     // the old leader truncates to match, and an acknowledged record is lost. A follower must truncate
     // to the leader's end offset of the follower's last epoch instead (KIP-101).
-    Definition {
+    PlantedBug {
         bug: Bug::TruncateToHighWatermark,
         title: "A follower truncates to its own high watermark",
         tier: Tier::A,
@@ -30,7 +30,7 @@ pub(super) const BUGS: &[Definition] = &[
     // controller elects another ISR member. When the network heals, the old leader truncates the
     // acknowledged records. Until the controller confirms a change, the leader must wait for a
     // superset of the controller's ISR (KIP-497).
-    Definition {
+    PlantedBug {
         bug: Bug::ShrinkIsrBeforeCommit,
         title: "A leader shrinks its ISR before the controller commits the change",
         tier: Tier::A,
@@ -47,7 +47,7 @@ pub(super) const BUGS: &[Definition] = &[
     // response is slow. Meanwhile the leader advances its high watermark by the old ISR, so the new
     // member may lack acknowledged records. If the leader dies, the controller can elect that member.
     // A proposed replica must count toward the high watermark until the outcome is known (KIP-497).
-    Definition {
+    PlantedBug {
         bug: Bug::HighWatermarkIgnoresPendingIsr,
         title: "The high watermark ignores a pending ISR expansion",
         tier: Tier::B,
@@ -59,7 +59,7 @@ pub(super) const BUGS: &[Definition] = &[
     // leads again, and the other two truncate to its log: one power loss has destroyed committed
     // records. KIP-966 prevents this: the high watermark stops below the minimum, replicas that leave
     // the ISR then stay eligible, and a replica that shut down uncleanly does not.
-    Definition {
+    PlantedBug {
         bug: Bug::LastReplicaCommitsAlone,
         title: "The last in-sync replica commits alone",
         tier: Tier::A,
@@ -70,7 +70,7 @@ pub(super) const BUGS: &[Definition] = &[
     // again, the leader proposes it for the ISR because of its last fetch, and the controller accepts.
     // If the leader dies now, the restarted broker is elected without the records. AlterPartition must
     // carry each replica's broker epoch, and the controller must reject a stale one (KIP-903).
-    Definition {
+    PlantedBug {
         bug: Bug::StaleBrokerEpochJoinsIsr,
         title: "A replica with a stale broker epoch joins the ISR",
         tier: Tier::B,
@@ -82,7 +82,7 @@ pub(super) const BUGS: &[Definition] = &[
     // and returns the start of its own next one, which is beyond B's record. B keeps the record, and
     // the logs diverge for good. The leader must return its largest epoch that is not above the
     // requested one, with that epoch's end offset (KIP-279).
-    Definition {
+    PlantedBug {
         bug: Bug::UnknownEpochEndsAtLaterEpoch,
         title: "An unknown leader epoch ends where a later epoch starts",
         tier: Tier::B,
@@ -95,7 +95,7 @@ pub(super) const BUGS: &[Definition] = &[
     // lacks, or returns records that the follower appends to a divergent log. A follower that detects
     // the divergence itself does not learn where it starts, and never catches up. Each fetch must
     // carry the leader epoch, and a leader of another epoch must reject it (KIP-320).
-    Definition {
+    PlantedBug {
         bug: Bug::FetchSkipsEpochCheck,
         title: "A leader does not check the leader epoch of a fetch",
         tier: Tier::A,
@@ -105,7 +105,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A follower serves a consumer up to its log end offset instead of its high watermark (KIP-392).
     // The follower in the consumer's rack has replicated records that another ISR member still lacks.
     // The consumer reads them, although the election of that member would truncate them.
-    Definition {
+    PlantedBug {
         bug: Bug::FollowerServesBeyondHighWatermark,
         title: "A follower serves a consumer beyond its high watermark",
         tier: Tier::Canary,
@@ -116,7 +116,7 @@ pub(super) const BUGS: &[Definition] = &[
     // may lie between that offset and the start of its epoch. A replica that joins the ISR at the
     // stale high watermark lacks them, and can be elected when the leader dies. It must also reach the
     // start offset of the leader's epoch (KAFKA-7128).
-    Definition {
+    PlantedBug {
         bug: Bug::ExpandIsrBeforeEpochStart,
         title: "A follower joins the ISR before it reaches the epoch's start offset",
         tier: Tier::B,
@@ -126,7 +126,7 @@ pub(super) const BUGS: &[Definition] = &[
     // While a fetch is in flight, the follower switches to a new leader and truncates. The old
     // leader's response then arrives and is appended to a log that it does not continue. A response
     // must be dropped unless the leader epoch of its request is still current (KAFKA-13266).
-    Definition {
+    PlantedBug {
         bug: Bug::AppendStaleFetchResponse,
         title: "A follower appends a fetch response from an earlier leader",
         tier: Tier::A,
@@ -137,7 +137,7 @@ pub(super) const BUGS: &[Definition] = &[
     // followers leave the ISR while the produce request waits, the high watermark passes the batch on
     // the leader alone, and the producer receives a success. One disk failure now loses the record.
     // The ISR size must be checked again before the acknowledgement.
-    Definition {
+    PlantedBug {
         bug: Bug::MinIsrCheckedOnlyOnAppend,
         title: "min.insync.replicas is checked only on append",
         tier: Tier::A,
@@ -147,7 +147,7 @@ pub(super) const BUGS: &[Definition] = &[
     // All ISR members of a partition are down, and an out-of-sync replica is up. The controller elects
     // it, which loses everything committed since it fell behind. With
     // `unclean.leader.election.enable=false`, the partition must stay offline.
-    Definition {
+    PlantedBug {
         bug: Bug::UncleanElectionWhileDisabled,
         title: "An unclean election happens although it is disabled",
         tier: Tier::A,
@@ -158,7 +158,7 @@ pub(super) const BUGS: &[Definition] = &[
     // directory for the new topic's, joins the ISR and is elected. The new topic now serves records of
     // the deleted one, at offsets that held other records. A log directory must be matched by topic id
     // (KIP-516).
-    Definition {
+    PlantedBug {
         bug: Bug::LogOpenedByTopicName,
         title: "A log is opened by topic name instead of topic id",
         tier: Tier::A,
@@ -167,7 +167,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The producer receives a success before any follower has the batch. This is the canary: a
     // simulator that misses it within a few seeds is broken.
-    Definition {
+    PlantedBug {
         bug: Bug::AckBeforeReplication,
         title: "acks=all is acknowledged after the leader's own append",
         tier: Tier::Canary,
@@ -178,7 +178,7 @@ pub(super) const BUGS: &[Definition] = &[
     // consumer fetches from the old leader at its group's committed offset, which is beyond that
     // leader's log, and receives OFFSET_OUT_OF_RANGE. It resets by `auto.offset.reset`, and so reads
     // everything twice or skips records.
-    Definition {
+    PlantedBug {
         bug: Bug::DeposedLeaderReportsOutOfRange,
         title: "A deposed leader reports its successor's offsets as out of range",
         tier: Tier::A,
@@ -190,7 +190,7 @@ pub(super) const BUGS: &[Definition] = &[
     // it. After the broker is unfenced, the first request arrives and is still valid. The controller
     // accepts it, and may elect a replica that lacks acknowledged records. A rejection must bump the
     // partition epoch, which invalidates the earlier request.
-    Definition {
+    PlantedBug {
         bug: Bug::StaleAlterPartitionExpandsIsr,
         title: "A delayed AlterPartition request adds a rejected replica",
         tier: Tier::A,
@@ -202,7 +202,7 @@ pub(super) const BUGS: &[Definition] = &[
     // fail. That one is elected, but below `min.insync.replicas` it cannot advance its high watermark.
     // Acknowledged records, which may have been read already, are hidden from consumers until another
     // replica returns.
-    Definition {
+    PlantedBug {
         bug: Bug::ParkedFetchMissesHighWatermark,
         title: "A parked fetch is not completed when the high watermark advances",
         tier: Tier::Canary,
@@ -211,7 +211,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The removing replicas delete their logs while the adding ones are still copying. The committed
     // records are then on fewer brokers than before, and one more failure can lose them.
-    Definition {
+    PlantedBug {
         bug: Bug::ReassignmentCompletesEarly,
         title: "A reassignment completes before its adding replicas are in the ISR",
         tier: Tier::Canary,
@@ -220,7 +220,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The original replicas fail during a reassignment, and the adding ones commit further records. The
     // cancellation deletes the only logs that have them.
-    Definition {
+    PlantedBug {
         bug: Bug::CancelDropsLastInSyncReplica,
         title: "A cancellation removes the adding replicas although only they are in sync",
         tier: Tier::Canary,
@@ -228,7 +228,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ISR_RULES],
     },
     // No record is lost, but moving partitions off a full broker frees no space.
-    Definition {
+    PlantedBug {
         bug: Bug::RemovedReplicaKeepsLog,
         title: "A broker keeps the log of a replica that a reassignment removed",
         tier: Tier::Canary,
@@ -238,7 +238,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A broker reports `throttle_time_ms`, but keeps serving the connection.
     // Well-behaved clients then still obey their quota, which hides the bug. A producer with acks=0 gets
     // no response that could slow it, and is not limited at all.
-    Definition {
+    PlantedBug {
         bug: Bug::ThrottledConnectionKeepsReading,
         title: "A throttled connection is not muted",
         tier: Tier::Canary,
@@ -247,7 +247,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The last known leader may have lost more to a power loss than the others. As the leader it makes them
     // truncate their copies.
-    Definition {
+    PlantedBug {
         bug: Bug::ElectionIgnoresLogs,
         title: "An election without a complete replica ignores the logs",
         tier: Tier::A,
@@ -255,7 +255,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[BEST_COPY_LEADS],
     },
     // A half-copied replica then leads, the move completes, and the only complete log is removed.
-    Definition {
+    PlantedBug {
         bug: Bug::ElectionSkipsUnregisteredBroker,
         title: "An election does not wait for an unregistered broker",
         tier: Tier::A,
@@ -263,7 +263,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[UNCLEAN_ONLY_IF_ALLOWED],
     },
     // After a power loss, the broker with the most records may be the slowest to recover its logs.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveringBrokerCountsAsAway,
         title: "An election's time limit runs while a broker recovers its logs",
         tier: Tier::A,
@@ -271,7 +271,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[UNCLEAN_ONLY_IF_ALLOWED],
     },
     // A clean shutdown keeps the replica in the ELR, although its files were lost afterwards.
-    Definition {
+    PlantedBug {
         bug: Bug::ShortLogStaysEligible,
         title: "A log that ends below its recovery point stays eligible",
         tier: Tier::A,
@@ -279,7 +279,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ACKED_DURABLE, LEADER_COMPLETENESS],
     },
     // Its broker still sends heartbeats, so writes with acks=all wait for it.
-    Definition {
+    PlantedBug {
         bug: Bug::HungReplicaStaysInIsr,
         title: "A replica whose file system hangs stays in the ISR",
         tier: Tier::A,

@@ -2,7 +2,7 @@
 
 use protocol::Bug;
 
-use super::{Definition, GROUP_SWARM, Tier};
+use super::{GROUP_SWARM, PlantedBug, Tier};
 use crate::property::{
     ACKED_DURABLE, BEST_COPY_LEADS, COMMIT_FENCING, COMMITTED_OFFSET_DURABLE, DELETION_COMPLETES,
     HIGH_WATERMARK_BOUNDS, INDEX_MATCHES_LOG, ISR_RULES, LEADER_COMPLETENESS, LOG_MATCHING,
@@ -12,9 +12,9 @@ use crate::property::{
     TOPIC_IDENTITY,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // The checkpoint is stale from a truncation until the next sync.
-    Definition {
+    PlantedBug {
         bug: Bug::EmptiedLogKeepsTruncatedEpoch,
         title: "An emptied log takes a truncated leader epoch from its checkpoint",
         tier: Tier::A,
@@ -23,7 +23,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A power loss empties the time index, and retention then ages the segment by its first batch.
     // No scenario detects it: `time_index_of_a_reactivated_segment_survives_a_power_loss` pins the fix.
-    Definition {
+    PlantedBug {
         bug: Bug::ReopenedIndexNotSynced,
         title: "No sync covers the indexes of a segment that a truncation makes active again",
         tier: Tier::B,
@@ -31,7 +31,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[NO_FALSE_DAMAGE, INDEX_MATCHES_LOG, SAFE_RETENTION],
     },
     // Recovery assigns no epoch in a hole, so the cache lacks one that the marker began.
-    Definition {
+    PlantedBug {
         bug: Bug::CorrectedMarkerGetsPreviousEpoch,
         title: "A repair gives a corrected marker the cached leader epoch instead of its own",
         tier: Tier::A,
@@ -39,7 +39,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[REPLICAS_CONVERGE, LOG_MATCHING],
     },
     // A restore reads only the bucket, and returns the deleted records.
-    Definition {
+    PlantedBug {
         bug: Bug::DeleteRecordsTrustsRecordedStart,
         title: "DeleteRecords is acknowledged once the controller has the log start offset of a full store",
         tier: Tier::A,
@@ -47,7 +47,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[SAFE_RETENTION],
     },
     // Its next commit overwrites the offsets of their new owner.
-    Definition {
+    PlantedBug {
         bug: Bug::RemovedMemberRejoinsWithPartitions,
         title: "A removed classic member rejoins a consumer group under its old id, with its partitions",
         tier: Tier::B,
@@ -55,7 +55,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[COMMIT_FENCING, COMMITTED_OFFSET_DURABLE, ONE_PARTITION_OWNER],
     },
     // A log with a lowered epoch wins, and its followers replace their intact copies.
-    Definition {
+    PlantedBug {
         bug: Bug::ElectionTrustsLastBatchEpoch,
         title: "An election trusts the leader epoch of a log's last batch, which nothing confirms",
         tier: Tier::A,
@@ -69,7 +69,7 @@ pub(super) const BUGS: &[Definition] = &[
         ],
     },
     // The leader has copied the same batches again, so the late fetch no longer diverges.
-    Definition {
+    PlantedBug {
         bug: Bug::MirrorCountsFetchBeforeTruncation,
         title: "A mirror's leader counts a fetch that its follower sent before a truncation",
         tier: Tier::A,
@@ -77,7 +77,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[HIGH_WATERMARK_BOUNDS, LEADER_COMPLETENESS, REPLICATION_QUORUM_SUPERSET],
     },
     // One more lost disk then loses acknowledged records.
-    Definition {
+    PlantedBug {
         bug: Bug::ReversedMoveDropsCopy,
         title: "A move back to the original replicas drops an adding replica that has a needed copy",
         tier: Tier::A,
@@ -85,7 +85,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ACKED_DURABLE, ISR_RULES],
     },
     // The retry of an earlier batch looks like a gap, and the client sends it again in a new epoch.
-    Definition {
+    PlantedBug {
         bug: Bug::SnapshotKeepsOnlyLastBatch,
         title: "A producer snapshot has only each producer's last batch",
         tier: Tier::A,
@@ -93,7 +93,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[PROTOCOL_CONFORMANCE],
     },
     // It skips the records that have replaced the ones that it read.
-    Definition {
+    PlantedBug {
         bug: Bug::ConsumerMissesLostEpoch,
         title: "A consumer keeps its position although the leader lacks its whole leader epoch",
         tier: Tier::A,
@@ -101,7 +101,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[READS_MATCH_LOG],
     },
     // On a half-empty disk, the replica never rejoins the ISR.
-    Definition {
+    PlantedBug {
         bug: Bug::TrashNeedsSpaceForWholeTail,
         title: "A truncation into the trash waits for the space to copy all of its records",
         tier: Tier::Canary,
@@ -109,7 +109,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[REPLICAS_CONVERGE, PROGRESS_UNDER_FAULT],
     },
     // Deleting a topic then frees no space.
-    Definition {
+    PlantedBug {
         bug: Bug::TrashNeverYields,
         title: "The trash keeps its entries although the disk is full",
         tier: Tier::Canary,
@@ -117,7 +117,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[DELETION_COMPLETES],
     },
     // On a small disk, that segment has most of the data.
-    Definition {
+    PlantedBug {
         bug: Bug::DeleteRecordsKeepsActiveSegment,
         title: "A leader keeps an active segment whose records DeleteRecords has removed",
         tier: Tier::Canary,
@@ -125,7 +125,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[DELETION_COMPLETES],
     },
     // It joins the ISR with the records of a deleted topic.
-    Definition {
+    PlantedBug {
         bug: Bug::LogWithoutIdAdoptedByName,
         title: "A log without a topic id passes for the current topic of its name",
         tier: Tier::A,
@@ -133,7 +133,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[TOPIC_IDENTITY, LOG_MATCHING, RECOVERED_LOG_VALID],
     },
     // In an outage of DNS, one new topic then stops all of the leader's partitions.
-    Definition {
+    PlantedBug {
         bug: Bug::FetcherReconnectsByFreshLookup,
         title: "A follower closes its connection to add a partition, and each new one needs a lookup",
         tier: Tier::A,
@@ -141,7 +141,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[RETRIES_SUCCEED, PROGRESS_UNDER_FAULT],
     },
     // It joins the ISR, gets its leaderships back, and commits nothing.
-    Definition {
+    PlantedBug {
         bug: Bug::UnreachableBrokerLeads,
         title: "Elections ignore that the followers cannot connect to a broker",
         tier: Tier::A,
@@ -149,7 +149,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[NO_FALSE_FAILOVER],
     },
     // A few slow clients then delay all others.
-    Definition {
+    PlantedBug {
         bug: Bug::BudgetIgnoresSizeClasses,
         title: "Large requests and responses may hold a whole memory budget",
         tier: Tier::A,

@@ -2,12 +2,12 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::SCHEMAS_KEPT;
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // Two registrations then get the same id.
-    Definition {
+    PlantedBug {
         bug: Bug::RegistryIgnoresUncommitted,
         title: "The registry decides a change without the uncommitted ones",
         tier: Tier::A,
@@ -15,7 +15,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[SCHEMAS_KEPT],
     },
     // A deserializer does not retry that error, and fails on a valid record.
-    Definition {
+    PlantedBug {
         bug: Bug::RegistryServesStaleState,
         title: "A broker denies a schema before it has caught up",
         tier: Tier::A,

@@ -2,16 +2,16 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::{
     DEAD_LETTERS_MATCH, DELIVERY_COUNTS, GROUP_PROGRESS, NO_DELIVERY_AFTER_ACCEPT,
     NO_RECORD_SKIPPED, ONE_RECORD_HOLDER,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // Acquisition is not stored, so the records that members held at a failover are in no stored
     // range. A new leader must deliver them, although finished ranges follow (KAFKA-18494).
-    Definition {
+    PlantedBug {
         bug: Bug::ShareHolesFinishedOnLoad,
         title: "A new leader treats the holes between stored ranges as finished",
         tier: Tier::A,
@@ -20,7 +20,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The accept exists only in the leader's memory, so the next leader delivers the record again.
     // KAFKA-19436 also acted on a write that was still under way.
-    Definition {
+    PlantedBug {
         bug: Bug::ShareAckBeforeStore,
         title: "An acknowledgement is confirmed before the share coordinator has stored it",
         tier: Tier::A,
@@ -29,7 +29,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The expiry of the last attempt's lock makes the record available, so one that hangs its
     // consumers never reaches the dead-letter topic (KAFKA-19476).
-    Definition {
+    PlantedBug {
         bug: Bug::LockExpiryIgnoresDeliveryLimit,
         title: "A record whose lock expires is delivered beyond the delivery limit",
         tier: Tier::A,
@@ -37,7 +37,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[DELIVERY_COUNTS],
     },
     // A record that crashes its consumer then never reaches the delivery limit (KAFKA-19972).
-    Definition {
+    PlantedBug {
         bug: Bug::SessionCloseTakesBackDelivery,
         title: "The end of a share session takes back the delivery counts of its records",
         tier: Tier::A,
@@ -45,7 +45,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[DELIVERY_COUNTS],
     },
     // The closed session's later records stay locked until their locks expire (KAFKA-19953).
-    Definition {
+    PlantedBug {
         bug: Bug::ReleaseStopsAtOtherMember,
         title: "The release at the end of a share session stops at another member's record",
         tier: Tier::A,
@@ -53,7 +53,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[DELIVERY_COUNTS],
     },
     // A member that has reconnected loses its locks, and its acknowledgements fail (KAFKA-19950).
-    Definition {
+    PlantedBug {
         bug: Bug::OldConnectionEndsShareSession,
         title: "The close of a member's old connection ends its new share session",
         tier: Tier::A,
@@ -61,7 +61,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[ONE_RECORD_HOLDER],
     },
     // The fetch waits for its whole `MaxWaitMs` beside records that it could acquire (KAFKA-19227).
-    Definition {
+    PlantedBug {
         bug: Bug::ShareFetchMissesFreedLimit,
         title: "A waiting ShareFetch is not woken when the limit admits records again",
         tier: Tier::A,
@@ -70,7 +70,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The deposed leader confirms an accept that its successor does not know, so the record is
     // delivered again. KAFKA-19456 also weakened the epochs of writes.
-    Definition {
+    PlantedBug {
         bug: Bug::ShareWriteSkipsLeaderEpoch,
         title: "The share coordinator stores the write of a deposed leader",
         tier: Tier::A,
@@ -80,7 +80,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A share group starts a subscribed topic's new partition at `latest`.
     // The group skips the records that were written before its first fetch of that partition
     // (KAFKA-20742).
-    Definition {
+    PlantedBug {
         bug: Bug::NewSharePartitionStartsAtLatest,
         title: "A share group starts a subscribed topic's new partition at latest",
         tier: Tier::A,
@@ -89,7 +89,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A member that dies during the failover keeps its partitions, and no other member gets them
     // (KAFKA-18931).
-    Definition {
+    PlantedBug {
         bug: Bug::LoadedShareMemberNeverExpires,
         title: "A share group member that a new coordinator loads has no session timer",
         tier: Tier::A,
@@ -98,7 +98,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // Only a write tells a leader that the state was replaced. Without one before a session's first
     // fetch, the group skips the records that it was reset to. KAFKA-20910 has the same effect.
-    Definition {
+    PlantedBug {
         bug: Bug::AlteredOffsetsKeepOldState,
         title: "A leader serves new share sessions from the state before an offset change",
         tier: Tier::A,
@@ -108,7 +108,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The start offset that `latest` resolves to is not stored.
     // An idle consumer that reconnects resolves `latest` again, and skips the records in between, as
     // in Kafka 4.4.
-    Definition {
+    PlantedBug {
         bug: Bug::LatestStartOffsetNotStored,
         title: "The start offset that latest resolves to is not stored",
         tier: Tier::A,
@@ -117,7 +117,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A record that is rejected while its dead-letter topic is missing or unavailable is lost, as in
     // Kafka 4.4.
-    Definition {
+    PlantedBug {
         bug: Bug::FailedDeadLetterDropped,
         title: "A record is finished although its dead-letter write has failed",
         tier: Tier::A,
@@ -126,7 +126,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // Acquisition writes nothing, so nothing else fences a deposed leader. It delivers records whose
     // accept its successor has confirmed.
-    Definition {
+    PlantedBug {
         bug: Bug::DeposedLeaderDelivers,
         title: "A leader acquires records without confirming its leadership",
         tier: Tier::A,

@@ -2,7 +2,7 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, Definition, Tier};
+use super::{CLUSTER_SWARM, PlantedBug, Tier};
 use crate::property::{
     ACKED_DURABLE, BEST_COPY_LEADS, BOUNDED_LOSS, COMPACTION_KEEPS_LATEST, CONTIGUOUS_SEQUENCES,
     FETCH_RESPONSE_INTACT, INDEX_MATCHES_LOG, LEADER_COMPLETENESS, LOG_MATCHING, LOG_ORDER,
@@ -10,11 +10,11 @@ use crate::property::{
     REPLICAS_CONVERGE, RETRIES_SUCCEED, SAFE_RETENTION, SAFE_TRUNCATION, SYNCED_DATA_DURABLE,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // A power loss during a write leaves the last pages of a segment torn or empty, although the file
     // has its full length. Recovery accepts them as records. They are served and replicated, or occupy
     // offsets that cannot be read, and the replicas diverge.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryTrustsFileLength,
         title: "Recovery trusts the length of a segment file",
         tier: Tier::A,
@@ -30,7 +30,7 @@ pub(super) const BUGS: &[Definition] = &[
     // process recovers records that are only in the page cache, and advances the recovery point past
     // them without a sync (KAFKA-10101). After a power loss, recovery skips the damaged part, and the
     // log has an undetected hole.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryPointAheadOfSync,
         title: "The recovery point is ahead of the synced data",
         tier: Tier::A,
@@ -40,7 +40,7 @@ pub(super) const BUGS: &[Definition] = &[
     // After a follower truncates its log, the index still points to the positions of the removed
     // batches. New batches are written at other positions. An offset lookup then lands inside a batch,
     // or beyond the requested offset.
-    Definition {
+    PlantedBug {
         bug: Bug::IndexNotTruncated,
         title: "An index is not truncated with its log",
         tier: Tier::B,
@@ -50,7 +50,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A bit flips on the leader's disk. The follower appends and syncs the corrupt batch, so two disks
     // hold the damage, and consumers receive it if the follower is elected. A follower must verify the
     // CRC of every batch.
-    Definition {
+    PlantedBug {
         bug: Bug::FollowerSkipsCrcCheck,
         title: "A follower does not check the CRC of replicated batches",
         tier: Tier::A,
@@ -65,7 +65,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A log switches to its copy in another log directory before that copy is synced.
     // The recovery point carries over, and the former log is removed. After a power loss, records
     // that were durable before the move are gone.
-    Definition {
+    PlantedBug {
         bug: Bug::SwitchBeforeCopyIsSynced,
         title: "A moved log switches to its copy before the copy is synced",
         tier: Tier::Canary,
@@ -74,7 +74,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // The switch to another log directory omits the batches appended since the last copy step.
     // The log keeps its end offset, so its files have a hole that later appends hide.
-    Definition {
+    PlantedBug {
         bug: Bug::SwitchSkipsLastAppends,
         title: "The switch to another log directory omits the last appends",
         tier: Tier::Canary,
@@ -85,7 +85,7 @@ pub(super) const BUGS: &[Definition] = &[
     // follower finds the leader's log start offset beyond its own log end, and restarts its log there.
     // Consumers receive OFFSET_OUT_OF_RANGE for records that were deleted before all replicas had
     // them.
-    Definition {
+    PlantedBug {
         bug: Bug::RetentionAboveHighWatermark,
         title: "Retention deletes records above the high watermark",
         tier: Tier::B,
@@ -94,7 +94,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A leader whose clock is a month ahead deletes records that are seconds old. Its followers adopt
     // the new log start offset, so one wrong clock costs all copies.
-    Definition {
+    PlantedBug {
         bug: Bug::ExpiryTrustsLocalClock,
         title: "Data expires by a clock that is ahead of the majority's",
         tier: Tier::Canary,
@@ -104,7 +104,7 @@ pub(super) const BUGS: &[Definition] = &[
     // The cleaner keeps only the last record of each key, even if that record is uncommitted. A new
     // leader may lack it, so it is truncated. The committed record that it superseded is already gone,
     // and the key has lost its value.
-    Definition {
+    PlantedBug {
         bug: Bug::CompactionAboveHighWatermark,
         title: "Compaction uses records above the high watermark",
         tier: Tier::B,
@@ -116,7 +116,7 @@ pub(super) const BUGS: &[Definition] = &[
     // in that epoch requests the epoch's end offset. It receives that of the previous epoch, and
     // truncates committed records. They are lost if it is elected before it fetches them again.
     // Compaction must keep the first batch of every epoch, even if it is empty.
-    Definition {
+    PlantedBug {
         bug: Bug::CompactionDropsEpoch,
         title: "Compaction leaves no batch of a leader epoch",
         tier: Tier::Canary,
@@ -127,7 +127,7 @@ pub(super) const BUGS: &[Definition] = &[
     // restarted node finds all batches intact, syncs them, which writes nothing, and acknowledges
     // further records. After the next power loss, the log has a hole below its recovery point. See
     // Rebello et al., "Can Applications Recover from fsync Failures?", 2020.
-    Definition {
+    PlantedBug {
         bug: Bug::FailedSyncStaysInPageCache,
         title: "Data lost by a failed sync is recovered from the page cache",
         tier: Tier::Canary,
@@ -138,7 +138,7 @@ pub(super) const BUGS: &[Definition] = &[
     // leader recognizes only the last one, and rejects the others as out of sequence. The producer
     // must either bump its epoch and write duplicates, or give up with an unknown outcome, as our
     // client does.
-    Definition {
+    PlantedBug {
         bug: Bug::OnlyLastProducerBatchCached,
         title: "Only a producer's last batch is cached for duplicate detection",
         tier: Tier::A,
@@ -148,7 +148,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A leader appends a batch, the followers replicate it, and the leader dies before it responds.
     // The producer retries at the new leader, which has the batch but no producer state, and appends
     // it again. Followers and log recovery must derive producer state from the log.
-    Definition {
+    PlantedBug {
         bug: Bug::ProducerStateNotRebuilt,
         title: "Producer state is not rebuilt from the log",
         tier: Tier::A,
@@ -158,7 +158,7 @@ pub(super) const BUGS: &[Definition] = &[
     // Pages that a read brings back from the device still count as verified.
     // A small read misses the page cache, and the kernel reads ahead. A later fetch finds its pages
     // cached, and sends the device's damage with `sendfile`, unchecked.
-    Definition {
+    PlantedBug {
         bug: Bug::EvictedPagesStayVerified,
         title: "Pages that return from the device still count as verified",
         tier: Tier::A,
@@ -168,7 +168,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A truncation shortens a file in place, although a socket may hold its pages.
     // After an unclean election, a slow consumer of the old leader receives zeros and the new leader's
     // batches in the middle of a response, or never receives its end.
-    Definition {
+    PlantedBug {
         bug: Bug::TruncationChangesSentBytes,
         title: "A truncation changes bytes that a socket refers to",
         tier: Tier::A,
@@ -177,7 +177,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // Records count as durable once they are written to the journal, without its sync.
     // A power loss of all replicas then takes acknowledged records, despite `flush.messages=1`.
-    Definition {
+    PlantedBug {
         bug: Bug::JournalNotSynced,
         title: "The journal is not synced before an acknowledgement",
         tier: Tier::Canary,
@@ -186,7 +186,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A log stays marked as queued after its background sync, so no later append queues it. Nothing
     // shows that until all machines lose power, and old records are gone.
-    Definition {
+    PlantedBug {
         bug: Bug::BackgroundSyncRunsOnce,
         title: "The background sync covers a log only once",
         tier: Tier::A,
@@ -195,7 +195,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A truncation leaves the marker that makes the log's journal entries count.
     // The next replay writes the truncated records over those that have replaced them.
-    Definition {
+    PlantedBug {
         bug: Bug::TruncationKeepsJournalEntries,
         title: "The journal revives truncated records",
         tier: Tier::Canary,
@@ -204,7 +204,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // No CRC covers a batch's leader epoch. A log with a flipped one in its last batch wins the
     // election after a crash, and its followers replace their intact copies.
-    Definition {
+    PlantedBug {
         bug: Bug::RecoveryTrustsLastBatchEpoch,
         title: "Recovery trusts the leader epoch of a log's last batch",
         tier: Tier::A,

@@ -2,17 +2,17 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::{
     REMOTE_LOG_COMMITTED, REMOTE_LOG_COMPLETE, SAFE_RETENTION, TIERED_PRODUCERS_MATCH,
     TIERED_READS_MATCH, TIERS_COVER_LOG,
 };
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // Size retention counts a segment in both tiers.
     // The log seems larger than it is, so the leader deletes records that `retention.bytes` should keep
     // (KAFKA-20732).
-    Definition {
+    PlantedBug {
         bug: Bug::SizeRetentionCountsCopiesTwice,
         title: "size retention counts a segment in both tiers",
         tier: Tier::A,
@@ -21,7 +21,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // Local retention deletes segments that are not in the bucket.
     // While copies fail, the records are then in neither tier.
-    Definition {
+    PlantedBug {
         bug: Bug::LocalRetentionIgnoresTieredOffset,
         title: "local retention deletes segments that are not in the bucket",
         tier: Tier::A,
@@ -30,7 +30,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A leader copies a segment that ends above the last stable offset.
     // The segment's index cannot list a transaction that is aborted later, so its records count as committed.
-    Definition {
+    PlantedBug {
         bug: Bug::CopyPassesLastStableOffset,
         title: "a leader copies a segment that ends above the last stable offset",
         tier: Tier::A,
@@ -39,7 +39,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A copy leaves out a segment's last batch.
     // The manifest covers offsets that no object has.
-    Definition {
+    PlantedBug {
         bug: Bug::CopyOmitsLastBatch,
         title: "a copy leaves out a segment's last batch",
         tier: Tier::A,
@@ -49,7 +49,7 @@ pub(super) const BUGS: &[Definition] = &[
     // A remote segment lists only the aborted transactions whose marker it has.
     // A `read_committed` consumer gets the aborted records of a transaction that ends in a later segment
     // (KAFKA-17801).
-    Definition {
+    PlantedBug {
         bug: Bug::RemoteAbortedListOmitsLaterMarkers,
         title: "a remote segment lists only the aborted transactions whose marker it has",
         tier: Tier::A,
@@ -58,7 +58,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A leader takes its manifest as confirmed without the read barrier.
     // A deposed leader deletes local records by a manifest that its successor has never seen.
-    Definition {
+    PlantedBug {
         bug: Bug::ManifestSkipsReadBarrier,
         title: "a leader takes its manifest as confirmed without the read barrier",
         tier: Tier::A,
@@ -67,7 +67,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A leader takes a manifest as stored although the write has failed.
     // It deletes local records, and the previous manifest, although the bucket has no later one.
-    Definition {
+    PlantedBug {
         bug: Bug::FailedManifestWriteIsConfirmed,
         title: "a leader takes a manifest as stored although the write has failed",
         tier: Tier::A,
@@ -76,7 +76,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A leader deletes the objects of a later leader as orphans.
     // A deposed leader that still reaches the store deletes its successor's manifest.
-    Definition {
+    PlantedBug {
         bug: Bug::SweepDeletesLaterEpochs,
         title: "a leader deletes the objects of a later leader as orphans",
         tier: Tier::A,
@@ -85,7 +85,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // An uncleanly elected replica leads without comparing its log with the bucket.
     // It gives tiered offsets to new records, so the tiers diverge (KAFKA-15241).
-    Definition {
+    PlantedBug {
         bug: Bug::UncleanLeaderIgnoresManifest,
         title: "an uncleanly elected replica leads without comparing its log with the bucket",
         tier: Tier::A,
@@ -94,7 +94,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A replica that starts at the tiered offset has no producer state.
     // As leader it would accept duplicates, and overlook open transactions.
-    Definition {
+    PlantedBug {
         bug: Bug::TieredStartOmitsProducers,
         title: "a replica that starts at the tiered offset has no producer state",
         tier: Tier::A,
@@ -102,7 +102,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[TIERED_PRODUCERS_MATCH],
     },
     // The next leader serves the deleted records again (KAFKA-15351).
-    Definition {
+    PlantedBug {
         bug: Bug::DeleteRecordsSkipsManifest,
         title: "DeleteRecords is acknowledged before the bucket has the log start offset",
         tier: Tier::A,
@@ -111,7 +111,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A search by timestamp finds remote records below the log start offset.
     // After DeleteRecords within a remote segment, ListOffsets returns an offset that is out of range.
-    Definition {
+    PlantedBug {
         bug: Bug::RemoteSearchIgnoresLogStart,
         title: "a search by timestamp finds remote records below the log start offset",
         tier: Tier::A,
@@ -119,7 +119,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[TIERED_READS_MATCH],
     },
     // An old epoch seems to end at the local log start offset, so a consumer overlooks a truncation.
-    Definition {
+    PlantedBug {
         bug: Bug::EpochEndIgnoresRemoteEpochs,
         title: "OffsetForLeaderEpoch ignores the leader epochs of remote segments",
         tier: Tier::A,
@@ -128,7 +128,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A read skips a remote segment that is missing.
     // The consumer gets later records instead of an error.
-    Definition {
+    PlantedBug {
         bug: Bug::MissingRemoteSegmentIsSkipped,
         title: "a read skips a remote segment that is missing",
         tier: Tier::A,
@@ -137,7 +137,7 @@ pub(super) const BUGS: &[Definition] = &[
     },
     // A read does not verify the batches that it has downloaded.
     // A flipped bit reaches the consumer. The batch's own CRC does not cover its offset and leader epoch.
-    Definition {
+    PlantedBug {
         bug: Bug::RemoteChunkNotVerified,
         title: "a read does not verify the batches that it has downloaded",
         tier: Tier::A,

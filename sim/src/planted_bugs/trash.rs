@@ -2,12 +2,12 @@
 
 use protocol::Bug;
 
-use super::{Definition, Tier};
+use super::{PlantedBug, Tier};
 use crate::property::{LAST_COPY_KEPT, UNDELETE_RESTORES};
 
-pub(super) const BUGS: &[Definition] = &[
+pub(super) const BUGS: &[PlantedBug] = &[
     // After a lossy election, it may have the only copy of acknowledged records.
-    Definition {
+    PlantedBug {
         bug: Bug::RemovedReplicaSkipsTrash,
         title: "A removed replica is deleted although the leader may lack its records",
         tier: Tier::Canary,
@@ -15,7 +15,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[LAST_COPY_KEPT],
     },
     // The undelete then succeeds, and brings back an empty topic.
-    Definition {
+    PlantedBug {
         bug: Bug::DeletedTopicSkipsTrash,
         title: "A broker erases the log of a topic that can be undeleted",
         tier: Tier::Canary,
@@ -23,7 +23,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[LAST_COPY_KEPT],
     },
     // The undeleted topic lacks the records that only the bucket had.
-    Definition {
+    PlantedBug {
         bug: Bug::DeletionPurgesObjects,
         title: "The deletion of a tiered topic starts the purge of its objects",
         tier: Tier::Canary,
@@ -31,7 +31,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[LAST_COPY_KEPT],
     },
     // The transaction has then taken effect in its other partitions only.
-    Definition {
+    PlantedBug {
         bug: Bug::UndeleteIgnoresOutcomes,
         title: "A restored log aborts a transaction whose commit was recorded",
         tier: Tier::Canary,
@@ -39,7 +39,7 @@ pub(super) const BUGS: &[Definition] = &[
         properties: &[UNDELETE_RESTORES],
     },
     // After the undelete, every group starts from its `auto.offset.reset`.
-    Definition {
+    PlantedBug {
         bug: Bug::DeletionDropsGroupOffsets,
         title: "The deletion of a topic removes its groups' offsets for good",
         tier: Tier::Canary,

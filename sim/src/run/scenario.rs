@@ -7,9 +7,9 @@ use crate::{cluster_spec::ClusterSpec, world::World};
 
 /// A named simulation that runs with any seed.
 #[derive(Debug)]
-pub struct Scenario {
+pub(crate) struct Scenario {
     /// The name that selects it on the command line.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     spec: fn() -> ClusterSpec,
     run: ScenarioFn,
 }
@@ -19,13 +19,17 @@ type ScenarioFn = fn(World) -> LocalBoxFuture<'static, Result<()>>;
 impl Scenario {
     /// Creates a scenario that runs `run` on the cluster that `spec` returns.
     #[must_use]
-    pub const fn new(name: &'static str, spec: fn() -> ClusterSpec, run: ScenarioFn) -> Self {
+    pub(crate) const fn new(
+        name: &'static str,
+        spec: fn() -> ClusterSpec,
+        run: ScenarioFn,
+    ) -> Self {
         Self { name, spec, run }
     }
 
     /// The spec of the cluster. It may depend on the seed.
     #[must_use]
-    pub fn spec(&self) -> ClusterSpec {
+    pub(crate) fn spec(&self) -> ClusterSpec {
         (self.spec)()
     }
 
@@ -33,7 +37,7 @@ impl Scenario {
     ///
     /// # Errors
     /// A check failed.
-    pub async fn run(&self, world: World) -> Result<()> {
+    pub(crate) async fn run(&self, world: World) -> Result<()> {
         (self.run)(world).await
     }
 }

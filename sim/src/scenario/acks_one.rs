@@ -28,7 +28,7 @@ pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Res
         fixture.write(10).await?;
         let leader = world.leader(&fixture.partition).await?;
         let epoch_of =
-            || world.cast.leader_epoch_of(&fixture.partition).context("no such partition");
+            || world.view.leader_epoch_of(&fixture.partition).context("no such partition");
         let leader_epoch = epoch_of()?;
         let followers = world.followers(&fixture.partition).await?;
         let is_isolated = task_rng().gen_bool(0.3);
@@ -37,7 +37,7 @@ pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Res
             slow_down(&world, &leader, &followers);
         }
         let records = fixture.write_with_acks_1(20).await;
-        let is_same_epoch = world.cast.leader_epoch_of(&fixture.partition) == Some(leader_epoch);
+        let is_same_epoch = world.view.leader_epoch_of(&fixture.partition) == Some(leader_epoch);
         ensure!(is_same_epoch, "the leader changed before the fault");
         epochs.push(EpochRecords { leader_epoch, records });
         match task_rng().gen_range(0..2) {

@@ -52,9 +52,9 @@ pub(super) async fn revoked_acl_stays_revoked(world: World) -> Result<()> {
     // The response to the isolated broker's last poll may still arrive, so it gets another change.
     append_entry(&world, reachable).await?;
     revoke(&world, reachable).await?;
-    let revoked_at = world.cast.applied();
+    let revoked_at = world.view.applied();
     let others: Vec<_> = world.controllers().filter(|it| it.id() != down.id()).collect();
-    while others.iter().any(|it| world.cast.purged_by(it.id()) <= revoked_at) {
+    while others.iter().any(|it| world.view.purged_by(it.id()) <= revoked_at) {
         append_entry(&world, reachable).await?;
     }
     // A purge is not synced, but the next entry is.
@@ -63,11 +63,11 @@ pub(super) async fn revoked_acl_stays_revoked(world: World) -> Result<()> {
     others.into_iter().for_each(Machine::kill);
     world.controllers().for_each(Machine::start);
     expect_revoked(&world, down, CONTROLLER_PORT).await?;
-    let has_snapshot = world.cast.restored_by(down.id()) > revoked_at;
+    let has_snapshot = world.view.restored_by(down.id()) > revoked_at;
     ensure!(has_snapshot, "controller {} caught up without a snapshot", down.id());
     drop(isolation);
     world.wait_for_metadata_propagation().await?;
-    let has_caught_up = || world.cast.has_published(isolated.id(), revoked_at);
+    let has_caught_up = || world.view.has_published(isolated.id(), revoked_at);
     world.wait_for("the isolated broker to catch up", has_caught_up).await?;
     expect_revoked_everywhere(&world).await?;
 
@@ -133,7 +133,7 @@ async fn start_and_grant(world: &World) -> Result<()> {
 
 /// Appends an entry to the metadata log, with an ACL that affects neither Alice nor Bob.
 async fn append_entry(world: &World, broker: &Machine) -> Result<()> {
-    let name = format!("topic-{}", world.cast.applied());
+    let name = format!("topic-{}", world.view.applied());
     create(
         world,
         broker,

@@ -134,7 +134,7 @@ async fn one_replica_and_another_broker(
 
 /// Ends a broker's registration. One that is running registers again.
 async fn unregister(world: &World, broker: &Machine) -> Result<()> {
-    let epoch = || world.cast.image().brokers().get(broker.id()).map(|known| known.epoch);
+    let epoch = || world.view.image().brokers().get(broker.id()).map(|known| known.epoch);
     let before = epoch();
 
     // The response waits for metadata without the broker, which a running one may never publish.
@@ -174,7 +174,7 @@ async fn restart_with_stalled_followers(fixture: &mut PartitionFixture) -> Resul
 async fn expect_to_stay_offline(fixture: &PartitionFixture) -> Result<()> {
     sleep(BEYOND_TIME_LIMIT).await;
 
-    let leader = fixture.world.cast.leader_of(&fixture.partition);
+    let leader = fixture.world.view.leader_of(&fixture.partition);
     let details = format!("{leader:?} was elected without the log of an awaited broker");
     require(leader.is_none(), UNCLEAN_ONLY_IF_ALLOWED, &details)
 }

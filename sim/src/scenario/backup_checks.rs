@@ -88,7 +88,7 @@ pub(super) async fn check_and_restore(
         as_violation(BACKUP_IS_CONSISTENT, check_cut(backups, taken).with_context(name))?;
     }
 
-    let image = source.cast.image();
+    let image = source.view.image();
     source.lose_power();
     let restored = source.new_life("from-backup", RESTORED_IDS, spec)?;
     restored.observer.copies_from(&source.observer);
@@ -229,7 +229,7 @@ async fn restore(
         let Some(faults) = &faults else { return anyhow::Ok(()) };
 
         // Some faults need a partition. If no attempt creates one, the last attempt reports why.
-        if world.wait_for("a topic", || !world.cast.partitions().is_empty()).await.is_err() {
+        if world.wait_for("a topic", || !world.view.partitions().is_empty()).await.is_err() {
             return Ok(());
         }
 
@@ -340,7 +340,7 @@ impl Comparison<'_> {
 
     /// `original` is the source's last image.
     fn check_settings(&self, original: &ClusterImage) -> Result<()> {
-        let image = self.restored.cast.image();
+        let image = self.restored.view.image();
         for (id, at) in lossless_partitions(self.source, self.taken) {
             if self.taken.before[&id].acked_end == Offset(0) || at.topic.as_str() == SCHEMAS_TOPIC {
                 continue;

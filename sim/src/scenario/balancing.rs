@@ -54,7 +54,7 @@ pub(super) async fn balancer_fills_new_broker_and_then_rests(world: World) -> Re
         controller.start();
     }
     fixture.write(20).await?;
-    let leads = || world.cast.leaders().contains(&new.id());
+    let leads = || world.view.leaders().contains(&new.id());
     world.wait_for("an even topic", || in_hot() == 4 && leads() && is_at_rest(&world)).await?;
     // The moves of a controller that has failed are followed by a further plan.
     sleep(SETTLE_TIME + REACTION_TIME).await;
@@ -73,7 +73,7 @@ pub(super) async fn balancer_ignores_rolling_restart(world: World) -> Result<()>
         expect_no_move(&world, &before, REACTION_TIME).await?;
         broker.start();
         broker.wait_until_serving().await?;
-        world.wait_for("full ISRs", || world.cast.is_fully_replicated()).await?;
+        world.wait_for("full ISRs", || world.view.is_fully_replicated()).await?;
         fixture.write(5).await?;
     }
     expect_no_move(&world, &before, SETTLE_TIME + REACTION_TIME).await?;
@@ -146,7 +146,7 @@ async fn expect_no_move(world: &World, before: &Assignment, time: Duration) -> R
 }
 
 fn is_at_rest(world: &World) -> bool {
-    world.cast.is_fully_replicated() && world.cast.image().reassigning_partitions().count() == 0
+    world.view.is_fully_replicated() && world.view.image().reassigning_partitions().count() == 0
 }
 
 fn hot_replicas_on(world: &World, id: BrokerId) -> usize {
@@ -156,7 +156,7 @@ fn hot_replicas_on(world: &World, id: BrokerId) -> usize {
 }
 
 fn assignment(world: &World) -> Assignment {
-    let image = world.cast.image();
+    let image = world.view.image();
     let partitions = image.topics().iter().flat_map(|topic| {
         topic.partitions().map(|(index, partition)| {
             (

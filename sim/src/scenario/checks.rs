@@ -67,6 +67,8 @@ pub(super) fn probed(
 }
 
 #[cfg(test)]
+mod history_tests;
+#[cfg(test)]
 mod last_copy_tests;
 #[cfg(test)]
 mod shadow_tests;

@@ -37,7 +37,11 @@ pub(super) mod waiting_requests;
 use std::fmt::Debug;
 
 use super::group_fixture::violation;
-use crate::{cluster_spec::ClusterSpec, property::PROTOCOL_CONFORMANCE};
+use crate::{
+    cluster_spec::ClusterSpec,
+    entity::{Rng, task_rng},
+    property::PROTOCOL_CONFORMANCE,
+};
 
 /// Not inlined, since hundreds of copies would slow the build.
 #[inline(never)]
@@ -88,6 +92,12 @@ pub(super) fn with_short_lived_producers() -> ClusterSpec {
 /// One controller and one broker. Scripted brokers join them, and change state only by request.
 pub(super) fn for_scripted_brokers() -> ClusterSpec {
     with_scripted_brokers(ClusterSpec::separate(1, 1))
+}
+
+/// [`for_scripted_brokers`], at one of the two levels of `metadata.version` that the rules know.
+pub(super) fn for_scripted_brokers_at_either_level() -> ClusterSpec {
+    let spec = for_scripted_brokers();
+    if task_rng().gen_bool(0.5) { spec.at_previous_level() } else { spec }
 }
 
 /// [`for_scripted_brokers`], with a quorum that can lose its majority.

@@ -214,7 +214,7 @@ pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Re
     let (admin, topic) = (Admin::new(fixture.cluster.clone()), &fixture.partition.topic);
     let deleted = admin.delete_topics(slice::from_ref(topic)).await?;
     ensure!(deleted.values().all(Result::is_ok), "topic deletion failed: {deleted:?}");
-    let is_gone = || world.cast.leader_epoch_of(&fixture.partition).is_none();
+    let is_gone = || world.view.leader_epoch_of(&fixture.partition).is_none();
     world.wait_for("the topic to be deleted", is_gone).await?;
     world.wait_for_new_leader(&fixture.offsets_partition, coordinator.id()).await?;
     let recreated = small_topic(topic.as_str(), 1, Flush::Sometime).replication_factor(2);

@@ -24,7 +24,7 @@ use crate::{
 const OVERLAP_TIME: Duration = Duration::from_secs(25);
 
 /// No configuration overrides the voters' addresses in the log.
-pub(super) fn three_introduced_controllers() -> ClusterSpec {
+pub(super) fn three_initial_controllers() -> ClusterSpec {
     three_brokers().with_initial_controllers()
 }
 

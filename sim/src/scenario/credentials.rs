@@ -70,16 +70,16 @@ pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()>
     let down = world.controllers().choose(&mut task_rng()).context("no controller")?;
     down.kill();
     let isolation = world.isolate_from_nodes(isolated);
-    let has_fenced = || !world.cast.image().brokers().is_active(isolated.id());
+    let has_fenced = || !world.view.image().brokers().is_active(isolated.id());
     world.wait_for("the isolated broker to be fenced", has_fenced).await?;
     let admin = Admin::new(world.client_of(reachable).await?);
     admin.delete_scram_credential("alice", MECHANISM).await.or_else(already_deleted)?;
     admin.expire_delegation_token(&token.hmac, None).await.map(drop).or_else(already_deleted)?;
     admin.set_scram_credential(&NewScramCredential::new("bob", MECHANISM, "second")).await?;
     world.trace.note(format_args!("the credentials are revoked"));
-    let revoked_at = world.cast.applied();
+    let revoked_at = world.view.applied();
     let others: Vec<_> = world.controllers().filter(|it| it.id() != down.id()).collect();
-    while others.iter().any(|it| world.cast.purged_by(it.id()) <= revoked_at) {
+    while others.iter().any(|it| world.view.purged_by(it.id()) <= revoked_at) {
         admin.create_delegation_token(&NewDelegationToken::default()).await?;
         sleep(RETRY_BACKOFF).await;
     }
@@ -91,7 +91,7 @@ pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()>
     drop(isolation);
     let current = Sasl::scram_sha_256("bob", "second");
     expect_revoked_everywhere(&world, &current, &revoked).await?;
-    let has_snapshot = world.cast.restored_by(down.id()) > revoked_at;
+    let has_snapshot = world.view.restored_by(down.id()) > revoked_at;
     ensure!(has_snapshot, "controller {} caught up without a snapshot", down.id());
 
     for controller in world.controllers() {

@@ -324,7 +324,7 @@ pub(super) async fn damaged_transaction_index_reveals_no_aborted_record(
             &damage[task_rng().gen_range(0..damage.len())],
         )?;
         start_in_any_order(&world).await?;
-        world.wait_for("full replication", || world.cast.is_fully_replicated()).await?;
+        world.wait_for("full replication", || world.view.is_fully_replicated()).await?;
     }
     fixture.expect_values(TRANSACTION_ATOMICITY, &["committed"]).await
 }
@@ -337,7 +337,7 @@ pub(super) async fn hung_file_system_costs_its_isr_places_within_10_s(world: Wor
     let victim = world.any_broker();
     victim.latency().stall(10 * HANG_TIME_MAX);
     sleep(HANG_TIME_MAX).await;
-    let isr = world.cast.isr_of(&fixture.partition);
+    let isr = world.view.isr_of(&fixture.partition);
     let details =
         format!("the file system of broker {} hangs, but the ISR is {isr:?}", victim.id());
     require(isr.len() == 2 && !isr.contains(&victim.id()), TIMELY_FAILOVER, &details)?;

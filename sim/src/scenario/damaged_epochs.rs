@@ -44,7 +44,7 @@ async fn end_with_first_batch_of_epoch_1(
     world.leader(&at).await?.stop().await?;
     start_in_any_order(world).await?;
     world.wait_for_isr_size(&at, 3).await?;
-    ensure!(world.cast.leader_epoch_of(&at) == Some(LeaderEpoch(1)), "the epoch is not 1");
+    ensure!(world.view.leader_epoch_of(&at) == Some(LeaderEpoch(1)), "the epoch is not 1");
     fixture.write(1).await?;
 
     world.followers(&at).await?.iter().for_each(Machine::kill);
@@ -80,7 +80,7 @@ pub(super) async fn flipped_epoch_of_an_unsynced_batch_wins_no_election(
     let is_lossy = |(name, state): &(TopicPartition, metadata::Partition)| {
         *name == at && state.lossy_epoch >= LeaderEpoch(0)
     };
-    ensure!(!world.cast.partitions().iter().any(is_lossy), "an election is recorded as lossy");
+    ensure!(!world.view.partitions().iter().any(is_lossy), "an election is recorded as lossy");
     fixture.expect_acked_records().await
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn damaged_voter_neither_votes_nor_leads_until_refilled(
     let created =
         admin.create_topics(&[NewTopic::new("kept").replication_factor(1)], false).await?;
     ensure!(created.values().all(Result::is_ok), "{created:?}");
-    let committed = world.cast.applied();
+    let committed = world.view.applied();
 
     leader.kill();
     damaged.damage_store()?;
@@ -33,19 +33,19 @@ pub(super) async fn damaged_voter_neither_votes_nor_leads_until_refilled(
     lagging.start();
     damaged.start();
     sleep(LONG_ENOUGH_TO_ELECT).await;
-    let active = world.cast.active_controller();
+    let active = world.view.active_controller();
     ensure!(active.is_none_or(|id| id == leader.id()), "{active:?} was elected without the topic");
 
     leader.start();
-    let is_refilled = || damaged.serves() && world.cast.applied_by(damaged.id()) > committed;
+    let is_refilled = || damaged.serves() && world.view.applied_by(damaged.id()) > committed;
     world.wait_for("the damaged voter to be refilled", is_refilled).await?;
     sleep(LONG_ENOUGH_TO_ELECT).await;
     // The next election needs the refilled voter's vote.
     let last = world.active_controller()?.clone();
     last.kill();
-    let is_replaced = || world.cast.active_controller().is_some_and(|id| id != last.id());
+    let is_replaced = || world.view.active_controller().is_some_and(|id| id != last.id());
     world.wait_for("another active controller", is_replaced).await?;
-    let image = world.cast.image();
+    let image = world.view.image();
     ensure!(image.topics().iter().any(|topic| topic.name.as_str() == "kept"), "the topic is lost");
     Ok(())
 }

@@ -103,7 +103,7 @@ pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<(
     let leader = world.leader(&fixture.partition).await?;
     let followers = world.followers(&fixture.partition).await?;
     let follower = &followers[task_rng().gen_range(0..followers.len())];
-    let broker_epoch = || world.cast.active_broker_epoch(follower.id());
+    let broker_epoch = || world.view.active_broker_epoch(follower.id());
     let first_epoch = broker_epoch().context("the follower is not active")?;
 
     // The follower leaves the ISR and catches up again. The leader's AlterPartition is held back.
@@ -124,14 +124,14 @@ pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<(
     let is_back = || broker_epoch().is_some_and(|epoch| epoch > first_epoch);
     world.wait_for("the follower to register again", is_back).await?;
     ensure!(
-        world.cast.leader_of(&fixture.partition) == Some(leader.id()),
+        world.view.leader_of(&fixture.partition) == Some(leader.id()),
         "the leader changed unexpectedly"
     );
 
     // The controller now receives the proposal with the follower's old broker epoch.
     drop(muted);
     sleep(Duration::from_secs(1)).await;
-    let isr = world.cast.isr_of(&fixture.partition);
+    let isr = world.view.isr_of(&fixture.partition);
     ensure!(!isr.contains(&follower.id()), "ISR {isr:?} includes a follower that lacks records");
     drop(cut);
     world.wait_for_isr_size(&fixture.partition, 3).await?;
@@ -152,7 +152,7 @@ pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -
     let leader = world.leader(&fixture.partition).await?;
     let followers = world.followers(&fixture.partition).await?;
     let follower = &followers[task_rng().gen_range(0..followers.len())];
-    let broker_epoch = || world.cast.active_broker_epoch(follower.id());
+    let broker_epoch = || world.view.active_broker_epoch(follower.id());
     let first_epoch = broker_epoch().context("the follower is not active")?;
 
     let cut = world.isolate_from(&leader, [follower]);
@@ -181,7 +181,7 @@ pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -
     ensure!(broker_epoch() == Some(first_epoch), "the follower's broker epoch changed");
     fixture.write(20).await?;
     world.network.send(request).await;
-    let isr = world.cast.isr_of(&fixture.partition);
+    let isr = world.view.isr_of(&fixture.partition);
     ensure!(!isr.contains(&follower.id()), "ISR {isr:?} includes a follower that lacks records");
     drop(cut);
     world.wait_for_isr_size(&fixture.partition, 3).await?;
@@ -197,6 +197,6 @@ async fn wait_for_isr_proposal(
     partition: &TopicPartition,
 ) -> Result<()> {
     let is_proposed =
-        || world.cast.isr_proposed_by(leader.id(), partition).contains(&follower.id());
+        || world.view.isr_proposed_by(leader.id(), partition).contains(&follower.id());
     world.wait_for("the follower to be proposed", is_proposed).await
 }

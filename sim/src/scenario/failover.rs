@@ -272,7 +272,7 @@ pub(super) async fn controller_failover_during_metadata_change(world: World) -> 
             sleep_up_to(40).await;
         } else {
             // Wait until the change is in the controller's log but not yet applied.
-            while !world.cast.has_unapplied_entries(active.id()) && !request.is_finished() {
+            while !world.view.has_unapplied_entries(active.id()) && !request.is_finished() {
                 sleep(POLL_INTERVAL).await;
             }
         }

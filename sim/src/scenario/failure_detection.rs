@@ -1,11 +1,11 @@
 //! Scenarios of unresponsive brokers and slow disks: how soon leadership moves at the default
 //! settings, and when it must not move.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Cluster, ProducerOptions, ProducerRecord, admin::NewLevel};
-use metadata::{MetadataVersion, record::FenceReason};
+use client::{ProducerOptions, ProducerRecord};
+use metadata::record::FenceReason;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep};
 
@@ -109,7 +109,7 @@ impl Fixture {
     }
 
     fn leads(&self, id: BrokerId) -> bool {
-        self.partitions.iter().any(|partition| self.world.cast.leader_of(partition) == Some(id))
+        self.partitions.iter().any(|partition| self.world.view.leader_of(partition) == Some(id))
     }
 
     /// Waits until a broker leads nothing, and requires that before `deadline`.
@@ -122,7 +122,7 @@ impl Fixture {
     }
 
     fn leader_epochs(&self) -> Vec<Option<LeaderEpoch>> {
-        self.partitions.iter().map(|partition| self.world.cast.leader_epoch_of(partition)).collect()
+        self.partitions.iter().map(|partition| self.world.view.leader_epoch_of(partition)).collect()
     }
 
     fn expect_same_leaders(&self, before: &[Option<LeaderEpoch>], despite: &str) -> Result<()> {
@@ -160,11 +160,11 @@ pub(super) async fn unresponsive_broker_is_replaced_within_3_s(world: World) -> 
         anyhow::Ok(Instant::now())
     };
     let fencing = async {
-        let is_another = || world.cast.active_controller().is_some_and(|active| active != id);
+        let is_another = || world.view.active_controller().is_some_and(|active| active != id);
         world.wait_for("another active controller", is_another).await?;
         let deadline =
             (since + UNRESPONSIVE_TIME_MAX).max(Instant::now() + AFTER_ELECTION_TIME_MAX);
-        let is_fenced = || world.cast.active_broker_epoch(id).is_none();
+        let is_fenced = || world.view.active_broker_epoch(id).is_none();
         world.wait_for("the broker to be fenced", is_fenced).await?;
         anyhow::Ok((Instant::now(), deadline))
     };
@@ -225,23 +225,15 @@ pub(super) async fn loaded_cluster_moves_no_leader(world: World) -> Result<()> {
     fixture.expect_same_leaders(&before, "slow links and uniformly slow disks")
 }
 
-/// At `metadata.version` 2 a paused broker keeps its session. Once the level is raised, it is fenced
-/// early.
-pub(super) async fn early_fencing_needs_metadata_version_3(world: World) -> Result<()> {
+/// A paused broker is fenced long before its session expires, and the metadata records why.
+pub(super) async fn paused_broker_is_fenced_as_unresponsive(world: World) -> Result<()> {
     let fixture = Fixture::start(&world).await?;
-    let before = fixture.leader_epochs();
     let victim = world.leader(&fixture.partitions[0]).await?;
-    let other = world.followers(&fixture.partitions[0]).await?.remove(0);
-    let cluster = world.client_of(&other).await?;
-    set_level(&cluster, NewLevel::SafeDowngrade(2)).await?;
     victim.pause();
-    sleep(Duration::from_secs(4)).await;
-    fixture.expect_same_leaders(&before, "a pause within the session, at level 2")?;
 
-    set_level(&cluster, NewLevel::Upgrade(MetadataVersion::FAST_FAILOVER.level())).await?;
     let since = Instant::now();
     fixture.expect_deposed(victim.id(), since, since + UNRESPONSIVE_TIME_MAX).await?;
-    let reason = world.cast.image().brokers().get(victim.id()).map(|broker| broker.fence_reason);
+    let reason = world.view.image().brokers().get(victim.id()).map(|broker| broker.fence_reason);
     ensure!(reason == Some(FenceReason::Unresponsive), "the fence reason is {reason:?}");
     victim.resume();
     fixture.wait_for_full_isrs().await
@@ -280,7 +272,7 @@ pub(super) async fn slow_disk_loses_its_leaders_until_it_recovers(world: World) 
     victim.latency().slow_down_syncs(SLOW_SYNC);
     fixture.expect_deposed(id, since, since + SLOW_DISK_TIME_MAX).await?;
     fixture.write_everywhere().await?;
-    ensure!(world.cast.isr_of(&fixture.partitions[0]).contains(&id), "it left the ISR");
+    ensure!(world.view.isr_of(&fixture.partitions[0]).contains(&id), "it left the ISR");
 
     victim.latency().reset();
     let healed_at = Instant::now();
@@ -312,12 +304,6 @@ async fn pause(machine: &Machine, time: Duration) {
     machine.pause();
     sleep(time).await;
     machine.resume();
-}
-
-pub(super) async fn set_level(cluster: &Cluster, level: NewLevel) -> Result<()> {
-    let levels = BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), level)]);
-    let admin = Admin::new(cluster.clone());
-    admin.update_features(&levels, false).await.context("updating metadata.version")
 }
 
 /// The controller and the witnesses probe through the secured inter-broker listener.

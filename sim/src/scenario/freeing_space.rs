@@ -60,7 +60,7 @@ pub(super) async fn deleted_topic_yields_to_a_full_disk(world: World) -> Result<
     fixture.write(60).await?;
     let broker = world.leader(&fixture.partition).await?;
     let name = fixture.partition.topic.as_str();
-    let id = world.cast.image().topics().get(name).context("no such topic")?.id;
+    let id = world.view.image().topics().get(name).context("no such topic")?.id;
     trash::delete(&world, &fixture.cluster, id).await?;
     world.wait_for("the log to enter the trash", || !broker.trash().is_empty()).await?;
 

@@ -56,7 +56,7 @@ pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World
         sleep_up_to(2_000).await;
         fixture.write(60).await?;
 
-        let is_in_isr = || world.cast.isr_of(&fixture.partition).contains(&follower.id());
+        let is_in_isr = || world.view.isr_of(&fixture.partition).contains(&follower.id());
         ensure!(!is_in_isr(), "records were acknowledged with the full follower in the ISR");
         let rejoined = timeout(Duration::from_secs(5), world.wait_for("a rejoin", is_in_isr)).await;
         ensure!(rejoined.is_err(), "the follower rejoined the ISR while its disk was full");

@@ -4,13 +4,9 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use metadata::MetadataVersion;
 use storage::formats::JOURNAL_FILES;
 
-use super::{
-    partition_fixture::{PartitionFixture, number_of, sleep_up_to, topic},
-    upgrade,
-};
+use super::partition_fixture::{PartitionFixture, number_of, sleep_up_to, topic};
 use crate::{
     cluster_spec::ClusterSpec,
     entity::{seq::SliceRandom, task_rng},
@@ -72,18 +68,6 @@ pub(super) async fn acked_records_survive_a_damaged_journal(world: World) -> Res
     }
     restart(&fixture).await?;
     file_damage::expect_repaired(&world).await?;
-    fixture.expect_acked_records().await
-}
-
-pub(super) async fn downgrade_drains_and_removes_the_journal(world: World) -> Result<()> {
-    let mut fixture = start(&world).await?;
-    upgrade::finalise(&fixture, MetadataVersion::OLDEST).await?;
-    let is_removed = || world.brokers().all(|broker| journal_files(broker).is_empty());
-    world.wait_for("the journals to be removed", is_removed).await?;
-    fixture.write(10).await?;
-    ensure!(is_removed(), "a journal was written below its metadata.version");
-    world.lose_power();
-    restart(&fixture).await?;
     fixture.expect_acked_records().await
 }
 

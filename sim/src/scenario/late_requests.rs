@@ -217,7 +217,7 @@ pub(super) async fn late_end_txn_tears_a_transaction_only_in_protocol_1(
 }
 
 fn coordinator_epoch(fixture: &TransactionFixture) -> Result<i32> {
-    let epoch = fixture.world.cast.leader_epoch_of(&fixture.state_partition);
+    let epoch = fixture.world.view.leader_epoch_of(&fixture.state_partition);
     Ok(epoch.context("the coordinator's partition does not exist")?.0)
 }
 

@@ -190,7 +190,7 @@ fn is_assigned(
     partition: &TopicPartition,
     log: &Path,
 ) -> Option<bool> {
-    let image = world.cast.image();
+    let image = world.view.image();
     let topic = image.topics().get(partition.topic.as_str())?;
     let assigned = topic.partition(partition.partition)?.directory(machine.id())?;
     let properties = machine.disk().look_at(&log.with_file_name("meta.properties"))?;

@@ -76,7 +76,7 @@ pub(super) async fn last_follower_serves_recently_acked_records(world: World) ->
     for _ in 0..5 {
         fixture.write(task_rng().gen_range(1..10)).await?;
         sleep(HIGH_WATERMARK_DELAY_MAX).await;
-        convergence::check_all_committed(&world.cast)?;
+        convergence::check_all_committed(&world.view)?;
     }
     let last = followers.choose(&mut task_rng()).context("no follower")?;
     world.brokers().filter(|other| other.id() != last.id()).for_each(Machine::kill);

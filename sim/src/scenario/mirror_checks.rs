@@ -76,9 +76,9 @@ async fn starts(cluster: &Cluster, partitions: Vec<TopicPartition>) -> Result<Of
 
 /// Whether the source has deleted the topic that a mirror topic copies.
 fn is_orphaned(mirror: &Mirror, name: &TopicName) -> bool {
-    let image = mirror.target.cast.image();
+    let image = mirror.target.view.image();
     let record = image.topics().get(name.as_str()).and_then(|it| image.mirrors().topic(it.id));
-    record.is_some_and(|it| mirror.source.cast.image().topics().by_id(it.source_topic_id).is_none())
+    record.is_some_and(|it| mirror.source.view.image().topics().by_id(it.source_topic_id).is_none())
 }
 
 async fn check_converged(mirror: &Mirror, source_starts: &Offsets, ends: &Offsets) -> Result<()> {
@@ -199,7 +199,7 @@ pub(super) async fn wait_for_promotion(
     let Mirror { source, target, .. } = mirror;
     // A transaction that was open or prepared has ended by then, with its offsets.
     convergence::wait_for_transactions(source, &mirror.source_cluster).await?;
-    let image = target.cast.image();
+    let image = target.view.image();
     for (at, end) in ends {
         let topic = image.topics().get(at.topic.as_str());
         let is_writable = topic.is_some_and(|topic| !image.mirrors().is_read_only(topic.id));

@@ -270,7 +270,7 @@ pub(super) async fn chain_of_mirrors_follows_a_jump_of_leader_epochs(world: Worl
     if task_rng().gen_bool(0.5) {
         lower.pause().await?;
     }
-    let own_epoch = world.cast.leader_epoch_of(&fixture.partition).context("no such partition")?;
+    let own_epoch = world.view.leader_epoch_of(&fixture.partition).context("no such partition")?;
     report_leader_epoch(&upper, &fixture.partition, own_epoch).await?;
     upper.fail_over().await?;
     middle.wait_for_metadata_propagation().await?;
@@ -311,6 +311,6 @@ async fn report_leader_epoch(
         Connection::open(&*world.client_net(), &host, CONTROLLER_PORT, &options).await?;
     let response = connection.call(&request).await?;
     ensure!(response.error_code == ErrorCode::None && response.refused.is_empty(), "{response:?}");
-    ensure!(world.cast.leader_epoch_of(at) > Some(epoch), "the leader epoch is not raised");
+    ensure!(world.view.leader_epoch_of(at) > Some(epoch), "the leader epoch is not raised");
     Ok(())
 }

@@ -311,7 +311,7 @@ pub(super) async fn late_fetch_commits_no_recopied_batch(world: World) -> Result
     wait_for_mirror(mirror).await?;
     let (leader, mut followers) = (world.leader(at).await?, world.followers(at).await?);
     let (_, state) =
-        world.cast.partitions().into_iter().find(|(it, _)| it == at).context("no partition")?;
+        world.view.partitions().into_iter().find(|(it, _)| it == at).context("no partition")?;
     followers.sort_by_key(|it| state.replicas.iter().position(|id| *id == it.id()));
     let (successor, ahead) = (&followers[0], &followers[1]);
     let behind = world.isolate_from(successor, [&leader]);

@@ -77,12 +77,12 @@ pub(super) async fn unreachable_preferred_replica_does_not_lead(world: World) ->
     preferred.stop().await?;
     hide(&world, &preferred);
     fixture.write(3).await?;
-    let leader_epoch = world.cast.leader_epoch_of(&at);
+    let leader_epoch = world.view.leader_epoch_of(&at);
 
     preferred.start();
     world.wait_for_isr_size(&at, 3).await?;
     sleep(FAULT_TIME).await;
-    let is_same_leader = world.cast.leader_epoch_of(&at) == leader_epoch;
+    let is_same_leader = world.view.leader_epoch_of(&at) == leader_epoch;
     require(is_same_leader, NO_FALSE_FAILOVER, "leadership has moved")?;
     expect_writes(&mut fixture).await?;
 
@@ -102,7 +102,7 @@ pub(super) async fn leader_that_no_follower_reaches_is_replaced(world: World) ->
     for follower in world.followers(&at).await? {
         world.network.reset(follower.address(), leader.address());
     }
-    let is_replaced = || world.cast.leader_of(&at).is_some_and(|id| id != leader.id());
+    let is_replaced = || world.view.leader_of(&at).is_some_and(|id| id != leader.id());
     world.wait_for("another leader", is_replaced).await?;
     expect_writes(&mut fixture).await?;
     fixture.expect_acked_records().await

@@ -99,7 +99,7 @@ pub(super) async fn late_leader_keeps_first_batches_in_order(world: World) -> Re
             small_topic(&format!("young-{round}"), 3, Flush::Sometime).replication_factor(3);
         let partitions = create(&cluster, topic).await?;
         let is_led =
-            |partition: &&TopicPartition| world.cast.leader_of(partition) == Some(late.id());
+            |partition: &&TopicPartition| world.view.leader_of(partition) == Some(late.id());
         let partition = partitions.iter().find(is_led).context("the broker leads no partition")?;
 
         let mut sent = Vec::new();

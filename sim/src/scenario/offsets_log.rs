@@ -151,7 +151,7 @@ async fn recreate_offsets_topic(fixture: &GroupFixture) -> Result<()> {
     let world = &fixture.world;
     let offline = world.followers(&fixture.offsets_partition).await?.remove(0);
     offline.kill();
-    let id = |world: &World| world.cast.image().topics().get("__consumer_offsets").map(|it| it.id);
+    let id = |world: &World| world.view.image().topics().get("__consumer_offsets").map(|it| it.id);
     let before = id(world);
     let admin = Admin::new(fixture.cluster.clone());
     let deleted = admin.delete_topics(slice::from_ref(&fixture.offsets_partition.topic)).await?;

@@ -144,7 +144,7 @@ impl PartitionFixture {
     /// of the first record that the new topic may hold.
     pub(super) async fn recreate(&mut self, flush: Flush) -> Result<usize> {
         let admin = Admin::new(self.cluster.clone());
-        let id = self.world.cast.image().topics().get(TOPIC).context("no such topic")?.id;
+        let id = self.world.view.image().topics().get(TOPIC).context("no such topic")?.id;
         // Delete by id: an isolated broker may forward the request much later, when the name refers
         // to the new topic.
         let deleted = admin.delete_topics_by_id(&[id]).await?.remove(&id);
@@ -152,7 +152,7 @@ impl PartitionFixture {
         let is_gone = |error: &Error| error.code() == Some(ErrorCode::UnknownTopicId);
         ensure!(deleted.as_ref().err().is_none_or(is_gone), "topic deletion failed: {deleted:?}");
         self.acked.clear();
-        let is_unknown = || self.world.cast.leader_epoch_of(&self.partition).is_none();
+        let is_unknown = || self.world.view.leader_epoch_of(&self.partition).is_none();
         self.world.wait_for("the topic to be deleted", is_unknown).await?;
         self.world.history.mark_recreated(&self.partition.topic);
         create(&self.cluster, topic(flush)).await?;

@@ -102,7 +102,7 @@ async fn lose_power_while_writing(fixture: &mut PartitionFixture) -> Result<(Vec
     let partition = fixture.partition.clone();
     let power_loss = async {
         sleep_up_to(60).await;
-        let synced_end = world.cast.synced_end_of(&partition);
+        let synced_end = world.view.synced_end_of(&partition);
         world.lose_power();
         synced_end
     };

@@ -73,9 +73,9 @@ pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) ->
     // Send a request before the controller can notice that it has lost its quorum.
     sleep_up_to(300).await;
     let request = entity::spawn(create_topic(world.clone(), TopicName::from("asked-at-once")));
-    let is_replaced = || world.cast.active_controller() != Some(zombie.id());
+    let is_replaced = || world.view.active_controller() != Some(zombie.id());
     world.wait_for("another active controller", is_replaced).await?;
-    let committed = world.cast.applied_by(zombie.id());
+    let committed = world.view.applied_by(zombie.id());
 
     let leader = world.leader(&fixture.partition).await?;
     leader.kill();
@@ -88,12 +88,12 @@ pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) ->
     leader.start();
     leader.wait_until_serving().await?;
     world.wait_for_isr_size(&fixture.partition, 3).await?;
-    let now = world.cast.applied_by(zombie.id());
+    let now = world.view.applied_by(zombie.id());
     ensure!(now == committed, "the isolated controller advanced from index {committed} to {now}");
 
     drop(isolation);
-    let index = world.cast.applied();
-    let has_caught_up = || world.cast.applied_by(zombie.id()) >= index;
+    let index = world.view.applied();
+    let has_caught_up = || world.view.applied_by(zombie.id()) >= index;
     world.wait_for("the isolated controller to catch up", has_caught_up).await?;
     nemesis::heal(&world).await?;
     let mut created = vec![late];
@@ -118,7 +118,7 @@ pub(super) async fn unreachable_controller_resigns(world: World) -> Result<()> {
         fixture.write(20).await?;
         let unreachable = world.active_controller()?.clone();
         world.network.make_unreachable(unreachable.address());
-        let active = || world.cast.active_controller();
+        let active = || world.view.active_controller();
         let is_replaced = || active().is_some_and(|active| active != unreachable.id());
         world.wait_for("another active controller", is_replaced).await?;
 
@@ -189,7 +189,7 @@ pub(super) async fn restarted_voter_respects_leader_lease(world: World) -> Resul
         let _voter_cut = world.isolate_from(&active, [voter]);
         sleep_up_to(2).await;
         voter.start();
-        let is_replaced = || world.cast.active_controller() != Some(active.id());
+        let is_replaced = || world.view.active_controller() != Some(active.id());
         world.wait_for("another active controller", is_replaced).await?;
         nemesis::heal(&world).await?;
     }
@@ -212,7 +212,7 @@ pub(super) async fn minority_controller_yields_to_quorum(world: World) -> Result
     };
     down.kill();
     let isolation = world.isolate_from(&active, out_of_reach.iter().copied());
-    let is_replaced = || world.cast.active_controller() != Some(active.id());
+    let is_replaced = || world.view.active_controller() != Some(active.id());
     world.wait_for("another active controller", is_replaced).await?;
     ensure!(create_topic(world.clone(), "late".into()).await?, "topic creation failed");
     fixture.write(10).await?;
@@ -252,11 +252,11 @@ pub(super) async fn wiped_voter_does_not_elect_stale_controller(world: World) ->
             sleep_up_to(1_000).await;
         }
         sleep_up_to(20_000).await;
-        let applied_before = world.cast.applied();
+        let applied_before = world.view.applied();
         active.start();
         world.wait_until_all_serve().await?;
         // The other two elect a leader, which replicates its log to the new disk.
-        let has_caught_up = || world.cast.applied_by(replaced.id()) > applied_before;
+        let has_caught_up = || world.view.applied_by(replaced.id()) > applied_before;
         world.wait_for("the wiped controller to catch up", has_caught_up).await?;
         // It becomes a voter shortly afterwards.
         sleep(Duration::from_secs(1)).await;
@@ -279,18 +279,18 @@ pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Resul
             machines[task_rng().gen_range(0..machines.len())].clone()
         };
         offline.kill();
-        let applied_before = world.cast.applied_by(offline.id());
+        let applied_before = world.view.applied_by(offline.id());
         let name = TopicName::from(format!("made-meanwhile-{round}").as_str());
         ensure!(create_topic(world.clone(), name.clone()).await?, "topic creation failed");
         created.push(name);
-        while world.cast.applied() < applied_before + 3 * SNAPSHOT_ENTRIES {
+        while world.view.applied() < applied_before + 3 * SNAPSHOT_ENTRIES {
             fixture.write(2).await?;
             let segment_bytes = task_rng().gen_range(6_000..60_000);
             configure(&admin, &fixture.partition.topic, segment_bytes).await?;
         }
         offline.start();
         let has_snapshot =
-            || world.cast.restored_by(offline.id()) > applied_before + SNAPSHOT_ENTRIES;
+            || world.view.restored_by(offline.id()) > applied_before + SNAPSHOT_ENTRIES;
         let serving = async {
             while !has_snapshot() || !offline.serves() {
                 fixture.write(2).await?;

@@ -157,7 +157,7 @@ pub(super) async fn removed_replica_is_deleted_and_can_return(world: World) -> R
         let added = reassign(&world, &at, Some(&target)).await?;
         drop(cut);
         if added.is_err() {
-            let is_active = || world.cast.active_broker_epoch(returning.id()).is_some();
+            let is_active = || world.view.active_broker_epoch(returning.id()).is_some();
             world.wait_for("the broker to be unfenced", is_active).await?;
             reassign(&world, &at, Some(&target)).await??;
         }
@@ -228,7 +228,7 @@ pub(super) async fn committed_offsets_move_with_their_partition(world: World) ->
 
 /// The controller's state of a partition.
 pub(super) fn state(world: &World, at: &TopicPartition) -> Option<Partition> {
-    world.cast.image().topics().get(at.topic.as_str())?.partition(at.partition).cloned()
+    world.view.image().topics().get(at.topic.as_str())?.partition(at.partition).cloned()
 }
 
 /// The brokers with a replica of the partition and those without, each in random order.

@@ -213,7 +213,7 @@ pub(super) async fn group_stabilizes_after_member_churn(world: World) -> Result<
         RebalanceProtocol::Changing,
     ];
     let protocol = *protocols.choose(&mut task_rng()).expect("the array is not empty");
-    let group = Group { name: "storm", sharing: protocol, seats: MEMBER_SLOTS };
+    let group = Group { name: "storm", protocol, size: MEMBER_SLOTS };
     let members = Members::start(&world, &cluster, &partitions, &[group]).await?;
     sleep(CHURN_TIME).await;
     members.settle();

@@ -6,20 +6,18 @@ use anyhow::{Context, Result, ensure};
 use broker::recover::RecoverOptions;
 use client::{
     Admin, Cluster,
-    admin::{NewLevel, ReassignmentOptions, ReassignmentTargets},
+    admin::{ReassignmentOptions, ReassignmentTargets},
 };
 use controller::disaster_recovery::{
     backup::{Backup, MetadataBackupRequest},
     generation::{ManageRecoveryRequest, ManageRecoveryResponse},
 };
 use futures_util::future::try_join;
-use metadata::MetadataVersion;
 use protocol::{ErrorCode, TopicId};
 use tokio::time::{sleep, timeout};
 
 use super::{
     damage::has_set_records_aside,
-    failure_detection::set_level,
     group_fixture::require,
     partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to, topic},
     unclean::start_without_guarantee,
@@ -45,11 +43,6 @@ const STEP_TIME_MAX: Duration = Duration::from_secs(120);
 /// to return. It must not lead.
 pub(super) async fn stale_survivor_elects_the_most_complete_log(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
-    // Below level 5, only the recovery's own election compares logs.
-    if task_rng().gen_bool(0.5) {
-        set_level(&fixture.cluster, NewLevel::SafeDowngrade(MetadataVersion::SECURITY.level()))
-            .await?;
-    }
     fixture.write(5).await?;
     let (survivor, lost) = up_to_date_survivor_and_others(&world).await?;
     survivor.kill();
@@ -66,7 +59,7 @@ pub(super) async fn stale_survivor_elects_the_most_complete_log(world: World) ->
         machine.wait_until_serving().await?;
     }
     sleep(Duration::from_secs(3)).await;
-    let leader = world.cast.leader_of(&fixture.partition);
+    let leader = world.view.leader_of(&fixture.partition);
     ensure!(leader.is_none(), "{leader:?} leads before all replicas have reported");
     complete.into_iter().for_each(Machine::start);
     fixture.write(5).await?;
@@ -139,7 +132,7 @@ pub(super) async fn old_backup_is_restored_and_loses_no_log(world: World) -> Res
         matches!(&kept[..], [only] if only.name == later.topic && only.brokers.len() == 3);
     require(is_kept, ACKED_RECORDS_PRESENT, &format!("the kept logs are {kept:?}"))?;
     let creation = create(&fixture.cluster, small_topic("later", 1, Flush::Sometime)).await;
-    let is_unknown = world.cast.leader_epoch_of(&later).is_none();
+    let is_unknown = world.view.leader_epoch_of(&later).is_none();
     ensure!(is_unknown, "a new topic took the name of the kept logs: {creation:?}");
 
     let adopt = ManageRecoveryRequest { adopt: Some("later".to_owned()), ..Default::default() };
@@ -159,7 +152,7 @@ pub(super) async fn topic_deleted_during_a_recovery_is_undeleted(world: World) -
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let at = fixture.partition.clone();
     fixture.write(5).await?;
-    let id = world.cast.image().topics().get(at.topic.as_str()).context("no such topic")?.id;
+    let id = world.view.image().topics().get(at.topic.as_str()).context("no such topic")?.id;
 
     let late = world.any_broker();
     let (survivor, lost) = up_to_date_survivor_and_others(&world).await?;
@@ -168,7 +161,7 @@ pub(super) async fn topic_deleted_during_a_recovery_is_undeleted(world: World) -
     survivor.start();
 
     let delete = || async {
-        if !world.cast.image().deleted_topics().is_restorable(id) {
+        if !world.view.image().deleted_topics().is_restorable(id) {
             trash::delete(&world, &world.client().await?, id).await?;
         }
         anyhow::Ok(())
@@ -313,7 +306,7 @@ async fn lose_quorum_and_recover(
 
     let (survivor, lost) = survivor_and_others(world);
     world
-        .wait_for("the survivor", || world.cast.applied_by(survivor.id()) == world.cast.applied())
+        .wait_for("the survivor", || world.view.applied_by(survivor.id()) == world.view.applied())
         .await?;
     survivor.kill();
     let reservation = survivor.try_reserve();
@@ -353,7 +346,7 @@ async fn leave_only_copies_on(world: &World, broker: &Machine) {
     sleep_up_to(time_max_ms).await;
     broker.kill();
 
-    for (at, _) in world.cast.partitions() {
+    for (at, _) in world.view.partitions() {
         world.observer.unclean_election_requested(&at.topic);
     }
 }
@@ -371,8 +364,8 @@ pub(super) async fn up_to_date_survivor_and_others(
     world: &World,
 ) -> Result<(Machine, Vec<Machine>)> {
     let (survivor, others) = survivor_and_others(world);
-    let index = world.cast.applied();
-    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    let index = world.view.applied();
+    world.wait_for("the survivor", || world.view.applied_by(survivor.id()) >= index).await?;
     Ok((survivor, others))
 }
 
@@ -400,7 +393,7 @@ pub(super) async fn restore_backup(controller: &Machine, backup: Backup) -> Resu
 async fn grow_quorum(world: &World) -> Result<()> {
     for id in world.controllers().map(Machine::id) {
         let add = || async move {
-            let is_voter = world.cast.voters().contains(&id) || world.add_voter(id).await?;
+            let is_voter = world.view.voters().contains(&id) || world.add_voter(id).await?;
             is_voter.then_some(()).context("refused")
         };
         repeat("the addition of a voter", add).await?;
@@ -441,7 +434,7 @@ async fn manage_once(
 /// and can be neither purged nor undeleted. Those of the `wanted` topics are adopted, and the others
 /// discarded. It repeats no request, since a second decision is refused: call it again after an error.
 pub(super) async fn release_deleted_topics(world: &World, wanted: &[TopicId]) -> Result<()> {
-    let image = world.cast.image();
+    let image = world.view.image();
     let reserved: Vec<_> = image
         .deleted_topics()
         .restorable()

@@ -39,7 +39,7 @@ const STEADY_TIME: Duration = Duration::from_secs(10);
 const FAULT_TIME: Duration = Duration::from_secs(10);
 
 /// A writer whose delivery timeout outlasts any outage.
-const WRITER: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
+const WRITER: Writer = Writer { delivery_timeout: Duration::from_secs(600), ..Writer::SAFE };
 
 /// Three controllers and brokers in three racks, with automatic balancing, and with the default
 /// heartbeat interval instead of the simulator's shorter one.
@@ -86,7 +86,7 @@ async fn measure_and_inject_faults(world: World) -> Result<()> {
     phase.report("failover of a killed broker");
     let phase = Phase::start(&world);
     killed.start();
-    world.wait_for("full ISRs", || world.cast.is_fully_replicated()).await?;
+    world.wait_for("full ISRs", || world.view.is_fully_replicated()).await?;
     phase.report("restart of that broker");
 
     let frozen = world.leader(&partitions[1]).await?;
@@ -95,12 +95,12 @@ async fn measure_and_inject_faults(world: World) -> Result<()> {
     wait_until_replaced(&world, &frozen).await?;
     phase.report("failover of a frozen broker");
     frozen.resume();
-    world.wait_for("full ISRs", || world.cast.is_fully_replicated()).await?;
+    world.wait_for("full ISRs", || world.view.is_fully_replicated()).await?;
 
     let controller = world.active_controller()?;
     let phase = Phase::start(&world);
     controller.kill();
-    let is_replaced = || world.cast.active_controller() != Some(controller.id());
+    let is_replaced = || world.view.active_controller() != Some(controller.id());
     world.wait_for("another active controller", is_replaced).await?;
     phase.report("failover of the active controller");
     controller.start();
@@ -122,15 +122,15 @@ async fn measure_and_inject_faults(world: World) -> Result<()> {
 
 /// Waits until a broker leads no partition, and all other brokers have published that.
 async fn wait_until_replaced(world: &World, broker: &Machine) -> Result<()> {
-    world.wait_for("new leaders", || !world.cast.leaders().contains(&broker.id())).await?;
-    let index = world.cast.applied();
+    world.wait_for("new leaders", || !world.view.leaders().contains(&broker.id())).await?;
+    let index = world.view.applied();
     let is_informed =
-        |other: &Machine| other.id() == broker.id() || world.cast.has_published(other.id(), index);
+        |other: &Machine| other.id() == broker.id() || world.view.has_published(other.id(), index);
     world.wait_for("metadata propagation", || world.brokers().all(is_informed)).await
 }
 
 fn report_snapshot(world: &World) {
-    let image = world.cast.image();
+    let image = world.view.image();
     let bytes = RecordBatch::pack(&image.to_records(), image.metadata_version()).to_bytes().len();
     tracing::info!(target: REPORT_TARGET, brokers = world.spec().brokers(), bytes, "snapshot");
 }

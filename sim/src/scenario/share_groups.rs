@@ -285,7 +285,7 @@ pub(super) async fn locks_outlast_the_removal_of_a_follower(world: World) -> Res
     fixture.write(4).await?;
     let (mut holder, at) = (fixture.acquire("holder", 0..2).await?, &fixture.partition);
     let (epoch, replicas) = (
-        world.cast.leader_epoch_of(at),
+        world.view.leader_epoch_of(at),
         vec![world.leader(at).await?.id(), fixture.share_coordinator.id()],
     );
     let partitions =
@@ -297,7 +297,7 @@ pub(super) async fn locks_outlast_the_removal_of_a_follower(world: World) -> Res
         .await?
         .call(&AlterPartitionReassignmentsRequest { topics, ..Default::default() })
         .await?;
-    world.wait_for("a new leader epoch", || world.cast.leader_epoch_of(at) > epoch).await?;
+    world.wait_for("a new leader epoch", || world.view.leader_epoch_of(at) > epoch).await?;
     world.wait_for_metadata_propagation().await?;
     let mut other = fixture.session("other").await?;
     fixture.expect(&mut other, (2..4, 1), ONE_RECORD_HOLDER).await?;

@@ -33,14 +33,14 @@ pub(super) async fn half_open_controller_connection_does_not_block_isr_expansion
     // The ISR change makes the leader open a connection to the controller, which it keeps.
     restart(&follower).await?;
     world.wait_for_isr_size(&fixture.partition, 3).await?;
-    let epoch = world.cast.leader_epoch_of(&fixture.partition);
+    let epoch = world.view.leader_epoch_of(&fixture.partition);
     for controller in world.controllers() {
         world.network.silence(leader.address(), controller.address());
     }
     // Heartbeats time out after half a session, and continue on a new connection of their own.
     sleep(REJOIN_TIME_MAX).await;
     world.wait_for_isr_size(&fixture.partition, 3).await?;
-    let is_same_epoch = world.cast.leader_epoch_of(&fixture.partition) == epoch;
+    let is_same_epoch = world.view.leader_epoch_of(&fixture.partition) == epoch;
     ensure!(is_same_epoch, "the leader was replaced because of a half-open connection");
     Admin::new(world.client().await?).elect_leaders(Election::Preferred, None).await?;
     world.wait_for_leadership(&fixture.partition, &leader).await?;

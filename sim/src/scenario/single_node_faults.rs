@@ -27,7 +27,7 @@ const DELIVERY_TIME_MAX: Duration = Duration::from_secs(5);
 /// The acknowledged values of one partition, in order.
 type Written = Vec<Bytes>;
 
-/// Without a journal, as below `metadata.version` 5, each acknowledgement depends on a segment's sync.
+/// Without a journal, each acknowledgement depends on a segment's sync.
 pub(super) fn with_or_without_journal() -> ClusterSpec {
     let spec = ClusterSpec::single();
     if task_rng().gen_bool(0.5) { spec.with("ottla.log.journal.bytes=0") } else { spec }

@@ -57,17 +57,17 @@ async fn fail_over_and_commit(world: &World) -> Result<()> {
     first.kill();
     wait_for_new_leader(world, &first).await?;
     let leader = world.active_controller()?.id();
-    let votes = world.cast.votes_of(leader);
+    let votes = world.view.votes_of(leader);
     for topic in ["first", "second"] {
         create_topic(world, topic).await?;
         sleep(IDLE_TIME).await;
     }
-    ensure!(world.cast.votes_of(leader) == votes, "controller {leader} did not keep its term");
+    ensure!(world.view.votes_of(leader) == votes, "controller {leader} did not keep its term");
     Ok(())
 }
 
 async fn wait_for_new_leader(world: &World, leader: &Machine) -> Result<()> {
-    let is_replaced = || world.cast.active_controller().is_some_and(|id| id != leader.id());
+    let is_replaced = || world.view.active_controller().is_some_and(|id| id != leader.id());
     world.wait_for("another active controller", is_replaced).await
 }
 

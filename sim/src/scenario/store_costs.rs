@@ -68,7 +68,7 @@ pub(super) async fn check(world: &World, flush: Flush) -> Result<()> {
         / world.spec().number("log.retention.check.interval.ms");
     let is_tiered = |at| {
         world
-            .cast
+            .view
             .leader_of(at)
             .is_some_and(|id| world.observer.local_start(at, id).0 == RECORDS_PER_PARTITION)
     };

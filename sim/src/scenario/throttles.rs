@@ -149,6 +149,6 @@ impl Fixture {
 
     /// The number of partitions whose ISR has the target broker.
     fn caught_up(&self) -> usize {
-        self.partitions.iter().filter(|at| self.world.cast.isr_of(at).contains(&TARGET)).count()
+        self.partitions.iter().filter(|at| self.world.view.isr_of(at).contains(&TARGET)).count()
     }
 }

@@ -257,7 +257,7 @@ pub(super) async fn deposed_leader_with_a_store_deletes_nothing(world: World) ->
             let written_in = || world.observer.highest_manifest(&at).map(|it| it.id.leader_epoch);
             world
                 .wait_for("the successor's manifest", || {
-                    written_in() == world.cast.leader_epoch_of(&at)
+                    written_in() == world.view.leader_epoch_of(&at)
                 })
                 .await?;
             drop(stall);
@@ -327,7 +327,7 @@ pub(super) async fn new_replica_overtakes_the_leaders_local_retention(world: Wor
     follower.start();
     sleep(2 * TASK_TIME).await;
     let (mut outage, started_at) = (Some(outage), Instant::now());
-    while !world.cast.is_fully_replicated() {
+    while !world.view.is_fully_replicated() {
         outage.take_if(|_| started_at.elapsed() > TASK_TIME / 2);
         let is_in_time = started_at.elapsed() < 2 * TASK_TIME;
         require(is_in_time, REPLICAS_CONVERGE, "the new replica keeps restarting")?;

@@ -94,7 +94,7 @@ pub(super) async fn create_coordinator_topics(
         let coordinator_keys = vec![key.to_owned()];
         let request = FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() };
         cluster.any().await?.call(&request).await?;
-        world.wait_for(name, || world.cast.image().topics().get(name).is_some()).await?;
+        world.wait_for(name, || world.view.image().topics().get(name).is_some()).await?;
         let mut configs = vec![
             ConfigChange::set("internal.segment.bytes", segment_bytes),
             ConfigChange::set("min.cleanable.dirty.ratio", "0.1"),
@@ -173,8 +173,8 @@ impl TransactionFixture {
             (TRANSACTION_STATE.first_partition(), OFFSETS.first_partition());
         let mut partitions = create(&cluster, small_topic("orders", 3, Flush::Sometime)).await?;
         world.wait_for_metadata_propagation().await?;
-        let coordinator = world.cast.leader_of(&state_partition);
-        let remote = partitions.iter().position(|at| world.cast.leader_of(at) != coordinator);
+        let coordinator = world.view.leader_of(&state_partition);
+        let remote = partitions.iter().position(|at| world.view.leader_of(at) != coordinator);
         let partition = partitions.remove(remote.context("the coordinator leads every partition")?);
         let other_partition = partitions.remove(0);
         Ok(Self { world, cluster, partition, other_partition, state_partition, offsets_partition })
@@ -187,7 +187,7 @@ impl TransactionFixture {
         self.world.wait_for_new_leader(at, leader.id()).await?;
         leader.start();
         leader.wait_until_serving().await?;
-        self.world.wait_for("full replication", || self.world.cast.is_fully_replicated()).await
+        self.world.wait_for("full replication", || self.world.view.is_fully_replicated()).await
     }
 
     /// Moves the leadership of a partition back to its preferred replica.

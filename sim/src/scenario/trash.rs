@@ -58,7 +58,7 @@ pub(super) async fn undelete_waits_for_the_best_copy(world: World) -> Result<()>
 
     undelete(&world, id, &at).await?;
     sleep(Duration::from_secs(5)).await;
-    let leader = world.cast.leader_of(&at);
+    let leader = world.view.leader_of(&at);
     require(leader.is_none(), UNDELETE_RESTORES, &format!("{leader:?} leads without all records"))?;
 
     complete.start();
@@ -163,16 +163,16 @@ pub(super) async fn trash_keeps_lost_and_deleted_records_until_they_expire(
     let id = delete(&world, &at).await?;
     sleep(CHECKS_TIME).await;
     let is_kept =
-        world.cast.image().deleted_topics().is_restorable(id) && !lagging.trash().is_empty();
+        world.view.image().deleted_topics().is_restorable(id) && !lagging.trash().is_empty();
     require(is_kept, LAST_COPY_KEPT, "the deleted topic is not in the trash")?;
 
     restart_later(&world, WEEK_MS).await?;
     eventually(DELETION_COMPLETES, TIME_MAX, async || expect_no_entries(&world)).await?;
-    world.wait_for("the purge", || !world.cast.image().exists_or_is_restorable(id)).await?;
+    world.wait_for("the purge", || !world.view.image().exists_or_is_restorable(id)).await?;
 
     // The record of the purge stays for a while, for a broker that has missed it.
     restart_later(&world, 2 * WEEK_MS).await?;
-    let is_forgotten = || world.cast.image().deleted_topics().by_id(id).is_none();
+    let is_forgotten = || world.view.image().deleted_topics().by_id(id).is_none();
     as_violation(
         DELETION_COMPLETES,
         world.wait_for("the purge to be forgotten", is_forgotten).await,
@@ -180,7 +180,7 @@ pub(super) async fn trash_keeps_lost_and_deleted_records_until_they_expire(
 }
 
 fn id_of(world: &World, at: &TopicPartition) -> Result<TopicId> {
-    Ok(world.cast.image().topics().get(at.topic.as_str()).context("no such topic")?.id)
+    Ok(world.view.image().topics().get(at.topic.as_str()).context("no such topic")?.id)
 }
 
 /// Deletes a partition's topic, and waits until all serving brokers know it.

@@ -45,7 +45,7 @@ pub(super) async fn partition_stays_offline_without_unclean_election(world: Worl
     let accepted = fixture.try_to_write(5, Duration::from_secs(10)).await;
     ensure!(accepted == 0, "an offline partition acknowledged {accepted} records");
     ensure!(
-        world.cast.leader_of(&fixture.partition) != Some(lagging.id()),
+        world.view.leader_of(&fixture.partition) != Some(lagging.id()),
         "an out-of-sync replica was elected"
     );
     leader.start();

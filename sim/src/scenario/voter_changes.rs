@@ -61,7 +61,7 @@ pub(super) async fn voters_grow_and_shrink_under_crashes(world: World) -> Result
         changed.and(crashed).and(written)?;
         created.extend(is_created?.then_some(name));
     }
-    ensure!(world.cast.voters() == BTreeSet::from([last]), "voters: {:?}", world.cast.voters());
+    ensure!(world.view.voters() == BTreeSet::from([last]), "voters: {:?}", world.view.voters());
 
     // No broker's configuration names the remaining controller.
     world.observers().for_each(Machine::kill);
@@ -88,8 +88,8 @@ async fn crash_during_change(world: &World, changed: BrokerId) -> Result<()> {
         1 => leader.clone(),
         _ => world.machine(changed).clone(),
     };
-    let before = world.cast.voters();
-    let has_begun = || world.cast.voters_in_log_of(leader.id()) != before;
+    let before = world.view.voters();
+    let has_begun = || world.view.voters_in_log_of(leader.id()) != before;
     world.wait_for("the change to be appended", has_begun).await?;
     sleep_up_to(10).await;
     match loses_power {
@@ -113,7 +113,7 @@ pub(super) async fn lagging_controller_does_not_become_a_voter(world: World) -> 
     let added = admin.add_raft_voter(spare.id(), spare.spec().controllers_directory(), listeners);
     let refusal = added.await.err().context("a lagging controller was added")?.to_string();
     ensure!(refusal.contains("has not caught up"), "refused for another reason: {refusal}");
-    ensure!(world.voters().count() == 1, "voters: {:?}", world.cast.voters());
+    ensure!(world.voters().count() == 1, "voters: {:?}", world.view.voters());
     spare.latency().reset();
     set_voter(&world, spare.id(), true).await
 }
@@ -123,7 +123,7 @@ pub(super) async fn removed_leader_hands_over(world: World) -> Result<()> {
     let (leader, other) = start_two_voters(&world).await?;
     set_voter(&world, leader.id(), false).await?;
     sleep(Duration::from_secs(5)).await;
-    let active = world.cast.active_controller();
+    let active = world.view.active_controller();
     let details = format!("controller {active:?} is active, but {} is the only voter", other.id());
     require(active == Some(other.id()), CONTROLLER_ELECTED, &details)?;
     ensure!(!world.remove_voter(other.id()).await?, "the last voter was removed");
@@ -136,7 +136,7 @@ pub(super) async fn leader_cut_off_during_its_removal_loses_its_lease(world: Wor
     let (leader, other) = start_two_voters(&world).await?;
     world.network.slow_down(other.address(), leader.address(), Duration::from_millis(100));
     let cut = async {
-        let is_alone = || world.cast.voters_in_log_of(other.id()) == BTreeSet::from([other.id()]);
+        let is_alone = || world.view.voters_in_log_of(other.id()) == BTreeSet::from([other.id()]);
         world.wait_for("the removal to reach the other voter", is_alone).await?;
         let _isolation = world.isolate_from(&leader, [&other]);
         if task_rng().gen_bool(0.5) {
@@ -145,7 +145,7 @@ pub(super) async fn leader_cut_off_during_its_removal_loses_its_lease(world: Wor
             sleep_up_to(2).await;
             other.start();
         }
-        let is_replaced = || world.cast.active_controller() == Some(other.id());
+        let is_replaced = || world.view.active_controller() == Some(other.id());
         world.wait_for("the other voter to be active", is_replaced).await?;
         sleep(Duration::from_secs(1)).await;
         anyhow::Ok(())
@@ -168,13 +168,13 @@ pub(super) async fn wiped_first_voter_does_not_lead_from_its_old_log(world: Worl
     for spare in world.observers().map(Machine::id).collect::<Vec<_>>() {
         set_voter(&world, spare, true).await?;
     }
-    let index = world.cast.applied();
-    let has_all = |voter: &Machine| world.cast.applied_by(voter.id()) >= index;
+    let index = world.view.applied();
+    let has_all = |voter: &Machine| world.view.applied_by(voter.id()) >= index;
     world.wait_for("all voters to have the log", || world.voters().all(has_all)).await?;
     first.replace()?;
     first.start();
-    let is_alone = || world.cast.voters_in_log_of(first.id()) == BTreeSet::from([first.id()]);
-    let has_new_entry = || world.cast.applied_by(first.id()) > index;
+    let is_alone = || world.view.voters_in_log_of(first.id()) == BTreeSet::from([first.id()]);
+    let has_new_entry = || world.view.applied_by(first.id()) > index;
     world.wait_for("the first entries", || is_alone() || has_new_entry()).await?;
     sleep_up_to(10).await;
     first.kill();
@@ -202,7 +202,7 @@ async fn set_voter(world: &World, id: BrokerId, is_voter: bool) -> Result<()> {
             true => world.add_voter(id).await?,
             false => world.remove_voter(id).await?,
         };
-        if world.cast.voters().contains(&id) == is_voter {
+        if world.view.voters().contains(&id) == is_voter {
             return Ok(());
         }
         let details = format!("the change of voter {id} was acknowledged, but is not applied");

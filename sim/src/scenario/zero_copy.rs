@@ -61,7 +61,7 @@ pub(super) async fn stalled_fetch_survives_truncation(world: World) -> Result<()
     let successor = &followers[0];
     successor.start();
     successor.wait_until_serving().await?;
-    let is_deposed = || world.cast.leader_of(&partition) != Some(leader.id());
+    let is_deposed = || world.view.leader_of(&partition) != Some(leader.id());
     world.wait_for("the leader to be fenced", is_deposed).await?;
     request_unclean_election(&world, &partition).await?;
     world.wait_for_leadership(&partition, successor).await?;

@@ -10,7 +10,7 @@ use crate::report::shell_word;
 
 /// `--config`, `--nodes` and `--racks`. They display as a shell takes them, each after a space.
 #[derive(Clone, Debug, Default)]
-pub struct ClusterFlags {
+pub(crate) struct ClusterFlags {
     config: Option<String>,
     nodes: Option<u8>,
     racks: Option<u8>,
@@ -18,13 +18,13 @@ pub struct ClusterFlags {
 
 impl ClusterFlags {
     /// The names of the flags.
-    pub const NAMES: [&str; 3] = ["--config", "--nodes", "--racks"];
+    pub(crate) const NAMES: [&str; 3] = ["--config", "--nodes", "--racks"];
 
     /// Takes the value of a flag.
     ///
     /// # Errors
     /// The flag is none of [`Self::NAMES`], or its value is invalid.
-    pub fn set(&mut self, flag: &str, value: &str) -> Result<()> {
+    pub(crate) fn set(&mut self, flag: &str, value: &str) -> Result<()> {
         let count = || {
             let count = value.parse::<u8>().ok().filter(|count| *count > 0);
             count.with_context(|| {
@@ -45,7 +45,7 @@ impl ClusterFlags {
     ///
     /// # Errors
     /// The file cannot be read or simulated, or another flag is given without it.
-    pub fn load(&self) -> Result<Option<UserConfig>> {
+    pub(crate) fn load(&self) -> Result<Option<UserConfig>> {
         let Some(path) = &self.config else {
             ensure!(self.nodes.or(self.racks).is_none(), "--nodes and --racks need --config FILE");
             return Ok(None);

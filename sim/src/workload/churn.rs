@@ -24,9 +24,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_churn::*;
-
 pub(crate) const NAME: &str = "phoenix";
 
 /// The time limit for finishing once faults have ended.
@@ -34,21 +31,21 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
 /// The contents of the topic at the end of the run.
 #[derive(Debug)]
-pub struct FinalTopic {
+pub(crate) struct FinalTopic {
     /// The generation of the final topic, counted from 1.
-    pub generation: u64,
+    pub(crate) generation: u64,
     /// The generation named by each of its records.
-    pub found: Vec<u64>,
+    pub(crate) found: Vec<u64>,
 }
 
 /// The running workload.
 #[derive(Debug)]
-pub struct TopicChurn(JoinHandle<Result<FinalTopic>>);
+pub(crate) struct TopicChurn(JoinHandle<Result<FinalTopic>>);
 
 impl TopicChurn {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(world: &World, stop: &StopSignal) -> Self {
+    pub(crate) fn start(world: &World, stop: &StopSignal) -> Self {
         Self(entity::spawn_as("topic churn", churn(world.clone(), stop.clone())))
     }
 
@@ -56,7 +53,7 @@ impl TopicChurn {
     ///
     /// # Errors
     /// The workload fails or does not end in time.
-    pub async fn finish(self) -> Result<FinalTopic> {
+    pub(crate) async fn finish(self) -> Result<FinalTopic> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         ended
             .await
@@ -70,7 +67,7 @@ impl FinalTopic {
     ///
     /// # Errors
     /// A record of a deleted topic has reappeared.
-    pub fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         for record_generation in &self.found {
             ensure!(
                 *record_generation == self.generation,

@@ -20,9 +20,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_consume::*;
-
 /// The timeout of one poll.
 const POLL_TIME_MAX: Duration = Duration::from_millis(300);
 
@@ -34,33 +31,33 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The results of one consumer.
 #[derive(Debug, Default)]
-pub struct Reads {
+pub(crate) struct Reads {
     /// The records, in the order of delivery.
-    pub records: Vec<ConsumerRecord>,
+    pub(crate) records: Vec<ConsumerRecord>,
     /// Records delivered at an unexpected offset.
-    pub surprises: Vec<UnexpectedRecord>,
+    pub(crate) unexpected: Vec<UnexpectedRecord>,
     /// Records delivered from paused partitions.
-    pub while_paused: Vec<(TopicPartition, Offset)>,
+    pub(crate) while_paused: Vec<(TopicPartition, Offset)>,
     /// The first record after each seek by timestamp.
-    pub found_by_time: Vec<(Timestamp, TopicPartition, Offset)>,
+    pub(crate) found_by_time: Vec<(Timestamp, TopicPartition, Offset)>,
     /// Errors that the client does not retry.
-    pub errors: Vec<client::Error>,
+    pub(crate) errors: Vec<client::Error>,
 }
 
 /// A record delivered at an unexpected offset.
 #[derive(Debug)]
-pub struct UnexpectedRecord {
+pub(crate) struct UnexpectedRecord {
     /// The record's partition.
-    pub partition: TopicPartition,
+    pub(crate) partition: TopicPartition,
     /// The record's offset.
-    pub offset: Offset,
+    pub(crate) offset: Offset,
     /// The position that was expected.
-    pub expected: Expected,
+    pub(crate) expected: Expected,
 }
 
 /// The next record that a consumer must receive from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expected {
+pub(crate) enum Expected {
     /// The record at this offset.
     Exactly(Offset),
     /// A record at or above this offset, up to which the consumer has already read.
@@ -82,7 +79,7 @@ impl Expected {
 
 /// A consumer's access pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadPattern {
+pub(crate) enum ReadPattern {
     /// Reads sequentially from the beginning.
     Straight,
     /// Seeks to a random position now and then.
@@ -91,12 +88,12 @@ pub enum ReadPattern {
 
 /// A running consumer.
 #[derive(Debug)]
-pub struct ConsumerWorkload(JoinHandle<Result<Reader>>);
+pub(crate) struct ConsumerWorkload(JoinHandle<Result<Reader>>);
 
 impl ConsumerWorkload {
     /// Starts a consumer of these partitions, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(
+    pub(crate) fn start(
         world: &World,
         partitions: &[TopicPartition],
         pattern: ReadPattern,
@@ -123,7 +120,7 @@ impl ConsumerWorkload {
     ///
     /// # Errors
     /// The consumer fails or does not end in time.
-    pub async fn finish(self) -> Result<Reads> {
+    pub(crate) async fn finish(self) -> Result<Reads> {
         Ok(self.reader().await?.reads)
     }
 
@@ -131,7 +128,7 @@ impl ConsumerWorkload {
     ///
     /// # Errors
     /// The consumer fails, or does not reach `ends` in time.
-    pub async fn finish_at(self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Reads> {
+    pub(crate) async fn finish_at(self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Reads> {
         let mut reader = self.reader().await?;
         reader.consumer.resume(&reader.partitions)?;
         let reading = timeout(CATCH_UP_TIME_MAX, async {
@@ -229,7 +226,7 @@ impl Reader {
             self.reads.found_by_time.push((time, partition.clone(), offset));
         }
         if !expected.allows(offset) {
-            self.reads.surprises.push(UnexpectedRecord {
+            self.reads.unexpected.push(UnexpectedRecord {
                 partition: partition.clone(),
                 offset,
                 expected,
@@ -294,13 +291,13 @@ impl Reader {
 }
 
 /// The records of each partition.
-pub type Logs = BTreeMap<TopicPartition, Vec<ConsumerRecord>>;
+pub(crate) type Logs = BTreeMap<TopicPartition, Vec<ConsumerRecord>>;
 
 /// Fetches the latest offset of each partition.
 ///
 /// # Errors
 /// ListOffsets fails or returns no offset.
-pub async fn ends(
+pub(crate) async fn ends(
     cluster: &Cluster,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, Offset>> {
@@ -318,7 +315,7 @@ pub async fn ends(
 ///
 /// # Errors
 /// A request fails, or reading takes too long.
-pub async fn read_everything(
+pub(crate) async fn read_everything(
     history: &History,
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -327,7 +324,7 @@ pub async fn read_everything(
     let assign = ClientAction::Assign { partitions: partitions.to_vec(), from_the_beginning: true };
     history.record_completed(process, assign);
     let logs =
-        read_all(cluster, partitions, |kind, act| history.record(process, kind, act)).await?;
+        read_all(cluster, partitions, |kind, action| history.record(process, kind, action)).await?;
     history.mark_read_to_end(partitions);
     Ok(logs)
 }
@@ -336,7 +333,7 @@ pub async fn read_everything(
 ///
 /// # Errors
 /// A request fails, or reading takes too long.
-pub async fn read_log(
+pub(crate) async fn read_log(
     history: &History,
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -350,7 +347,7 @@ pub async fn read_log(
 ///
 /// # Errors
 /// A request fails, or reading takes too long.
-pub async fn read_without_history(
+pub(crate) async fn read_without_history(
     cluster: &Cluster,
     partition: &TopicPartition,
 ) -> Result<Vec<ConsumerRecord>> {
@@ -370,9 +367,9 @@ async fn read_all(
     note: impl Fn(Kind, ClientAction),
 ) -> Result<Logs> {
     let reading = async {
-        note(Kind::Invoke, ClientAction::AskEnds { ends: BTreeMap::new() });
+        note(Kind::Invoke, ClientAction::LatestOffsets { ends: BTreeMap::new() });
         let ends = ends(cluster, partitions).await?;
-        note(Kind::Ok, ClientAction::AskEnds { ends: ends.clone() });
+        note(Kind::Ok, ClientAction::LatestOffsets { ends: ends.clone() });
         let mut logs = Logs::new();
         for (partition, end) in ends {
             let log = read_partition(cluster, &partition, end, &note).await;

@@ -18,9 +18,6 @@ use tokio::{
 use super::{Flush, StopSignal, consume::read_without_history, create, small_topic};
 use crate::entity::{self, Rng, task_rng};
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_latest::*;
-
 pub(crate) const NAME: &str = "prices";
 
 /// Enough keys that a lost value is rarely overwritten before the final check.
@@ -37,19 +34,19 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The writes to one key. All values are unique.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Latest {
+pub(crate) struct Latest {
     /// The last value acknowledged with acks=all, if any.
-    pub acknowledged: Option<u64>,
+    pub(crate) acknowledged: Option<u64>,
     /// Values that may or may not be in the log, even after a later acknowledged value.
-    pub in_doubt: BTreeSet<u64>,
+    pub(crate) in_doubt: BTreeSet<u64>,
 }
 
 /// The writes by key.
-pub type Values = BTreeMap<u32, Latest>;
+pub(crate) type Values = BTreeMap<u32, Latest>;
 
 /// The running workload.
 #[derive(Debug)]
-pub struct CompactedTopicWriter(JoinHandle<Values>);
+pub(crate) struct CompactedTopicWriter(JoinHandle<Values>);
 
 impl CompactedTopicWriter {
     /// Creates the topic, and writes to it until `stop` is signalled. `flush` must be the policy
@@ -57,7 +54,7 @@ impl CompactedTopicWriter {
     ///
     /// # Errors
     /// The topic could not be created.
-    pub async fn start(cluster: &Cluster, flush: Flush, stop: &StopSignal) -> Result<Self> {
+    pub(crate) async fn start(cluster: &Cluster, flush: Flush, stop: &StopSignal) -> Result<Self> {
         let topic = small_topic(NAME, 1, flush)
             .config("cleanup.policy", "compact")
             .config("internal.segment.bytes", "2000")
@@ -72,7 +69,10 @@ impl CompactedTopicWriter {
     ///
     /// # Errors
     /// The workload does not end in time, or the topic cannot be read.
-    pub async fn finish(self, cluster: &Cluster) -> Result<(Values, BTreeMap<u32, Vec<u64>>)> {
+    pub(crate) async fn finish(
+        self,
+        cluster: &Cluster,
+    ) -> Result<(Values, BTreeMap<u32, Vec<u64>>)> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         let values = ended
             .await

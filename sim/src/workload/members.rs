@@ -28,9 +28,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_members::*;
-
 /// The members' session timeout.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -48,18 +45,18 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The configuration of a group.
 #[derive(Clone, Copy, Debug)]
-pub struct Group {
+pub(crate) struct Group {
     /// The group id.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     /// The rebalance protocol of its members.
-    pub sharing: RebalanceProtocol,
+    pub(crate) protocol: RebalanceProtocol,
     /// The number of member slots.
-    pub seats: u32,
+    pub(crate) size: u32,
 }
 
 /// A group's rebalance protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RebalanceProtocol {
+pub(crate) enum RebalanceProtocol {
     /// The classic protocol with eager rebalancing: members revoke all partitions first.
     Eager,
     /// The classic protocol with cooperative rebalancing (KIP-429).
@@ -74,7 +71,7 @@ pub enum RebalanceProtocol {
 impl RebalanceProtocol {
     /// Configures a new member for this protocol.
     #[must_use]
-    pub fn options(self, base: GroupOptions) -> GroupOptions {
+    pub(crate) fn options(self, base: GroupOptions) -> GroupOptions {
         match self {
             Self::Eager => {
                 // The coordinator picks the assignor by vote, so it changes with the membership.
@@ -97,22 +94,22 @@ impl RebalanceProtocol {
 
 /// Identifies a consumer within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ConsumerId(pub u32);
+pub(crate) struct ConsumerId(pub(crate) u32);
 
 /// An event that a member observed.
 #[derive(Clone, Debug)]
-pub struct Event {
+pub(crate) struct Event {
     /// The simulated time.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The member.
-    pub consumer: ConsumerId,
+    pub(crate) consumer: ConsumerId,
     /// The kind of event and its data.
-    pub news: EventKind,
+    pub(crate) kind: EventKind,
 }
 
 /// The kinds of events that a member observes.
 #[derive(Clone, Debug)]
-pub enum EventKind {
+pub(crate) enum EventKind {
     /// The consumer started.
     Began {
         /// The instance number of a static member.
@@ -149,22 +146,22 @@ pub enum EventKind {
 }
 
 /// The events of a group's members, in order.
-pub type EventLog = Vec<Event>;
+pub(crate) type EventLog = Vec<Event>;
 
 /// The results of one group.
 #[derive(Debug)]
-pub struct GroupResult {
+pub(crate) struct GroupResult {
     /// The group's configuration.
-    pub group: Group,
+    pub(crate) group: Group,
     /// The events of its members.
-    pub diary: EventLog,
+    pub(crate) events: EventLog,
     /// The group's committed offsets at the end of the run.
-    pub committed: BTreeMap<TopicPartition, Offset>,
+    pub(crate) committed: BTreeMap<TopicPartition, Offset>,
 }
 
 /// The running groups.
 #[derive(Debug)]
-pub struct Members {
+pub(crate) struct Members {
     /// Stops members from joining, leaving and crashing.
     stop_churn: StopSignal,
     /// Stops members from consuming.
@@ -176,10 +173,10 @@ pub struct Members {
 struct SharedEventLog(Arc<Mutex<EventLog>>);
 
 impl SharedEventLog {
-    fn record(&self, consumer: ConsumerId, news: EventKind) {
+    fn record(&self, consumer: ConsumerId, kind: EventKind) {
         let at = now();
-        tracing::debug!(?at, ?consumer, ?news, "member event");
-        self.lock().push(Event { at, consumer, news });
+        tracing::debug!(?at, ?consumer, ?kind, "member event");
+        self.lock().push(Event { at, consumer, kind });
     }
 
     fn lock(&self) -> MutexGuard<'_, EventLog> {
@@ -190,7 +187,7 @@ impl SharedEventLog {
     fn position(&self, consumer: ConsumerId, at: &TopicPartition) -> Option<Offset> {
         let events = self.lock();
         for event in events.iter().rev().filter(|event| event.consumer == consumer) {
-            match &event.news {
+            match &event.kind {
                 EventKind::Delivered { partition, offset } if partition == at => {
                     return Some(offset.plus(1));
                 }
@@ -207,7 +204,7 @@ impl Members {
     ///
     /// # Errors
     /// The initial offsets could not be committed.
-    pub async fn start(
+    pub(crate) async fn start(
         world: &World,
         cluster: &Cluster,
         partitions: &[TopicPartition],
@@ -222,7 +219,7 @@ impl Members {
             let beginning: Offsets = beginning.collect();
             commit_first(cluster, &group.name.into(), &beginning).await?;
             let events = SharedEventLog::default();
-            let slots = (0..group.seats).map(|number| {
+            let slots = (0..group.size).map(|number| {
                 let slot = Slot {
                     world: world.clone(),
                     group: *group,
@@ -243,7 +240,7 @@ impl Members {
     }
 
     /// Stops the membership churn.
-    pub fn settle(&self) {
+    pub(crate) fn settle(&self) {
         self.stop_churn.stop();
     }
 
@@ -251,7 +248,7 @@ impl Members {
     ///
     /// # Errors
     /// A group does not get there in time.
-    pub async fn wait_for_consumption(
+    pub(crate) async fn wait_for_consumption(
         &self,
         ends: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<()> {
@@ -275,7 +272,7 @@ impl Members {
     ///
     /// # Errors
     /// A member does not leave in time, or OffsetFetch fails.
-    pub async fn finish(self, cluster: &Cluster) -> Result<Vec<GroupResult>> {
+    pub(crate) async fn finish(self, cluster: &Cluster) -> Result<Vec<GroupResult>> {
         self.stop_consuming.stop();
         let mut records = Vec::new();
         for (group, events, slots) in self.groups {
@@ -286,8 +283,8 @@ impl Members {
             let admin = Admin::new(cluster.clone());
             let offsets = admin.list_consumer_group_offsets(&GroupId::from(group.name)).await?;
             let committed = offsets.into_iter().map(|(at, committed)| (at, committed.offset));
-            let diary = std::mem::take(&mut *events.lock());
-            records.push(GroupResult { group, diary, committed: committed.collect() });
+            let events = std::mem::take(&mut *events.lock());
+            records.push(GroupResult { group, events, committed: committed.collect() });
         }
         Ok(records)
     }
@@ -295,12 +292,12 @@ impl Members {
 
 /// Finds a partition that the group has not consumed to its end, and the offset that it reached.
 fn find_unconsumed(
-    diary: &EventLog,
+    events: &EventLog,
     ends: &BTreeMap<TopicPartition, Offset>,
 ) -> Option<(TopicPartition, Offset)> {
     let mut next: BTreeMap<&TopicPartition, Offset> = BTreeMap::new();
-    for event in diary {
-        if let EventKind::Delivered { partition, offset } = &event.news {
+    for event in events {
+        if let EventKind::Delivered { partition, offset } = &event.kind {
             let next = next.entry(partition).or_default();
             *next = offset.plus(1).max(*next);
         }
@@ -438,8 +435,8 @@ impl Slot {
         let mut offsets = BTreeMap::new();
         for ConsumerRecord { partition, offset, .. } in records {
             offsets.insert(partition.clone(), offset.plus(1));
-            let news = EventKind::Delivered { partition: partition.clone(), offset: *offset };
-            self.events.record(consumer, news);
+            let kind = EventKind::Delivered { partition: partition.clone(), offset: *offset };
+            self.events.record(consumer, kind);
         }
         if !self.commits_by_hand || offsets.is_empty() || task_rng().gen_bool(0.3) {
             return;
@@ -460,7 +457,7 @@ impl Slot {
     fn options(&self, consumer: ConsumerId, recorder: &PollRecorder) -> GroupOptions {
         let auto_commit = (!self.commits_by_hand).then_some(Duration::from_millis(500));
         let instance_id = self.instance.map(|instance| format!("seat-{instance}").as_str().into());
-        self.group.sharing.options(GroupOptions {
+        self.group.protocol.options(GroupOptions {
             instance_id,
             session_timeout: SESSION_TIMEOUT,
             heartbeat_interval: SESSION_TIMEOUT / 6,

@@ -82,7 +82,7 @@ impl Mirror {
         let expected = mirror.source_partitions();
         mirror.send(&ManageMirrorRequest { configs, ..request(CREATE, None) }).await?;
         let exists = |at| {
-            target.cast.leader_epoch_of(at).is_some() || source.cast.leader_epoch_of(at).is_none()
+            target.view.leader_epoch_of(at).is_some() || source.view.leader_epoch_of(at).is_none()
         };
         target.wait_for("the mirror topics", || expected.iter().all(exists)).await?;
         target.wait_for_metadata_propagation().await?;
@@ -91,22 +91,22 @@ impl Mirror {
 
     /// The partitions of the source, except those of its internal topics.
     pub(crate) fn source_partitions(&self) -> Vec<TopicPartition> {
-        let all = self.source.cast.partitions().into_iter().map(|(at, _)| at);
+        let all = self.source.view.partitions().into_iter().map(|(at, _)| at);
         all.filter(|at| !at.topic.as_str().starts_with("__")).collect()
     }
 
     /// The partitions of the target that are or were mirrored.
     pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
-        let image = self.target.cast.image();
+        let image = self.target.view.image();
         let is_mirror = |at: &TopicPartition| {
             let topic = image.topics().get(at.topic.as_str());
             topic.is_some_and(|topic| image.mirrors().topic(topic.id).is_some())
         };
-        self.target.cast.partitions().into_iter().map(|(at, _)| at).filter(is_mirror).collect()
+        self.target.view.partitions().into_iter().map(|(at, _)| at).filter(is_mirror).collect()
     }
 
     pub(crate) fn record(&self) -> Arc<MirrorRecord> {
-        Arc::clone(self.target.cast.image().mirrors().get(NAME).expect("the mirror exists"))
+        Arc::clone(self.target.view.image().mirrors().get(NAME).expect("the mirror exists"))
     }
 
     pub(crate) async fn describe(&self) -> Result<DescribedMirror> {
@@ -167,7 +167,7 @@ impl Mirror {
 
     /// Deletes the target's own `_schemas`, in whose place the mirror copies the source's.
     pub(crate) async fn replace_schemas(&self) -> Result<()> {
-        let id_of = || self.target.cast.image().topics().get(SCHEMAS_TOPIC).map(|topic| topic.id);
+        let id_of = || self.target.view.image().topics().get(SCHEMAS_TOPIC).map(|topic| topic.id);
         let own = id_of();
         let replace = request(REPLACE_SCHEMAS, None);
 
@@ -182,7 +182,7 @@ impl Mirror {
     /// Whether a dynamic value overrides the target's static retention of deleted topics.
     fn has_set_retention(&self) -> bool {
         let every_broker = metadata::ConfigResource::every_broker();
-        self.target.cast.image().configs().get(&every_broker, DELETED_TOPIC_RETENTION_MS).is_some()
+        self.target.view.image().configs().get(&every_broker, DELETED_TOPIC_RETENTION_MS).is_some()
     }
 
     async fn turn_trash_on(&self) -> Result<()> {
@@ -204,7 +204,7 @@ impl Mirror {
 
     /// Deletes a mirror topic, which the mirror then creates again.
     pub(crate) async fn copy_again(&self, name: &TopicName) -> Result<()> {
-        let id_of = || self.target.cast.image().topics().get(name.as_str()).map(|topic| topic.id);
+        let id_of = || self.target.view.image().topics().get(name.as_str()).map(|topic| topic.id);
         let old = id_of().context("no such mirror topic")?;
         let deleted = Admin::new(self.target_cluster.clone()).delete_topics_by_id(&[old]).await?;
         for error in deleted.into_values().filter_map(Result::err) {

@@ -12,7 +12,7 @@ use crate::history::{ClientAction, History, Kind, ProcessId, Reason};
 /// Records one consumer's polls. After each assignment the consumer continues as a new process in
 /// the history, because a rebalance may move its position.
 #[derive(Clone, Debug)]
-pub struct PollRecorder {
+pub(crate) struct PollRecorder {
     history: History,
     process: Arc<Mutex<ProcessId>>,
 }
@@ -20,13 +20,13 @@ pub struct PollRecorder {
 impl PollRecorder {
     /// Creates a recorder for a new consumer.
     #[must_use]
-    pub fn new(history: &History) -> Self {
+    pub(crate) fn new(history: &History) -> Self {
         let process = Arc::new(Mutex::new(history.new_process()));
         Self { history: history.clone(), process }
     }
 
     /// Switches to a new process, because the assignment or the positions have changed.
-    pub fn start_new_process(&self) {
+    pub(crate) fn start_new_process(&self) {
         *self.process.lock() = self.history.new_process();
     }
 
@@ -34,7 +34,7 @@ impl PollRecorder {
     ///
     /// # Errors
     /// The poll's error.
-    pub async fn record(
+    pub(crate) async fn record(
         &self,
         poll: impl Future<Output = Result<Vec<ConsumerRecord>, Error>>,
     ) -> Result<Vec<ConsumerRecord>, Error> {

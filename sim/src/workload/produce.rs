@@ -18,9 +18,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_produce::*;
-
 /// The maximum number of records in flight for one writer.
 const IN_FLIGHT_MAX: usize = 40;
 
@@ -33,53 +30,39 @@ const ARRIVAL_TIME: Duration = Duration::from_secs(1);
 
 /// The configuration of a writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Writer {
+pub(crate) struct Writer {
     /// Identifies the writer in its records.
-    pub number: u32,
+    pub(crate) number: u32,
     /// The producer's `acks`.
-    pub acks: Acks,
+    pub(crate) acks: Acks,
     /// The producer's `enable.idempotence`.
-    pub is_idempotent: bool,
+    pub(crate) is_idempotent: bool,
     /// How it chooses partitions.
-    pub addressing: Addressing,
+    pub(crate) addressing: Addressing,
     /// The compression of its batches.
-    pub compression: Compression,
+    pub(crate) compression: Compression,
     /// The producer's `linger.ms`.
-    pub linger: Duration,
+    pub(crate) linger: Duration,
     /// The producer's `delivery.timeout.ms`.
-    #[deprecated(note = "use `delivery_timeout()` and `with_delivery_timeout()`")]
-    pub patience: Duration,
+    pub(crate) delivery_timeout: Duration,
 }
 
-#[allow(deprecated)] // A released field can have no alias.
 impl Writer {
     /// An idempotent acks=all writer with a long delivery timeout and explicit partitions.
-    pub const SAFE: Self = Self {
+    pub(crate) const SAFE: Self = Self {
         number: 1,
         acks: Acks::All,
         is_idempotent: true,
         addressing: Addressing::Explicit,
         compression: Compression::None,
         linger: Duration::from_millis(5),
-        patience: Duration::from_secs(120),
+        delivery_timeout: Duration::from_secs(120),
     };
-
-    /// The producer's `delivery.timeout.ms`.
-    #[must_use]
-    pub const fn delivery_timeout(&self) -> Duration {
-        self.patience
-    }
-
-    /// The same writer with another `delivery.timeout.ms`.
-    #[must_use]
-    pub const fn with_delivery_timeout(self, timeout: Duration) -> Self {
-        Self { patience: timeout, ..self }
-    }
 }
 
 /// How a writer chooses the partition of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Addressing {
+pub(crate) enum Addressing {
     /// The record names its partition.
     Explicit,
     /// The record's key determines the partition.
@@ -90,17 +73,17 @@ pub enum Addressing {
 
 /// The unique prefix of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordId {
+pub(crate) struct RecordId {
     /// The writer's number.
-    pub writer: u32,
+    pub(crate) writer: u32,
     /// The record's number, counted per writer.
-    pub number: u64,
+    pub(crate) number: u64,
 }
 
 impl RecordId {
     /// Parses the prefix of a value.
     #[must_use]
-    pub fn of(value: &[u8]) -> Option<Self> {
+    pub(crate) fn of(value: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(value).ok()?;
         let (writer, rest) = text.split_once('/')?;
         let (number, _) = rest.split_once(' ')?;
@@ -120,40 +103,40 @@ impl fmt::Display for RecordId {
 
 /// A record that was sent.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub(crate) struct Sent {
     /// The writer that sent it.
-    pub writer: Writer,
+    pub(crate) writer: Writer,
     /// The record.
-    pub record: ProducerRecord,
+    pub(crate) record: ProducerRecord,
     /// The expected partition, or `None` if the client's partitioner chooses.
-    pub partition: Option<TopicPartition>,
+    pub(crate) partition: Option<TopicPartition>,
     /// `None` until the record is acknowledged. Such a record may still be in the log, now or
     /// later.
-    pub acknowledged: Option<Acknowledged>,
+    pub(crate) acknowledged: Option<Acknowledged>,
 }
 
 /// The acknowledgement of a record.
 #[derive(Clone, Debug)]
-pub struct Acknowledged {
+pub(crate) struct Acknowledged {
     /// The record's partition.
-    pub partition: TopicPartition,
+    pub(crate) partition: TopicPartition,
     /// The record's offset. `None` with acks=0, or for a duplicate whose offset the broker no
     /// longer has.
-    pub offset: Option<Offset>,
+    pub(crate) offset: Option<Offset>,
     /// The record's timestamp.
-    pub timestamp: Timestamp,
+    pub(crate) timestamp: Timestamp,
     /// The time at which the acknowledgement arrived.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The number of power losses that the broker had had when it acknowledged, if known.
-    pub power_losses: Option<u32>,
+    pub(crate) power_losses: Option<u32>,
 }
 
 /// All records that were sent.
-pub type Sends = BTreeMap<RecordId, Sent>;
+pub(crate) type Sends = BTreeMap<RecordId, Sent>;
 
 /// The running writers.
 #[derive(Debug)]
-pub struct ProducerWorkload {
+pub(crate) struct ProducerWorkload {
     sends: Arc<Mutex<Sends>>,
     tasks: Vec<JoinHandle<Result<()>>>,
 }
@@ -161,7 +144,7 @@ pub struct ProducerWorkload {
 impl ProducerWorkload {
     /// Starts writers, which run until `stop` is signalled.
     #[must_use]
-    pub fn start(
+    pub(crate) fn start(
         world: &World,
         partitions: &[TopicPartition],
         writers: &[Writer],
@@ -186,7 +169,7 @@ impl ProducerWorkload {
 
     /// The number of records acknowledged so far.
     #[must_use]
-    pub fn acknowledged(&self) -> usize {
+    pub(crate) fn acknowledged(&self) -> usize {
         let sends = self.sends.lock();
         sends.values().filter(|sent| sent.acknowledged.is_some()).count()
     }
@@ -195,7 +178,7 @@ impl ProducerWorkload {
     ///
     /// # Errors
     /// A writer fails, or still waits for a response although the faults have ended.
-    pub async fn finish(self) -> Result<Sends> {
+    pub(crate) async fn finish(self) -> Result<Sends> {
         for task in self.tasks {
             let ended =
                 timeout(SETTLE_TIME_MAX, task).await.context("timed out waiting for a writer")?;
@@ -222,7 +205,7 @@ impl WriterTask {
             idempotence: self.writer.is_idempotent,
             compression: self.writer.compression,
             linger: self.writer.linger,
-            delivery_timeout: self.writer.delivery_timeout(),
+            delivery_timeout: self.writer.delivery_timeout,
             ack_timeout: Duration::from_secs(3),
             batch_bytes: 4 << 10,
             ..ProducerOptions::default()

@@ -17,23 +17,20 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_producer_ids::*;
-
 /// The time limit for the last request once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
 /// The allocated producer ids, in order.
-pub type Ids = Vec<ProducerId>;
+pub(crate) type Ids = Vec<ProducerId>;
 
 /// The running workload.
 #[derive(Debug)]
-pub struct ProducerIdWorkload(JoinHandle<Result<Ids>>);
+pub(crate) struct ProducerIdWorkload(JoinHandle<Result<Ids>>);
 
 impl ProducerIdWorkload {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(world: &World, stop: &StopSignal) -> Self {
+    pub(crate) fn start(world: &World, stop: &StopSignal) -> Self {
         Self(entity::spawn_as("producer ids", request_ids(world.clone(), stop.clone())))
     }
 
@@ -41,7 +38,7 @@ impl ProducerIdWorkload {
     ///
     /// # Errors
     /// The workload fails or does not end in time.
-    pub async fn finish(self) -> Result<Ids> {
+    pub(crate) async fn finish(self) -> Result<Ids> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         ended.await.context("timed out waiting for InitProducerId")?.context("cancelled")?
     }

@@ -144,7 +144,7 @@ impl Queue {
         settings: QueueSettings,
     ) -> Result<Self> {
         settings.apply(world, cluster, GROUP).await?;
-        let topic_id = world.cast.image().topics().get(topic.as_str()).context("no such topic")?.id;
+        let topic_id = world.view.image().topics().get(topic.as_str()).context("no such topic")?.id;
         let (world, topic) = (world.clone(), topic.clone());
         Ok(Self { world, topic, topic_id, settings, history: QueueHistory::default() })
     }
@@ -154,7 +154,7 @@ impl Queue {
     }
 
     pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
-        let all = self.world.cast.partitions().into_iter().map(|(at, _)| at);
+        let all = self.world.view.partitions().into_iter().map(|(at, _)| at);
         all.filter(|at| at.topic == self.topic).collect()
     }
 

@@ -30,21 +30,21 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// One request, sent without retries, and its outcome.
 #[derive(Clone, Debug)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     /// The group whose offset is committed or fetched.
-    pub group: GroupId,
+    pub(crate) group: GroupId,
     /// The time at which the request started.
-    pub began: Duration,
+    pub(crate) began: Duration,
     /// The time at which it completed or failed.
-    pub ended: Duration,
+    pub(crate) ended: Duration,
     /// The outcome.
-    pub outcome: Outcome,
+    pub(crate) outcome: Outcome,
 }
 
 impl Attempt {
     /// The offset that a commit tried to write, whatever its outcome.
     #[must_use]
-    pub fn tried(&self) -> Option<Offset> {
+    pub(crate) fn tried(&self) -> Option<Offset> {
         match self.outcome {
             Outcome::Committed(offset) | Outcome::Refused(offset) | Outcome::Unanswered(offset) => {
                 Some(offset)
@@ -56,7 +56,7 @@ impl Attempt {
 
 /// The outcome of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The offset was committed.
     Committed(Offset),
     /// The commit failed with an error. It takes effect before the next commit, or never.
@@ -69,7 +69,7 @@ pub enum Outcome {
 
 /// The running workload.
 #[derive(Debug)]
-pub struct Registers {
+pub(crate) struct Registers {
     partition: TopicPartition,
     attempts: Arc<Mutex<Vec<Attempt>>>,
     tasks: Vec<JoinHandle<()>>,
@@ -92,7 +92,7 @@ impl Registers {
     ///
     /// # Errors
     /// A client cannot connect to the cluster.
-    pub async fn start(
+    pub(crate) async fn start(
         world: &World,
         partition: &TopicPartition,
         stop: &StopSignal,
@@ -123,7 +123,7 @@ impl Registers {
     ///
     /// # Errors
     /// A request times out, or the final fetch fails.
-    pub async fn finish(self, cluster: &Cluster) -> Result<Vec<Attempt>> {
+    pub(crate) async fn finish(self, cluster: &Cluster) -> Result<Vec<Attempt>> {
         for task in self.tasks {
             let ended = timeout(SETTLE_TIME_MAX, task).await;
             ended.context("timed out waiting for an offset request")?.context("cancelled")?;

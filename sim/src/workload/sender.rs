@@ -9,17 +9,17 @@ use crate::history::{ClientAction, History, Kind, ProcessId, ProcessPool, Produc
 
 /// A recording producer. Several of its records may be in flight at once.
 #[derive(Debug)]
-pub struct Sender {
+pub(crate) struct Sender {
     producer: Producer,
     history: History,
-    lanes: ProcessPool,
-    care: ProducerMode,
+    processes: ProcessPool,
+    mode: ProducerMode,
 }
 
 /// A record in flight.
 #[derive(Debug)]
 #[must_use = "the history records the result only when the delivery is awaited"]
-pub struct Sending {
+pub(crate) struct Sending {
     sent: DeliveryFuture,
     pending: PendingOp,
 }
@@ -28,7 +28,7 @@ pub struct Sending {
 #[derive(Debug)]
 struct PendingOp {
     history: History,
-    lanes: ProcessPool,
+    processes: ProcessPool,
     process: ProcessId,
     invocation: ClientAction,
 }
@@ -36,10 +36,10 @@ struct PendingOp {
 impl Sender {
     /// Creates a producer that records into `history`.
     #[must_use]
-    pub fn new(history: &History, cluster: Cluster, options: ProducerOptions) -> Self {
-        let care = ProducerMode { acks: options.acks, is_idempotent: options.idempotence };
+    pub(crate) fn new(history: &History, cluster: Cluster, options: ProducerOptions) -> Self {
+        let mode = ProducerMode { acks: options.acks, is_idempotent: options.idempotence };
         let producer = Producer::new(cluster, options);
-        Self { producer, history: history.clone(), lanes: ProcessPool::default(), care }
+        Self { producer, history: history.clone(), processes: ProcessPool::default(), mode }
     }
 
     /// Queues a record. `partition` is its expected partition, or `None` if the client's
@@ -47,7 +47,7 @@ impl Sender {
     ///
     /// # Errors
     /// The record was not queued, so it is definitely not in the log.
-    pub async fn queue(
+    pub(crate) async fn queue(
         &self,
         record: ProducerRecord,
         partition: Option<TopicPartition>,
@@ -55,9 +55,9 @@ impl Sender {
         let value = record.value.clone().unwrap_or_default();
         let pending = PendingOp {
             history: self.history.clone(),
-            lanes: self.lanes.clone(),
-            process: self.lanes.acquire(&self.history),
-            invocation: ClientAction::Send { partition, value, offset: None, care: self.care },
+            processes: self.processes.clone(),
+            process: self.processes.acquire(&self.history),
+            invocation: ClientAction::Send { partition, value, offset: None, mode: self.mode },
         };
         self.history.record(pending.process, Kind::Invoke, pending.invocation.clone());
         match self.producer.queue(record).await {
@@ -70,7 +70,7 @@ impl Sender {
     }
 
     /// Waits until no record is in flight.
-    pub async fn flush(&self) {
+    pub(crate) async fn flush(&self) {
         self.producer.flush().await;
     }
 }
@@ -80,7 +80,7 @@ impl Sending {
     ///
     /// # Errors
     /// The record was not acknowledged. It may still be in the log, now or later.
-    pub async fn delivery(self) -> Result<Delivery, Error> {
+    pub(crate) async fn delivery(self) -> Result<Delivery, Error> {
         let Self { sent, pending } = self;
         let delivery = sent.delivery().await;
         match &delivery {
@@ -97,16 +97,16 @@ impl Sending {
 impl PendingOp {
     fn record_failure(self, error: &Error) {
         self.history.record(self.process, Kind::Fail(Reason::of(error)), self.invocation);
-        self.lanes.release(self.process);
+        self.processes.release(self.process);
     }
 
     fn record_ack(self, at: TopicPartition, offset: Option<Offset>) {
-        let ClientAction::Send { value, care, .. } = self.invocation else {
+        let ClientAction::Send { value, mode, .. } = self.invocation else {
             unreachable!("the operation is a send")
         };
-        let done = ClientAction::Send { partition: Some(at), value, offset, care };
+        let done = ClientAction::Send { partition: Some(at), value, offset, mode };
         self.history.record(self.process, Kind::Ok, done);
-        self.lanes.release(self.process);
+        self.processes.release(self.process);
     }
 
     /// Records an indeterminate result. The send may still take effect, so its process is never

@@ -22,9 +22,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_shared_topics::*;
-
 const ADMINISTRATORS: usize = 3;
 
 /// How long the clients work on one topic. Requests without a response make a long history
@@ -39,20 +36,20 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A request about a topic, and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Operation {
+pub(crate) struct Operation {
     /// CreateTopics if true, otherwise CreatePartitions.
-    pub creates: bool,
+    pub(crate) creates: bool,
     /// The requested number of partitions.
-    pub partitions: usize,
+    pub(crate) partitions: usize,
     /// The request's `validate_only`.
-    pub is_hypothetical: bool,
+    pub(crate) validate_only: bool,
     /// The outcome. A request without a response has `Done`, because it may still take effect.
-    pub answer: Outcome,
+    pub(crate) outcome: Outcome,
 }
 
 /// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The change was made, or passed validation.
     Done,
     /// The topic already exists, or already has that many partitions.
@@ -62,11 +59,11 @@ pub enum Outcome {
 }
 
 /// The operations on each topic.
-pub type Operations = BTreeMap<TopicName, Vec<Call<Operation>>>;
+pub(crate) type Operations = BTreeMap<TopicName, Vec<Call<Operation>>>;
 
 /// The running admin clients.
 #[derive(Debug)]
-pub struct ConcurrentAdmins {
+pub(crate) struct ConcurrentAdmins {
     operations: Arc<Mutex<Operations>>,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -76,7 +73,7 @@ impl ConcurrentAdmins {
     ///
     /// # Errors
     /// A client cannot connect to the cluster.
-    pub async fn start(world: &World, stop: &StopSignal) -> Result<Self> {
+    pub(crate) async fn start(world: &World, stop: &StopSignal) -> Result<Self> {
         let (operations, mut tasks) = (Arc::default(), Vec::new());
         for _ in 0..ADMINISTRATORS {
             let admin = Admin::new(world.client_without_retries().await?);
@@ -91,7 +88,7 @@ impl ConcurrentAdmins {
     ///
     /// # Errors
     /// A client does not end in time.
-    pub async fn finish(self) -> Result<Operations> {
+    pub(crate) async fn finish(self) -> Result<Operations> {
         for task in self.tasks {
             let ended = timeout(SETTLE_TIME_MAX, task).await;
             ended.context("timed out waiting for an admin request")?.context("cancelled")?;
@@ -113,11 +110,11 @@ async fn run_admin(
         let operation = Operation {
             creates: task_rng().gen_bool(0.4),
             partitions: task_rng().gen_range(1..=PARTITIONS_MAX),
-            is_hypothetical: task_rng().gen_bool(0.5),
-            answer: Outcome::Done,
+            validate_only: task_rng().gen_bool(0.5),
+            outcome: Outcome::Done,
         };
         let outcome = execute(&admin, &topic, operation).await;
-        let operation = Operation { answer: outcome.unwrap_or(operation.answer), ..operation };
+        let operation = Operation { outcome: outcome.unwrap_or(operation.outcome), ..operation };
         let call = Call { operation, began: started_at, ended: outcome.map(|_| now()) };
         world.trace.note(format_args!("topic {topic}: {call:?}"));
         operations.lock().entry(topic).or_default().push(call);
@@ -130,19 +127,17 @@ async fn execute(admin: &Admin, topic: &TopicName, operation: Operation) -> Opti
     let count = i32::try_from(operation.partitions).ok()?;
     let result = if operation.creates {
         let topic = NewTopic::new(topic.clone()).partitions(count);
-        admin.create_topics(&[topic], operation.is_hypothetical).await
+        admin.create_topics(&[topic], operation.validate_only).await
     } else {
         let counts = BTreeMap::from([(topic.clone(), count)]);
-        admin.create_partitions(&counts, operation.is_hypothetical).await
+        admin.create_partitions(&counts, operation.validate_only).await
     };
     match result.ok()?.remove(topic)? {
         Ok(()) => Some(Outcome::Done),
         Err(error) => match error.code()? {
             ErrorCode::TopicAlreadyExists | ErrorCode::InvalidPartitions => Some(Outcome::Needless),
             // A duplicate of a real request may still arrive after the topic is created.
-            ErrorCode::UnknownTopicOrPartition if operation.is_hypothetical => {
-                Some(Outcome::Missing)
-            }
+            ErrorCode::UnknownTopicOrPartition if operation.validate_only => Some(Outcome::Missing),
             _ => None,
         },
     }

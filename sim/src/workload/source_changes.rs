@@ -101,7 +101,7 @@ impl SourceChanges {
 
 /// The partitions of the topics whose names have one of these prefixes.
 fn partitions_of(world: &World, prefixes: &[&str]) -> Vec<TopicPartition> {
-    let all = world.cast.partitions().into_iter().map(|(at, _)| at);
+    let all = world.view.partitions().into_iter().map(|(at, _)| at);
     all.filter(|at| prefixes.iter().any(|prefix| at.topic.as_str().starts_with(prefix))).collect()
 }
 

@@ -145,7 +145,7 @@ impl Change {
         if self == Self::Recreate {
             world.trace.note(format_args!("{name} is created again"));
             // By id, because a broker may forward the request much later.
-            if let Some(id) = world.cast.image().topics().get(name.as_str()).map(|topic| topic.id) {
+            if let Some(id) = world.view.image().topics().get(name.as_str()).map(|topic| topic.id) {
                 admin.delete_topics_by_id(&[id]).await?;
             }
             admin.create_topics(std::slice::from_ref(topic), false).await?;

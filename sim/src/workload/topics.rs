@@ -27,9 +27,6 @@ use crate::{
     world::World,
 };
 
-#[allow(deprecated)]
-pub use crate::deprecated::workload_topics::*;
-
 /// The start of the topics' names.
 pub(crate) const PREFIX: &str = "side-";
 
@@ -42,7 +39,7 @@ const KEYS: [&str; 5] =
 
 /// The expected state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TopicState {
+pub(crate) enum TopicState {
     /// Its creation was not acknowledged, so it may exist.
     MayExist,
     /// Its creation was acknowledged.
@@ -55,18 +52,18 @@ pub enum TopicState {
 
 /// The expected properties of an existing topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExpectedTopic {
+pub(crate) struct ExpectedTopic {
     /// The first topic id that was fetched, if any.
-    pub id: Option<TopicId>,
+    pub(crate) id: Option<TopicId>,
     /// The number of partitions.
-    pub partitions: PossibleValues<usize>,
+    pub(crate) partitions: PossibleValues<usize>,
     /// The configuration overrides that the workload has changed.
-    pub configs: BTreeMap<&'static str, PossibleValues<Option<String>>>,
+    pub(crate) configs: BTreeMap<&'static str, PossibleValues<Option<String>>>,
 }
 
 /// The possible values of a setting after a series of changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PossibleValues<T> {
+pub(crate) struct PossibleValues<T> {
     /// The last acknowledged value.
     acked: T,
     /// Values of unacknowledged changes, which may have taken effect or may still do so.
@@ -87,22 +84,22 @@ impl<T: PartialEq> PossibleValues<T> {
     }
 
     /// Whether `value` is a possible current value.
-    pub fn may_be(&self, value: &T) -> bool {
+    pub(crate) fn may_be(&self, value: &T) -> bool {
         self.acked == *value || self.unacked.contains(value)
     }
 }
 
 /// The expected state of every topic that the workload tried to create. Names are never reused.
-pub type TopicStates = BTreeMap<TopicName, TopicState>;
+pub(crate) type TopicStates = BTreeMap<TopicName, TopicState>;
 
 /// The running workload.
 #[derive(Debug)]
-pub struct TopicAdminWorkload(JoinHandle<Result<TopicStates>>);
+pub(crate) struct TopicAdminWorkload(JoinHandle<Result<TopicStates>>);
 
 impl TopicAdminWorkload {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(world: &World, stop: &StopSignal) -> Self {
+    pub(crate) fn start(world: &World, stop: &StopSignal) -> Self {
         Self(entity::spawn_as("topic admin", run(world.clone(), stop.clone())))
     }
 
@@ -110,7 +107,7 @@ impl TopicAdminWorkload {
     ///
     /// # Errors
     /// The workload does not end in time, or a read contradicted an acknowledged change.
-    pub async fn finish(self) -> Result<TopicStates> {
+    pub(crate) async fn finish(self) -> Result<TopicStates> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         ended
             .await
@@ -121,18 +118,18 @@ impl TopicAdminWorkload {
 
 /// The actual state of a topic.
 #[derive(Debug)]
-pub struct DescribedTopic {
+pub(crate) struct DescribedTopic {
     /// The topic's id and partitions.
-    pub topic: Arc<Topic>,
+    pub(crate) topic: Arc<Topic>,
     /// The topic's configuration overrides.
-    pub configs: BTreeMap<String, String>,
+    pub(crate) configs: BTreeMap<String, String>,
 }
 
 /// Describes all topics.
 ///
 /// # Errors
 /// A request fails.
-pub async fn describe_all(cluster: &Cluster) -> Result<BTreeMap<TopicName, DescribedTopic>> {
+pub(crate) async fn describe_all(cluster: &Cluster) -> Result<BTreeMap<TopicName, DescribedTopic>> {
     let admin = Admin::new(cluster.clone());
     let mut all = BTreeMap::new();
     for topic in admin.list_topics().await.context("listing topics")? {

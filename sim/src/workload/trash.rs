@@ -23,7 +23,7 @@ pub(crate) async fn undelete(
     id: TopicId,
     name: &TopicName,
 ) -> Result<()> {
-    let replace = world.cast.image().topics().get(name.as_str()).is_some();
+    let replace = world.view.image().topics().get(name.as_str()).is_some();
     world.trace.note(format_args!("topic {id} is undeleted as {name}, replacing one: {replace}"));
 
     let request = ManageTrashRequest {

@@ -26,14 +26,14 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The running workload.
 #[derive(Debug)]
-pub struct UncleanTopicWriter(JoinHandle<()>);
+pub(crate) struct UncleanTopicWriter(JoinHandle<()>);
 
 impl UncleanTopicWriter {
     /// Creates the topic, and writes to it until `stop` is signalled.
     ///
     /// # Errors
     /// The topic could not be created.
-    pub async fn start(cluster: &Cluster, stop: &StopSignal) -> Result<Self> {
+    pub(crate) async fn start(cluster: &Cluster, stop: &StopSignal) -> Result<Self> {
         Self::start_named(NAME, cluster, stop).await
     }
 
@@ -62,7 +62,7 @@ impl UncleanTopicWriter {
     ///
     /// # Errors
     /// The workload does not end in time.
-    pub async fn finish(self) -> Result<()> {
+    pub(crate) async fn finish(self) -> Result<()> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         ended
             .await

@@ -155,12 +155,12 @@ impl Undeletes {
 
     /// The generation that has the name now.
     fn holder(&self) -> Option<TopicId> {
-        self.world.cast.image().topics().get(NAME).map(|topic| topic.id)
+        self.world.view.image().topics().get(NAME).map(|topic| topic.id)
     }
 
     /// The generations that are in the trash.
     pub(crate) fn restorable(&self) -> Vec<TopicId> {
-        let image = self.world.cast.image();
+        let image = self.world.view.image();
         let ids = self.generations.keys().copied();
         ids.filter(|id| image.deleted_topics().is_restorable(*id)).collect()
     }
@@ -280,7 +280,7 @@ impl Undeletes {
 
     /// Usually deletes the holder of the name, and sometimes a generation that has another name.
     async fn delete_one(&self) {
-        let image = self.world.cast.image();
+        let image = self.world.view.image();
         let existing = self.generations.keys().filter(|id| image.topics().by_id(**id).is_some());
         let target = match task_rng().gen_range(0..10) {
             0..7 => self.holder(),

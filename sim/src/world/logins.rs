@@ -2,41 +2,21 @@
 
 use std::sync::Arc;
 
-use anyhow::Result;
-use client::{Cluster, Env, Sasl, Security, net::Net};
+use client::{Env, Sasl, Security, net::Net};
 use tokio::time::Instant;
 
-use super::{CLIENT_RETRY_TIMEOUT, World};
+use super::World;
 use crate::{
     cluster_spec::{SUPER_USER, password_of},
     entity::draw_seed,
     env::{SeededEntropy, SkewedClock},
-    machine::Machine,
 };
 
 impl World {
-    /// Like [`Self::client`], as one of the PLAIN [`USERS`](crate::cluster_spec::USERS).
-    ///
-    /// # Errors
-    /// No broker responds, or the login fails.
-    pub async fn client_as(&self, user: &str) -> Result<Cluster> {
-        self.client_with(Sasl::plain(user, password_of(user))).await
-    }
-
-    /// Like [`Self::client`], with any login.
-    ///
-    /// # Errors
-    /// No broker responds, or the login fails. The source is a [`client::Error`].
-    pub async fn client_with(&self, login: Sasl) -> Result<Cluster> {
-        let addresses = self.brokers().map(Machine::address).collect();
-        let security = Security::plaintext().with_sasl(login);
-        self.connect_client_with(security, addresses, CLIENT_RETRY_TIMEOUT).await
-    }
-
     /// The clients' network, for single connections. In a secured cluster, they log in as a super
     /// user.
     #[must_use]
-    pub fn client_net(&self) -> Arc<dyn Net> {
+    pub(crate) fn client_net(&self) -> Arc<dyn Net> {
         match self.spec.is_secured() {
             true => self.client_env(self.default_security()).net,
             false => self.network.for_machine(self.clients()),
@@ -45,7 +25,7 @@ impl World {
 
     /// The clients' network, on which every connection logs in with `login`.
     #[must_use]
-    pub fn client_net_with(&self, login: Sasl) -> Arc<dyn Net> {
+    pub(crate) fn client_net_with(&self, login: Sasl) -> Arc<dyn Net> {
         self.client_env(Security::plaintext().with_sasl(login)).net
     }
 

@@ -25,9 +25,9 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn leader(&self, partition: &TopicPartition) -> Result<Machine> {
-        self.wait_for("a leader", || self.cast.leader_of(partition).is_some()).await?;
-        let leader = self.cast.leader_of(partition).context("the partition lost its leader")?;
+    pub(crate) async fn leader(&self, partition: &TopicPartition) -> Result<Machine> {
+        self.wait_for("a leader", || self.view.leader_of(partition).is_some()).await?;
+        let leader = self.view.leader_of(partition).context("the partition lost its leader")?;
         Ok(self.machine(leader).clone())
     }
 
@@ -35,9 +35,9 @@ impl World {
     ///
     /// # Errors
     /// The partition does not exist, or the wait for a leader timed out.
-    pub async fn followers(&self, partition: &TopicPartition) -> Result<Vec<Machine>> {
+    pub(crate) async fn followers(&self, partition: &TopicPartition) -> Result<Vec<Machine>> {
         let leader = self.leader(partition).await?;
-        let image = self.cast.image();
+        let image = self.view.image();
         let topic = image.topics().get(partition.topic.as_str()).context("no such topic")?;
         let mut replicas =
             topic.partition(partition.partition).context("no such partition")?.replicas.clone();
@@ -48,7 +48,7 @@ impl World {
 
     /// A random broker.
     #[must_use]
-    pub fn any_broker(&self) -> Machine {
+    pub(crate) fn any_broker(&self) -> Machine {
         let brokers: Vec<_> = self.brokers().collect();
         brokers[task_rng().gen_range(0..brokers.len())].clone()
     }
@@ -57,25 +57,25 @@ impl World {
     ///
     /// # Errors
     /// No controller is active.
-    pub fn active_controller(&self) -> Result<&Machine> {
-        Ok(self.machine(self.cast.active_controller().context("no controller is active")?))
+    pub(crate) fn active_controller(&self) -> Result<&Machine> {
+        Ok(self.machine(self.view.active_controller().context("no controller is active")?))
     }
 
     /// Isolates a machine from all nodes and clients, until the result is dropped.
     #[must_use]
-    pub fn isolate(&self, machine: &Machine) -> NetworkPartition {
+    pub(crate) fn isolate(&self, machine: &Machine) -> NetworkPartition {
         self.block_links(machine, true)
     }
 
     /// Isolates a machine from all other nodes, but not from clients, until the result is dropped.
     #[must_use]
-    pub fn isolate_from_nodes(&self, machine: &Machine) -> NetworkPartition {
+    pub(crate) fn isolate_from_nodes(&self, machine: &Machine) -> NetworkPartition {
         self.block_links(machine, false)
     }
 
     /// Blocks the links between a machine and `others`, until the result is dropped.
     #[must_use]
-    pub fn isolate_from<'a>(
+    pub(crate) fn isolate_from<'a>(
         &self,
         machine: &Machine,
         others: impl IntoIterator<Item = &'a Machine>,
@@ -91,7 +91,7 @@ impl World {
     /// Holds back all data from a machine to the controllers. It arrives when the result is
     /// dropped.
     #[must_use]
-    pub fn mute_towards_controllers(&self, machine: &Machine) -> NetworkPartition {
+    pub(crate) fn mute_towards_controllers(&self, machine: &Machine) -> NetworkPartition {
         let links = self.controllers().map(|other| (machine.address(), other.address()));
         self.trace.note(format_args!("no controller hears node {}", machine.id()));
         NetworkPartition::of_links(&self.network, links.collect())
@@ -99,13 +99,13 @@ impl World {
 
     /// Holds back all data from a machine to the clients, until the result is dropped.
     #[must_use]
-    pub fn mute_towards_clients(&self, machine: &Machine) -> NetworkPartition {
+    pub(crate) fn mute_towards_clients(&self, machine: &Machine) -> NetworkPartition {
         self.trace.note(format_args!("no client hears node {}", machine.id()));
         NetworkPartition::of_links(&self.network, vec![(machine.address(), self.clients())])
     }
 
     /// Cuts the power of all machines at the same instant.
-    pub fn lose_power(&self) {
+    pub(crate) fn lose_power(&self) {
         for machine in self.machines() {
             machine.lose_power();
         }
@@ -124,12 +124,12 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn wait_for_new_leader(
+    pub(crate) async fn wait_for_new_leader(
         &self,
         partition: &TopicPartition,
         previous: BrokerId,
     ) -> Result<Machine> {
-        let by_another = || self.cast.leader_of(partition).is_some_and(|leader| leader != previous);
+        let by_another = || self.view.leader_of(partition).is_some_and(|leader| leader != previous);
         self.wait_for("another leader", by_another).await?;
         self.leader(partition).await
     }
@@ -138,8 +138,12 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn wait_for_isr_size(&self, partition: &TopicPartition, count: usize) -> Result<()> {
-        self.wait_for("the expected ISR size", || self.cast.isr_of(partition).len() == count).await
+    pub(crate) async fn wait_for_isr_size(
+        &self,
+        partition: &TopicPartition,
+        count: usize,
+    ) -> Result<()> {
+        self.wait_for("the expected ISR size", || self.view.isr_of(partition).len() == count).await
     }
 
     /// Waits until a broker's high watermark reaches its log end offset. If it then becomes the
@@ -148,12 +152,12 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn wait_until_committed_on(
+    pub(crate) async fn wait_until_committed_on(
         &self,
         broker: &Machine,
         partition: &TopicPartition,
     ) -> Result<()> {
-        let is_caught_up = || self.cast.is_committed_on(partition, broker.id());
+        let is_caught_up = || self.view.is_committed_on(partition, broker.id());
         self.wait_for("the high watermark to reach the log end", is_caught_up).await
     }
 
@@ -161,13 +165,13 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn wait_for_leadership(
+    pub(crate) async fn wait_for_leadership(
         &self,
         partition: &TopicPartition,
         machine: &Machine,
     ) -> Result<()> {
         self.wait_for("the expected leader", || {
-            self.cast.leader_of(partition) == Some(machine.id())
+            self.view.leader_of(partition) == Some(machine.id())
         })
         .await
     }
@@ -177,10 +181,10 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn wait_for_metadata_propagation(&self) -> Result<()> {
-        let index = self.cast.applied();
+    pub(crate) async fn wait_for_metadata_propagation(&self) -> Result<()> {
+        let index = self.view.applied();
         let is_caught_up =
-            |machine: &Machine| self.cast.has_published(machine.id(), index) || !machine.serves();
+            |machine: &Machine| self.view.has_published(machine.id(), index) || !machine.serves();
         self.wait_for("metadata propagation", || self.brokers().all(is_caught_up)).await
     }
 
@@ -203,7 +207,7 @@ impl World {
     ///
     /// # Errors
     /// The wait timed out.
-    pub async fn wait_for(&self, what: &str, condition: impl Fn() -> bool) -> Result<()> {
+    pub(crate) async fn wait_for(&self, what: &str, condition: impl Fn() -> bool) -> Result<()> {
         let waiting = async {
             while !condition() {
                 sleep(POLL_INTERVAL).await;

@@ -14,8 +14,8 @@ const RETRY_FOR: Duration = Duration::from_secs(10);
 
 impl World {
     /// The controllers that are voters in the latest applied membership.
-    pub fn voters(&self) -> impl Iterator<Item = &Machine> {
-        let voters = self.cast.voters();
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Machine> {
+        let voters = self.view.voters();
         self.controllers().filter(move |machine| match voters.is_empty() {
             true => !machine.spec().is_spare(),
             false => voters.contains(&machine.id()),
@@ -23,7 +23,7 @@ impl World {
     }
 
     /// The other controllers.
-    pub fn observers(&self) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn observers(&self) -> impl Iterator<Item = &Machine> {
         self.controllers().filter(|machine| self.voters().all(|voter| voter.id() != machine.id()))
     }
 
@@ -32,7 +32,7 @@ impl World {
     ///
     /// # Errors
     /// None so far: a cluster under faults may refuse any change.
-    pub async fn add_voter(&self, id: BrokerId) -> Result<bool> {
+    pub(crate) async fn add_voter(&self, id: BrokerId) -> Result<bool> {
         let adding = async {
             let admin = self.operator().await?;
             let observers = admin.describe_quorum().await?.observers;
@@ -54,7 +54,7 @@ impl World {
     ///
     /// # Errors
     /// As [`World::add_voter`].
-    pub async fn remove_voter(&self, id: BrokerId) -> Result<bool> {
+    pub(crate) async fn remove_voter(&self, id: BrokerId) -> Result<bool> {
         let removing = async {
             let admin = self.operator().await?;
             let voters = admin.describe_quorum().await?.voters;

@@ -1,7 +1,6 @@
 //! Tests of the `sim` binary, run as `cargo xtask sim` runs it: one process per seed.
 #![cfg(madsim)]
 
-mod history_checker;
 mod schedules;
 mod timers;
 mod user_cluster;
@@ -14,7 +13,8 @@ use std::{
     thread,
 };
 
-use sim::scenario::{HUNDRED_BROKERS, THIRTY_BROKERS};
+/// The scenarios of large clusters, which have a CI step of their own.
+const LARGE_SCENARIOS: [&str; 2] = ["failover_with_30_brokers", "failover_with_100_brokers"];
 
 fn sim(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
@@ -45,12 +45,11 @@ fn same_seed_gives_same_trace() {
     }
 }
 
-/// Runs every scenario except those of large clusters, which have a CI step of their own.
+/// Runs every scenario except [`LARGE_SCENARIOS`].
 fn run_every_scenario(seed: u64) {
     let names = stdout(&sim(&["list"]));
     assert!(names.lines().count() > 5, "{names}");
-    let is_large = |name| THIRTY_BROKERS.iter().chain(HUNDRED_BROKERS).any(|one| one.name == name);
-    let pending = Mutex::new(names.lines().filter(|name| !is_large(*name)));
+    let pending = Mutex::new(names.lines().filter(|name| !LARGE_SCENARIOS.contains(name)));
     let next = || pending.lock().expect("no scenario runs under the lock").next();
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, NonZero::get) {
@@ -102,14 +101,15 @@ fn default_scenario_is_the_swarm() {
 
 #[test]
 fn planted_bug_is_reported_with_its_property() {
+    let table = stdout(&sim(&["bugs"]));
+    let row = table.lines().find(|row| row.starts_with("AckBeforeReplication\t")).unwrap();
+    let mut expected = row.split('\t').nth(4).unwrap().split(',');
+
     let output = sim(&["--seed", "1", "--bug", "AckBeforeReplication"]);
     let stdout = stdout(&output);
     assert!(!output.status.success(), "{stdout}");
-    let expected = sim::planted_bugs::find("AckBeforeReplication").unwrap().properties;
-    let is_named = |id: &&str| {
-        stdout.starts_with(&format!("seed 1 violates {} ({id}): ", sim::property::name(id)))
-    };
-    assert!(expected.iter().any(is_named), "{stdout}");
+    let is_reported = |property| stdout.starts_with(&format!("seed 1 violates {property}: "));
+    assert!(expected.any(is_reported), "{stdout}");
     assert!(stdout.contains("bug AckBeforeReplication was met "), "{stdout}");
 }
 
@@ -119,21 +119,6 @@ fn bugs_lists_names() {
     assert_eq!(table.lines().count(), protocol::Bug::ALL.len());
     let first = "TruncateToHighWatermark\tA\t50\tcluster_swarm_all_faults\tsafe-truncation,";
     assert!(table.starts_with(first), "{table}");
-}
-
-#[test]
-fn former_scenario_names_and_bug_codes_are_accepted() {
-    let former = "a_flipped_bit_is_never_served";
-    assert_eq!(run_scenario(former, 1), run_scenario("corrupt_batch_is_never_served", 1));
-    let stdout = stdout(&sim(&["--seed", "1", "--bug", "R17"]));
-    assert!(stdout.contains("bug AckBeforeReplication was met "), "{stdout}");
-}
-
-#[test]
-fn museum_lists_codes() {
-    let table = stdout(&sim(&["museum"]));
-    assert!(table.starts_with("R1\tA\t50\t"), "{table}");
-    assert!(table.lines().any(|line| line.starts_with("R17\tcanary\t5\t")), "{table}");
 }
 
 #[test]

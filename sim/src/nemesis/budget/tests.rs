@@ -17,7 +17,7 @@ fn run_on_three_nodes(play: fn(World) -> LocalBoxFuture<'static, Result<()>>) {
 async fn replicated(world: &World) -> Result<()> {
     world.start().await?;
     create(&world.client().await?, small_topic("t", 1, Flush::Sometime)).await?;
-    world.wait_for("full replication", || world.cast.is_fully_replicated()).await
+    world.wait_for("full replication", || world.view.is_fully_replicated()).await
 }
 
 /// Queries the budget like a fault schedule does.
@@ -33,7 +33,7 @@ fn no_delayed_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
         Box::pin(async move {
             replicated(&world).await?;
             world.machine(BrokerId(1)).kill();
-            assert!(world.cast.is_fully_replicated(), "the controller has not noticed the kill");
+            assert!(world.view.is_fully_replicated(), "the controller has not noticed the kill");
             assert!(!is_allowed(&world, Fault::BitRot, 2));
             Ok(())
         })

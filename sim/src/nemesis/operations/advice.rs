@@ -44,7 +44,7 @@ pub(super) async fn follow(operator: &Operator<'_>) {
 /// Holds an unclean election. If no replica's broker is registered, a running one first becomes the replica.
 async fn bring_online(operator: &Operator<'_>, at: &TopicPartition, state: &Partition) {
     let world = operator.world;
-    let image = world.cast.image();
+    let image = world.view.image();
 
     if state.replicas.iter().all(|id| image.brokers().get(*id).is_none()) {
         let mut running: Vec<_> = world.brokers().map(Machine::id).collect();

@@ -53,7 +53,7 @@ pub(super) async fn run(operator: &Operator<'_>) -> Result<()> {
 
 /// Returns whether the broker has no replica left.
 async fn evacuate(operator: &Operator<'_>, id: BrokerId) -> bool {
-    let view = &operator.world.cast;
+    let view = &operator.world.view;
     let mut goals = Goals::EVACUATE;
     goals.allows_fewer_racks = true;
     for _ in 0..PLANS_MAX {

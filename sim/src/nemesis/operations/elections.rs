@@ -20,7 +20,7 @@ const PREEMPTION_MAX: Duration = Duration::from_millis(100);
 
 /// Reorders the replicas of some partitions, and elects the first.
 pub(super) async fn elect(operator: &Operator<'_>) {
-    let mut partitions = operator.world.cast.partitions();
+    let mut partitions = operator.world.view.partitions();
     partitions.retain(|(_, it)| !it.is_reassigning() && task_rng().gen_bool(0.4));
     let reorder = |(at, mut partition): (TopicPartition, Partition)| {
         partition.replicas.shuffle(&mut task_rng());

@@ -20,7 +20,7 @@ const REPLICATION_FACTOR: usize = 3;
 
 /// Gives a few partitions new targets, or cancels their moves.
 pub(super) async fn reassign(operator: &Operator<'_>) {
-    let mut partitions = operator.world.cast.partitions();
+    let mut partitions = operator.world.view.partitions();
     partitions.shuffle(&mut task_rng());
     if task_rng().gen_bool(0.4) {
         partitions.sort_by_key(|(_, partition)| !partition.is_reassigning());
@@ -52,7 +52,7 @@ fn random_target(world: &World, partition: &Partition) -> Vec<BrokerId> {
 
 /// Moves a replica to one of the two log directories. Its current one cancels a move.
 pub(super) async fn move_log_dir(operator: &Operator<'_>) {
-    let partitions = operator.world.cast.partitions();
+    let partitions = operator.world.view.partitions();
     let Some((at, partition)) = partitions.choose(&mut task_rng()) else { return };
     let Some(&broker) = partition.replicas.choose(&mut task_rng()) else { return };
     let path = if task_rng().gen_bool(0.5) { LOG_DIR } else { SECOND_LOG_DIR };

@@ -88,7 +88,7 @@ mod tests {
             Ok(())
         };
         write().await?;
-        let broker = world.machine(world.cast.leader_of(&alone).context("no leader")?);
+        let broker = world.machine(world.view.leader_of(&alone).context("no leader")?);
         let snapshot = broker.snapshot_logs();
         write().await?;
 

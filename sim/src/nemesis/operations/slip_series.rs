@@ -84,7 +84,7 @@ pub(super) async fn run(operator: &Operator<'_>) -> Result<()> {
 impl Series<'_> {
     async fn make(&mut self, slip: Slip) -> Result<()> {
         let (operator, world) = (self.operator, self.operator.world);
-        let mut partitions = world.cast.partitions().into_iter();
+        let mut partitions = world.view.partitions().into_iter();
         let Some((_, state)) = partitions.find(|(at, _)| *at == self.at) else { return Ok(()) };
         let last_stopped = self.stopped.last().map(|(machine, _)| *machine);
 

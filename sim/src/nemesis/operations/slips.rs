@@ -53,7 +53,7 @@ pub(super) async fn unregister_moving_broker(operator: &Operator<'_>) {
 pub(super) async fn remove_lost_replica(operator: &Operator<'_>) {
     let world = operator.world;
     let Some((at, leader, spare)) = pick_partition(world, 2) else { return };
-    let follower = world.cast.isr_of(&at).into_iter().find(|id| *id != leader.id());
+    let follower = world.view.isr_of(&at).into_iter().find(|id| *id != leader.id());
     let Some(follower) = follower.map(|id| world.machine(id)) else { return };
     let Some(_reservations) = leader.try_reserve().zip(follower.try_reserve()) else { return };
 
@@ -66,7 +66,7 @@ pub(super) async fn remove_lost_replica(operator: &Operator<'_>) {
     }
 
     for _ in 0..ELECTIONS_MAX {
-        if world.cast.leader_of(&at) == Some(follower.id()) {
+        if world.view.leader_of(&at) == Some(follower.id()) {
             break;
         }
         elect_uncleanly(operator, std::slice::from_ref(&at)).await;
@@ -75,7 +75,7 @@ pub(super) async fn remove_lost_replica(operator: &Operator<'_>) {
 
     reassign(operator, &at, Some(vec![follower.id(), spare.id()])).await;
     let is_removed = || {
-        let mut partitions = world.cast.partitions().into_iter();
+        let mut partitions = world.view.partitions().into_iter();
         partitions.all(|(name, state)| name != at || !state.replicas.contains(&leader.id()))
     };
     poll_until(STEP_TIME_MAX, POLL_INTERVAL, is_removed).await;
@@ -84,7 +84,7 @@ pub(super) async fn remove_lost_replica(operator: &Operator<'_>) {
 /// Gives up the records that the offline partitions of a healed cluster wait for.
 pub(super) async fn give_up_lost_replicas(operator: &Operator<'_>) {
     let offline = || {
-        let partitions = operator.world.cast.partitions().into_iter();
+        let partitions = operator.world.view.partitions().into_iter();
         partitions.filter(|(_, state)| state.leader.is_none()).map(|(at, _)| at).collect::<Vec<_>>()
     };
 
@@ -103,7 +103,7 @@ fn pick_partition(world: &World, replicas: usize) -> Option<(TopicPartition, &Ma
     let is_suitable = |state: &Partition| {
         state.replicas.len() == replicas && state.isr.len() == replicas && !state.is_reassigning()
     };
-    let mut partitions = world.cast.partitions();
+    let mut partitions = world.view.partitions();
     partitions.retain(|(_, state)| is_suitable(state));
     let (at, state) = partitions.choose(&mut task_rng())?;
 
@@ -114,7 +114,7 @@ fn pick_partition(world: &World, replicas: usize) -> Option<(TopicPartition, &Ma
 
 /// The partitions whose workloads allow for any replication factor, and for any loss that a fault causes.
 pub(super) fn exposed_partitions(world: &World) -> Vec<(TopicPartition, Partition)> {
-    let mut partitions = world.cast.partitions();
+    let mut partitions = world.view.partitions();
     partitions.retain(|(at, _)| {
         let topic = at.topic.as_str();
         COORDINATOR_TOPICS.contains(&topic) || FEW_REPLICAS.iter().any(|(name, _)| *name == topic)

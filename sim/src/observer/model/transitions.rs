@@ -52,9 +52,11 @@ impl Model {
                 MetadataRecord::Partition(record) => {
                     let partition_id =
                         PartitionId { topic: record.topic_id, partition: record.partition };
-                    step(at, partition_id, &|_| {
-                        Some(Decided::from(record).at_level(image.metadata_version()))
-                    });
+                    let mut created = Decided::from(record);
+                    if !created.is_protected() {
+                        created.protected_from = created.leader_epoch;
+                    }
+                    step(at, partition_id, &|_| Some(created.clone()));
                 }
                 MetadataRecord::PartitionChange(record) => {
                     let partition_id =
@@ -62,13 +64,6 @@ impl Model {
                     step(at, partition_id, &|before| {
                         before.map(|before| apply_change(before, record))
                     });
-                }
-                MetadataRecord::FeatureLevel(_) => {
-                    for partition_id in self.partitions.keys() {
-                        step(at, *partition_id, &|before| {
-                            before.map(|it| it.at_level(image.metadata_version()))
-                        });
-                    }
                 }
                 MetadataRecord::RemoveTopic(record) => {
                     let removed = self.partitions.keys().copied();
@@ -152,9 +147,7 @@ impl Model {
                 let is_unclean = allows_unclean
                     || step.before.as_ref().is_some_and(|before| image.awaits_log_reports(before));
                 let comparison = match decided.leader_recovery_state {
-                    LeaderRecoveryState::Recovered if image.compares_logs() => {
-                        LogComparison::Complete
-                    }
+                    LeaderRecoveryState::Recovered => LogComparison::Complete,
                     _ if decided.lossy_epoch == decided.leader_epoch && !is_unclean => {
                         LogComparison::Incomplete
                     }

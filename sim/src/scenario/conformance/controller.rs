@@ -8,15 +8,14 @@ mod partitions;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use client::{Connection, admin::NewLevel};
-use metadata::{ClusterImage, MetadataVersion, Partition};
+use client::Connection;
+use metadata::{ClusterImage, Partition};
 use protocol::{BrokerId, PartitionIndex, Request, TopicName};
 
 use self::model::{Brokers, Model, State};
 use super::{raw_client::RawClient, scripted_broker::ScriptedBroker};
 use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
-    scenario::failure_detection::set_level,
     world::World,
 };
 
@@ -50,19 +49,12 @@ struct Run {
 
 pub(in crate::scenario) async fn controller_conforms_to_model(world: World) -> Result<()> {
     world.start().await?;
-    if chance(0.5) {
-        set_level(
-            &world.client().await?,
-            NewLevel::SafeDowngrade(MetadataVersion::SECURITY.level()),
-        )
-        .await?;
-    }
     let controller = RawClient::of_controller(&world)?;
     let mut brokers = Vec::new();
     for (id, log_dirs) in [(0, 1), (12, 1), (13, 1), (14, 2), (15, 2)] {
         brokers.push(ScriptedBroker::start(&controller, id, log_dirs).await?);
     }
-    let (connection, image) = (controller.connect().await?, world.cast.image());
+    let (connection, image) = (controller.connect().await?, world.view.image());
     let mut run =
         Run { controller, connection, brokers, image, models: BTreeMap::new(), min_isr: 3 };
     for (name, min_isr, is_unclean) in TOPICS {
@@ -91,17 +83,22 @@ pub(in crate::scenario) async fn controller_conforms_to_model(world: World) -> R
 
 impl Run {
     fn begin_step(&mut self) {
-        self.image = self.controller.world.cast.image();
-        let partitions = self.controller.world.cast.partitions().into_iter();
+        self.image = self.controller.world.view.image();
+        let partitions = self.controller.world.view.partitions().into_iter();
         let model = |(name, before): (protocol::TopicPartition, Partition)| {
             let (_, min_isr, is_unclean_allowed) =
                 *TOPICS.iter().find(|(topic, ..)| *topic == name.topic.as_str())?;
             let min_isr =
                 if name.topic.as_str() == CHANGING_TOPIC { self.min_isr } else { min_isr };
             let (state, available) = (State::from(&before), self.available(&before));
-            let compares_logs = self.image.compares_logs();
-            let model =
-                Model { state, before, min_isr, is_unclean_allowed, compares_logs, available };
+            let model = Model {
+                state,
+                before,
+                min_isr,
+                is_unclean_allowed,
+                compares_logs: true,
+                available,
+            };
             Some(((name.topic, name.partition), model))
         };
         self.models = partitions.filter_map(model).collect();
@@ -128,7 +125,7 @@ impl Run {
     }
 
     fn compare(&self, may_bump_epoch: bool) -> Result<()> {
-        for (name, found) in self.controller.world.cast.partitions() {
+        for (name, found) in self.controller.world.view.partitions() {
             let model = &self.models[&(name.topic, name.partition)];
             let compared = || {
                 expect!(State::from(&found), model.state);

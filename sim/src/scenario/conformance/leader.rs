@@ -351,13 +351,13 @@ impl Fixture {
     }
 
     fn partition(&self) -> Result<metadata::Partition> {
-        let image = self.leader.world.cast.image();
+        let image = self.leader.world.view.image();
         image.topics().partition(self.topic_id, PARTITION).cloned().context("no partition")
     }
 
     fn isr(&self) -> Vec<i32> {
         let name = protocol::TopicPartition { topic: TOPIC.into(), partition: PARTITION };
-        self.leader.world.cast.isr_of(&name).iter().map(|id| id.0).collect()
+        self.leader.world.view.isr_of(&name).iter().map(|id| id.0).collect()
     }
 
     /// The ISR once a proposal that the last request has caused would have been committed.

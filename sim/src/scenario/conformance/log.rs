@@ -67,7 +67,7 @@ fn partition() -> TopicPartition {
 
 impl Run {
     fn leader_epoch(&self) -> Result<LeaderEpoch> {
-        self.client.world.cast.leader_epoch_of(&partition()).context("no partition")
+        self.client.world.view.leader_epoch_of(&partition()).context("no partition")
     }
 
     /// Sends the next batch, an earlier one again, or one with a wrong epoch or sequence.

@@ -74,7 +74,7 @@ pub(in crate::scenario) async fn log_reports_conform_to_model(world: World) -> R
     run.report(FENCED).await?;
     circumstances.fenced = None;
     run.elect(&circumstances)?;
-    expect!(world.cast.image().topics().get("__transaction_state").is_some(), true);
+    expect!(world.view.image().topics().get("__transaction_state").is_some(), true);
     Ok(())
 }
 
@@ -103,7 +103,7 @@ impl Run {
         recover(&survivor, options).await?;
         survivor.start();
         survivor.wait_until_serving().await?;
-        let is_active = || world.cast.active_controller() == Some(survivor.id());
+        let is_active = || world.view.active_controller() == Some(survivor.id());
         world.wait_for("the recovered controller", is_active).await?;
         sleep_ms(1_000).await;
         self.controller = RawClient::of_controller(&world)?;
@@ -164,7 +164,7 @@ impl Run {
     }
 
     fn compare(&self) -> Result<()> {
-        let image = self.controller.world.cast.image();
+        let image = self.controller.world.view.image();
         for (model, index) in self.partitions.iter().zip(0..) {
             let found = image.topics().partition(self.topic_id, PartitionIndex(index));
             let elected = Elected::of(found.context("no such partition")?);

@@ -447,7 +447,7 @@ impl Run {
     async fn discard_listed_damage(&self) -> Result<()> {
         let PartitionFixture { world, partition, .. } = &self.fixture;
         let topic_id =
-            world.cast.image().topics().get(partition.topic.as_str()).context("no topic")?.id;
+            world.view.image().topics().get(partition.topic.as_str()).context("no topic")?.id;
         let mut listed = self.listed_damage();
         listed.retain(|damage| world.machine(damage.broker).is_running());
 

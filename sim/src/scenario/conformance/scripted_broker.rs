@@ -27,7 +27,7 @@ pub(super) struct ScriptedBroker {
 impl ScriptedBroker {
     /// Registers a broker with this many log directories in a rack of its own, and has it unfenced.
     pub(super) async fn start(controller: &RawClient, id: i32, log_dirs: usize) -> Result<Self> {
-        let (id, image) = (BrokerId(id), controller.world.cast.image());
+        let (id, image) = (BrokerId(id), controller.world.view.image());
         // The controller would fence a broker whose host refuses connections.
         controller.world.network.power_off(address_of(id));
         let feature = |(name, level): (&str, i16)| Feature {

@@ -85,7 +85,7 @@ async fn syncs_follow_the_flush_settings(world: &World) -> Result<()> {
         for (keys, wait_ms, synced_end) in steps {
             topic.write(keys, wait_ms).await?;
             expect!(
-                (config, keys, world.cast.synced_end_of(&topic.partition)),
+                (config, keys, world.view.synced_end_of(&topic.partition)),
                 (config, keys, Offset(synced_end))
             );
         }
@@ -123,7 +123,7 @@ struct Topic {
 impl Topic {
     async fn create(world: &World, configs: &[(&str, &str)]) -> Result<Self> {
         let (client, name) =
-            (RawClient::of_broker(world), format!("topic-{}", world.cast.applied()));
+            (RawClient::of_broker(world), format!("topic-{}", world.view.applied()));
         client.create_topic(&name, &on_one_node(1), configs).await?;
         let partition =
             TopicPartition { topic: name.as_str().into(), partition: PartitionIndex(0) };

@@ -326,7 +326,7 @@ async fn markers_are_fenced(client: &RawClient) -> Result<()> {
         topic: "__transaction_state".into(),
         partition: PartitionIndex(0),
     };
-    let current = client.world.cast.leader_epoch_of(&state).unwrap_or_default().0;
+    let current = client.world.view.leader_epoch_of(&state).unwrap_or_default().0;
     let no_id = Producer { id: ProducerId(-1), ..producer.clone() };
     expect!(no_id.mark(false, current, 2).await?, InvalidRequest);
     let unknown = Producer { id: ProducerId(77_777), ..producer.clone() };

@@ -87,7 +87,7 @@ impl Run {
     /// Starts every kind of consumer at every replica.
     fn start_consumers(&mut self) -> Result<()> {
         let TransactionFixture { world, partition, .. } = &self.fixture;
-        let leader_epoch = world.cast.leader_epoch_of(partition).context("no partition")?;
+        let leader_epoch = world.view.leader_epoch_of(partition).context("no partition")?;
         for (broker, kind) in world.brokers().flat_map(|it| (0..8).map(|kind| (it.id(), kind))) {
             let consumer = Arc::new(Mutex::new(Consumer {
                 broker,

@@ -78,7 +78,7 @@ pub(super) async fn run(part: &Part<'_>) -> Result<()> {
     let has_all = async || {
         while poll(&mut delivered).await {}
         for (at, _) in world
-            .cast
+            .view
             .partitions()
             .into_iter()
             .filter(|(at, _)| TOPICS.contains(&at.topic.as_str()))
@@ -101,7 +101,7 @@ pub(super) async fn run(part: &Part<'_>) -> Result<()> {
 pub(super) async fn check_fairness(part: &Part<'_>) -> Result<()> {
     let (world, cluster, count) = (&part.world, &part.cluster, task_rng().gen_range(2..=4));
     let replicas = world
-        .cast
+        .view
         .partitions()
         .into_iter()
         .map(|(_, it)| it.replicas)

@@ -53,7 +53,7 @@ pub(super) async fn check(site: &Site) -> Result<()> {
     let at = create(&cluster, topic).await?.remove(0);
     let (producer, admin) =
         (Producer::new(cluster.clone(), ProducerOptions::default()), Admin::new(cluster));
-    let has_groups = world.cast.image().topics().get(OFFSETS.name).is_some();
+    let has_groups = world.view.image().topics().get(OFFSETS.name).is_some();
     let unit = async || {
         let (before, started_at) = (counters(world), Instant::now());
         for _ in 0..BATCHES {
@@ -93,7 +93,7 @@ pub(super) async fn check(site: &Site) -> Result<()> {
 fn counters(world: &World) -> [(&'static str, u64); 6] {
     let sum = |count: &dyn Fn(&Machine) -> u64| world.machines().iter().map(count).sum();
     let internal =
-        world.cast.partitions().into_iter().filter(|(at, _)| at.topic.as_str().starts_with("__"));
+        world.view.partitions().into_iter().filter(|(at, _)| at.topic.as_str().starts_with("__"));
     let internal: u64 =
         internal.map(|(at, _)| world.observer.committed_end(&at).0.unsigned_abs()).sum();
     [
@@ -102,13 +102,13 @@ fn counters(world: &World) -> [(&'static str, u64); 6] {
         ("syncs", sum(&|it| it.latency().syncs())),
         ("store requests", world.bucket.as_ref().map_or(0, SimBucket::requests)),
         ("bytes between the nodes", sum(&|it| bytes_of(world, it))),
-        ("internal records", internal + world.cast.applied()),
+        ("internal records", internal + world.view.applied()),
     ]
 }
 
 /// The bounds of the [`counters`] for a unit of work that took `ms`.
 fn bounds(world: &World, at: &TopicPartition, has_groups: bool, ms: u64) -> [u64; 6] {
-    let (nodes, replicas) = (world.machines().len() as u64, world.cast.isr_of(at).len() as u64);
+    let (nodes, replicas) = (world.machines().len() as u64, world.view.isr_of(at).len() as u64);
     let times = |key| ms.div_ceil(world.spec().number(key));
     let (mut segments, mut cleanings, mut flushes) = (0, 0, 0);
     let commits = BATCHES * u64::from(has_groups);
@@ -154,7 +154,7 @@ fn bounds(world: &World, at: &TopicPartition, has_groups: bool, ms: u64) -> [u64
 
 /// A node's scrubber verifies each log twice in its interval, and stores the time.
 fn scrubs(world: &World, ms: u64) -> u64 {
-    (world.cast.partitions().len() as u64 * 2 * ms)
+    (world.view.partitions().len() as u64 * 2 * ms)
         .div_ceil(world.spec().number("ottla.scrub.interval.ms"))
 }
 
@@ -179,7 +179,7 @@ fn idle_bytes_max(world: &World) -> u64 {
 async fn expect_idle(world: &World) -> Result<()> {
     let work = |machine: &Machine| (machine.disk().changes(), bytes_of(world, machine));
     let before: Vec<_> = world.machines().iter().map(work).collect();
-    let (applied, bytes_max) = (world.cast.applied(), idle_bytes_max(world));
+    let (applied, bytes_max) = (world.view.applied(), idle_bytes_max(world));
     let changes_max = IDLE_CHANGES_MAX + CHANGES_PER_SCRUB * scrubs(world, IDLE_MS);
     sleep(Duration::from_millis(IDLE_MS)).await;
     for (machine, before) in world.machines().iter().zip(before) {
@@ -188,6 +188,6 @@ async fn expect_idle(world: &World) -> Result<()> {
         ensure!(changes <= changes_max, "node {id} changes its disk {changes} times");
         ensure!(bytes <= bytes_max, "node {id} exchanges {bytes} bytes, not {bytes_max}");
     }
-    ensure!(world.cast.applied() == applied, "the metadata keeps changing");
+    ensure!(world.view.applied() == applied, "the metadata keeps changing");
     Ok(())
 }

@@ -171,7 +171,7 @@ impl Reader {
 
 /// The topics need every broker, but an operator's abandoned request may have cordoned one after healing.
 async fn remove_late_cordons(world: &World, cluster: &Cluster) -> Result<()> {
-    let image = world.cast.image();
+    let image = world.view.image();
     let cordoned = world.brokers().map(Machine::id).filter(|id| image.is_cordoned(*id));
     let removal = |id| (ConfigResource::Broker(id), vec![ConfigChange::delete(CORDONED_LOG_DIRS)]);
     let changes: BTreeMap<_, _> = cordoned.map(removal).collect();
@@ -263,7 +263,7 @@ impl Turns {
     async fn wait_for_isr(&self, brokers: &[Machine]) -> Result<()> {
         let (world, ids) = (&self.world, brokers.iter().map(Machine::id));
         let expected: BTreeSet<BrokerId> = ids.collect();
-        let lagging = || self.partitions().find(|at| world.cast.isr_of(at) != expected);
+        let lagging = || self.partitions().find(|at| world.view.isr_of(at) != expected);
         if world.wait_for("the ISR", || lagging().is_none()).await.is_err() {
             let details = format!("brokers {expected:?} run, but are not the ISR");
             let partition = lagging().cloned();
@@ -359,7 +359,7 @@ impl Turns {
         // The leader deletes at once, but its response waits for the stopped members of the ELR.
         if self
             .world
-            .cast
+            .view
             .partitions()
             .iter()
             .any(|(at, it)| before.contains_key(at) && !it.elr.is_empty())

@@ -45,8 +45,8 @@ pub(super) async fn consume(part: &Part<'_>) -> Result<()> {
     let groups = kinds.map(|(feature, name, protocols)| {
         part.plan.has(feature).then_some(Group {
             name,
-            sharing: protocols[task_rng().gen_range(0..2)],
-            seats: 3,
+            protocol: protocols[task_rng().gen_range(0..2)],
+            size: 3,
         })
     });
     let groups: Vec<_> = groups.into_iter().flatten().collect();
@@ -68,8 +68,8 @@ pub(super) async fn commit_offsets(part: &Part<'_>) -> Result<()> {
     let session = Duration::from_millis(world.spec().number("broker.session.timeout.ms"));
     let has_faults = !part.faults.faults.is_empty() || part.plan.has(Feature::Holds);
     let stale_max = if has_faults { session } else { STALE_MAX_WITHOUT_FAULTS };
-    Ok(invariant::committed_offsets::check_except(&attempts, stale_max, &|fetch| {
-        world.cast.was_quorum_down(&(fetch.began..fetch.ended))
+    Ok(invariant::committed_offsets::check(&attempts, stale_max, &|fetch| {
+        world.view.was_quorum_down(&(fetch.began..fetch.ended))
     })?)
 }
 
@@ -136,7 +136,7 @@ pub(super) async fn stream(part: &Part<'_>) -> Result<()> {
     });
     let settled = settled.await;
     processes.finish().await?;
-    tasks::check(&app.claims(), &|time| world.cast.was_quorum_down(time))?;
+    tasks::check(&app.claims(), &|time| world.view.was_quorum_down(time))?;
     settled
 }
 

@@ -62,7 +62,7 @@ async fn watch_partition(part: &Part<'_>, pool: &Pool, at: &TopicPartition) -> R
 
 /// The leader's error for a write or a read. A leader that the probe cannot reach has none.
 async fn refusal(world: &World, pool: &Pool, at: &TopicPartition) -> Option<ErrorCode> {
-    let leader = world.cast.leader_of(at)?;
+    let leader = world.view.leader_of(at)?;
     let request =
         produce_request(at, true_time(), None, &".".repeat(200), &BatchOptions::default());
     let written =
@@ -73,10 +73,10 @@ async fn refusal(world: &World, pool: &Pool, at: &TopicPartition) -> Option<Erro
 
 async fn looks_healthy(world: &World, pool: &Pool) -> Result<bool> {
     let is_whole = |it: &metadata::Partition| it.leader.is_some() && it.damage.is_empty();
-    let mut is_healthy = world.cast.is_fully_replicated()
-        && world.cast.partitions().iter().all(|it| is_whole(&it.1));
+    let mut is_healthy = world.view.is_fully_replicated()
+        && world.view.partitions().iter().all(|it| is_whole(&it.1));
     for broker in world.brokers() {
-        if !is_healthy || world.cast.active_broker_epoch(broker.id()).is_none() {
+        if !is_healthy || world.view.active_broker_epoch(broker.id()).is_none() {
             return Ok(false);
         }
         let connection = pool.connection(broker.id()).await?;

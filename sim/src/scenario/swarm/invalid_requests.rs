@@ -50,7 +50,7 @@ pub(super) async fn run(part: &Part<'_>) -> Result<()> {
     // Returns for each API whether it has accepted its request.
     let mut send = async |mistake: Option<u32>| {
         let produced = async {
-            let leader = part.world.cast.leader_of(&at).context("no leader")?;
+            let leader = part.world.view.leader_of(&at).context("no leader")?;
             let request = produce(&at, mistake.map(|it| it % 6));
             anyhow::Ok(produce_error(
                 &pool.connection(leader).await?.call_at(&request, PRODUCE_VERSION).await?,

@@ -223,7 +223,7 @@ impl<'a> Migration<'a> {
     ) -> Result<Bookmarks> {
         let Self { source, target, mirror, doubtful, .. } = self;
         let bookmarks = clients.finish().await?;
-        let is_committed = || convergence::check_all_committed(&source.world.cast).is_ok();
+        let is_committed = || convergence::check_all_committed(&source.world.view).is_ok();
         source.world.wait_for("the source's last records to commit", is_committed).await?;
         let reset = reconciliation::reset_and_delete(mirror).await?;
         let stopped = reconciliation::maybe_write_below_min_isr(mirror).await?;

@@ -50,7 +50,7 @@ pub(super) async fn run(part: &Part<'_>) -> Result<()> {
         for machine in world.brokers().filter(|it| !it.spec().is_controller).chain(world.voters()) {
             check_ready(world, machine).await?;
         }
-        for (at, partition) in world.cast.partitions() {
+        for (at, partition) in world.view.partitions() {
             for id in partition.replicas {
                 check_replica(world, &pool, world.machine(id), &at).await?;
             }
@@ -72,7 +72,7 @@ pub(super) async fn run(part: &Part<'_>) -> Result<()> {
 }
 
 async fn inspect(world: &World, admin: &Admin, pool: &Pool) -> Result<()> {
-    let partitions: Vec<_> = world.cast.partitions().into_iter().map(|(at, _)| at).collect();
+    let partitions: Vec<_> = world.view.partitions().into_iter().map(|(at, _)| at).collect();
     let (broker, at) =
         (world.any_broker(), partitions.choose(&mut task_rng()).context("no topic")?);
     match task_rng().gen_range(0..8) {
@@ -115,7 +115,7 @@ async fn check_replica(
     broker: &Machine,
     at: &TopicPartition,
 ) -> Result<()> {
-    let topic_id = world.cast.image().topics().get(at.topic.as_str()).context("no topic")?.id;
+    let topic_id = world.view.image().topics().get(at.topic.as_str()).context("no topic")?.id;
     let request = DescribeReplicasRequest {
         topic_id,
         partitions: vec![at.partition],

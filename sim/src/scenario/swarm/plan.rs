@@ -204,7 +204,7 @@ fn candidates(fault_percent: u32) -> impl Iterator<Item = (String, u32)> {
 
 /// The pairs of features, operations and faults that the swarm may draw together.
 #[must_use]
-pub fn allowed_pairs() -> Vec<[String; 2]> {
+pub(crate) fn allowed_pairs() -> Vec<[String; 2]> {
     let pairs = candidates(0)
         .flat_map(|(one, _)| candidates(0).map(move |(other, _)| [one.clone(), other]));
     pairs

@@ -1,4 +1,4 @@
-//! The swarm under its own name, and under the released names, which narrow its choices.
+//! The swarm, and the presets that narrow its choices.
 
 use super::{super::checks::without_false_damage, plan::Plan};
 use crate::{nemesis::Fault, run::Scenario};
@@ -53,7 +53,7 @@ macro_rules! presets {
     ($($group:ident { $($name:ident: $seconds:tt $choices:tt)+ })+) => {
         $(
             /// Presets of the swarm.
-            pub const $group: &[Scenario] = &[$({
+            pub(crate) const $group: &[Scenario] = &[$({
                 const PRESET: &Preset = &Preset { seconds: &$seconds, choices: &$choices };
                 Scenario::new(stringify!($name), || Plan::draw(PRESET, "").spec(), |world| {
                     without_false_damage(Box::pin(super::run(world, Plan::draw(PRESET, ""))))

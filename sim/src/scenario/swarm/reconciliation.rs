@@ -283,7 +283,7 @@ pub(super) async fn check(mirror: &Mirror, expected: &[Option<Offset>; 2]) -> Re
             [Operation::Read, Operation::Write].map(|it| Access::new(APPLICATION, it, of, name))
         {
             let [was_allowed, is_allowed] = [source, target].map(|world| {
-                let image = world.cast.image();
+                let image = world.view.image();
                 let mut verdicts =
                     image.acls().iter().filter(|acl| acl.applies_to(&access)).peekable();
                 verdicts.peek().is_some() && verdicts.all(|acl| acl.permission == Permission::Allow)

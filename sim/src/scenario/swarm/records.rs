@@ -55,12 +55,12 @@ const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
 const UNDELETE_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
-const LONG_TIMEOUT: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
+const LONG_TIMEOUT: Writer = Writer { delivery_timeout: Duration::from_secs(600), ..Writer::SAFE };
 
 /// Every `acks` setting, with and without idempotence. The first always runs.
 const WRITERS: [Writer; 5] = [
     LONG_TIMEOUT,
-    Writer { number: 2, ..Writer::SAFE.with_delivery_timeout(Duration::from_secs(2)) },
+    Writer { number: 2, delivery_timeout: Duration::from_secs(2), ..Writer::SAFE },
     Writer { number: 3, is_idempotent: false, ..LONG_TIMEOUT },
     Writer { number: 4, acks: Acks::Leader, is_idempotent: false, ..Writer::SAFE },
     Writer { number: 5, acks: Acks::None, is_idempotent: false, ..Writer::SAFE },
@@ -91,8 +91,8 @@ pub(super) async fn produce_and_consume(part: &Part<'_>) -> Result<()> {
     let (world, partitions, stop) = (&part.world, &part.partitions, StopSignal::default());
     let guarantee = match part.plan.has(Feature::SingleNode) {
         true if part.plan.may_lose_tail() => DurabilityGuarantee::Nothing,
-        true => DurabilityGuarantee::OfTheLeader,
-        false => DurabilityGuarantee::OfAll,
+        true => DurabilityGuarantee::AcksLeader,
+        false => DurabilityGuarantee::AcksAll,
     };
     world.history.set_guarantee(&partitions[0].topic, guarantee);
     let producers = ProducerWorkload::start(world, partitions, &draw_writers(part), &stop);
@@ -130,7 +130,7 @@ pub(super) async fn produce_and_consume(part: &Part<'_>) -> Result<()> {
             invariant::records::check(&sends, &logs, &kept),
         );
     }
-    if guarantee == DurabilityGuarantee::OfAll {
+    if guarantee == DurabilityGuarantee::AcksAll {
         sends
             .values_mut()
             .filter(|it| it.writer.acks != Acks::All)

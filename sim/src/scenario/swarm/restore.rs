@@ -120,7 +120,7 @@ async fn restore(
     }
     let TopicPlan { name, owned, .. } = create_restored(&admin, partitions, is_owned).await?;
     let own_objects = async || {
-        let topic_id = world.cast.image().topics().get(name.as_str()).context("no topic")?.id;
+        let topic_id = world.view.image().topics().get(name.as_str()).context("no topic")?.id;
         let request = ManageRemoteLogsRequest {
             action: OWN_OBJECTS,
             topic_id,

@@ -94,7 +94,7 @@ impl Site {
         }
         world.start().await?;
         // With an empty store, a spare controller would join any quorum of this cluster id.
-        let have_joined = || world.controllers().all(|it| world.cast.applied_by(it.id()) > 0);
+        let have_joined = || world.controllers().all(|it| world.view.applied_by(it.id()) > 0);
         world.wait_for("the controllers", have_joined).await?;
         let cluster = world.client().await?;
         let readers = "ClassicGroup ConsumerGroup ShareGroup ChangingQueues StreamsGroup Offsets InvalidRequests";

@@ -38,7 +38,7 @@ async fn wait_until_records_are_freed(world: &World) -> Result<()> {
         return Ok(());
     }
 
-    let mut partitions = world.cast.partitions();
+    let mut partitions = world.view.partitions();
     partitions.retain(|(at, _)| at.topic.as_str() == EXPIRING);
     for (at, _) in partitions {
         let admin = Admin::new(world.client().await?);
@@ -56,7 +56,7 @@ async fn wait_until_records_are_freed(world: &World) -> Result<()> {
 
 /// Checks that no ISR member has a segment whose batches all precede `start`.
 fn check_freed(world: &World, at: &TopicPartition, start: Offset) -> Result<()> {
-    for id in world.cast.isr_of(at) {
+    for id in world.view.isr_of(at) {
         let mut last_batches = BTreeMap::new();
         for (base_offset, segment, _) in batches(world.machine(id), at) {
             last_batches.insert(segment, base_offset);
@@ -90,7 +90,7 @@ pub(super) async fn wait_until_empty(world: &World) -> Result<()> {
     let is_empty = async || -> Result<()> {
         Box::pin(release_deleted_topics(world, &[])).await?;
 
-        let image = world.cast.image();
+        let image = world.view.image();
         let ahead = image.deleted_topics().restorable().filter(|topic| topic.deleted_at > now);
         let ahead: Vec<_> = ahead.map(|topic| topic.id).collect();
         if !ahead.is_empty() {
@@ -112,7 +112,7 @@ fn majority_time_min(world: &World) -> Timestamp {
 
 /// Checks that no topic can be undeleted, and that no entry is left that was due at `now`.
 fn check_empty(world: &World, now: Timestamp) -> Result<()> {
-    let image = world.cast.image();
+    let image = world.view.image();
     let restorable = image.deleted_topics().restorable().next().map(|topic| topic.name.clone());
     ensure!(restorable.is_none(), "the deleted topic {restorable:?} does not expire");
 

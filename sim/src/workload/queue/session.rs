@@ -149,7 +149,7 @@ impl Session {
     }
 
     fn begin(&mut self, fetch: Option<Fetch>, acknowledgements: Acknowledgements) -> Pending {
-        let view = &self.queue.world.cast;
+        let view = &self.queue.world.view;
         let is_current = view.has_published(self.broker, view.applied());
         let acknowledged = acknowledgements.keys().map(|(index, _)| index);
         let leader_epochs = acknowledged.chain(&self.partitions);
@@ -192,7 +192,7 @@ impl Session {
 
     /// The partition's leader epoch, if this session's broker is its leader.
     fn leader_epoch(&self, index: PartitionIndex) -> Option<LeaderEpoch> {
-        let (view, at) = (&self.queue.world.cast, self.queue.partition(index));
+        let (view, at) = (&self.queue.world.view, self.queue.partition(index));
         view.leader_epoch_of(&at).filter(|_| view.leader_of(&at) == Some(self.broker))
     }
 }

@@ -110,7 +110,7 @@ async fn fetch_repeatedly(world: World, cluster: Cluster, at: TopicPartition) {
     loop {
         sleep_below(150).await;
         // Any other broker may be a deposed leader.
-        let leader = world.cast.leader_of(&at).filter(|_| task_rng().gen_bool(0.9));
+        let leader = world.view.leader_of(&at).filter(|_| task_rng().gen_bool(0.9));
         let broker = leader.unwrap_or_else(|| world.any_broker().id());
         let (from, bytes_max) = (random_offset(&world, &at), task_rng().gen_range(1..3_000));
         if let Some(response) = fetch(&pool, broker, &at, from, bytes_max).await

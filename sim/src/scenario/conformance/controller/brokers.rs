@@ -39,7 +39,7 @@ impl Run {
         (request.want_fence, request.want_shut_down) = (chance(0.2), chance(0.08));
         // An unfenced broker that lags would be passed over in elections, which the model does not know.
         let is_caught_up = chance(0.9) || !before.fenced;
-        let applied = self.controller.world.cast.applied().cast_signed();
+        let applied = self.controller.world.view.applied().cast_signed();
         request.current_metadata_offset =
             Offset(if is_caught_up { applied } else { before.registered_after });
         request.offline_log_dirs.extend(before.log_dirs.first().filter(|_| chance(0.02)));
@@ -61,7 +61,7 @@ impl Run {
             (response.error_code, answered),
             (ErrorCode::None, (is_caught_up, fenced, may_exit))
         );
-        let image = self.controller.world.cast.image();
+        let image = self.controller.world.view.image();
         let after = image.brokers().get(id).context("unregistered")?;
         expect!((after.fenced, after.in_controlled_shutdown), (fenced, stopping));
         expect!(after.log_dirs, before.log_dirs[request.offline_log_dirs.len()..]);
@@ -99,7 +99,7 @@ impl Run {
         let response = self.call(&request, 4).await?;
         let code = if is_duplicate { DuplicateBrokerRegistration } else { ErrorCode::None };
         expect!(response.error_code, code);
-        let image = self.controller.world.cast.image();
+        let image = self.controller.world.view.image();
         let after = image.brokers().get(id).context("unregistered")?;
         if is_duplicate || !is_new {
             expect!(*after, before);

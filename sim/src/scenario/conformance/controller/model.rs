@@ -51,6 +51,7 @@ pub(super) struct Model {
     pub(super) min_isr: usize,
     pub(super) is_unclean_allowed: bool,
     /// Whether a choice among incomplete replicas waits for their log reports, which never come.
+    /// Only an operator's election does not.
     pub(super) compares_logs: bool,
     /// The brokers that are active, and on which the replica's log directory is online.
     pub(super) available: Brokers,

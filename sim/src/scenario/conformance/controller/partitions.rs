@@ -108,7 +108,7 @@ impl Run {
             // A late copy of the request must not succeed once a fenced member is back.
             let is_fenced =
                 |id: &BrokerId| self.image.brokers().get(*id).is_some_and(|it| it.fenced);
-            let image = self.controller.world.cast.image();
+            let image = self.controller.world.view.image();
             let epoch = image.topics().partition(topic_id, key.1).map(|it| it.partition_epoch.0);
             expect!(
                 epoch,

@@ -95,7 +95,7 @@ pub(super) async fn roll_back(site: &Site) -> Result<()> {
         machine.roll_back(snapshot)?;
     }
     if !keeps_metadata {
-        world.cast.reset();
+        world.view.reset();
     }
 
     // After an unclean stop, a leader waits for the bucket.
@@ -175,11 +175,11 @@ async fn expect_other_history(world: &World, tiered_end: Offset) -> Result<()> {
         let is_named = world.bucket()?.objects().iter().any(names_them);
         ensure!(is_named, "no manifest keeps the other history, which reaches offset {tiered_end}");
 
-        let image = world.cast.image();
+        let image = world.view.image();
         let is_recorded = image.topics().iter().any(|topic| {
             topic.partitions().any(|(index, _)| image.has_other_history((topic.id, index)))
         });
-        ensure!(is_recorded, "the metadata lacks the other history, so a downgrade would be safe");
+        ensure!(is_recorded, "the metadata lacks the other history");
         Ok(())
     };
     eventually(RESTORE_MATCHES, STEP_TIME_MAX, is_kept).await
@@ -207,7 +207,7 @@ pub(super) async fn lose_store(site: &Site) -> Result<()> {
 /// Repeats the request until it is decided. A connection stays half-open after the faults have ended, and a broker
 /// notices that of its shared one to the controller only after `request.timeout.ms`.
 async fn forget_store(world: &World) -> Result<()> {
-    let current_id = || world.cast.image().remote_logs().store_id();
+    let current_id = || world.view.image().remote_logs().store_id();
     let store_id = current_id().context("the store has no id")?;
     let request = ManageRemoteLogsRequest { action: FORGET_STORE, store_id, ..Default::default() };
 

@@ -62,7 +62,7 @@ fn read_lives(found: &Survey, objects: &Objects) -> Result<Vec<Life>> {
 
 /// Checks the plan of `ottla restore --life`, with the life of `world`.
 fn check_plan(world: &World, lives: &[Life], mut found: Survey, objects: &Objects) -> Result<()> {
-    let image = world.cast.image();
+    let image = world.view.image();
     let (named, others): (Vec<&Life>, Vec<&Life>) =
         lives.iter().partition(|life| life.is_named(image.life_id()));
     ensure!(named.len() == 1 && others.len() == 1, "two lives have written, but not {lives:?}");

@@ -86,11 +86,11 @@ async fn copy(
 ) -> Result<Mirror> {
     // The observer cannot check a replica that still fetches the records of the last mirror.
     try_join(heal(source), heal(target)).await?;
-    if let Some(id) = target.cast.image().topics().get(TOPIC).map(|topic| topic.id) {
+    if let Some(id) = target.view.image().topics().get(TOPIC).map(|topic| topic.id) {
         trash::delete(target, &target.client().await?, id).await?;
     }
 
-    let has_own_schemas = target.cast.image().topics().get(SCHEMAS_TOPIC).is_some();
+    let has_own_schemas = target.view.image().topics().get(SCHEMAS_TOPIC).is_some();
     let excludes_schemas = has_own_schemas && task_rng().gen_bool(0.5);
     let exclusion = excludes_schemas.then_some((EXCLUDE, "__.*|_schemas"));
     let mirror = Mirror::create(source, target, exclusion.as_slice()).await?;

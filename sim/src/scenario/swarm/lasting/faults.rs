@@ -132,7 +132,7 @@ impl Outage {
 
     /// A partition's state in the latest metadata that can reach the brokers.
     pub(super) fn state_of(&self, world: &World, at: &TopicPartition) -> Option<Partition> {
-        let image = self.last_published.clone().unwrap_or_else(|| world.cast.image());
+        let image = self.last_published.clone().unwrap_or_else(|| world.view.image());
         image.topics().get(at.topic.as_str())?.partition(at.partition).cloned()
     }
 }
@@ -214,7 +214,7 @@ pub(super) fn dispensable_nodes(world: &World) -> Vec<&Machine> {
 
 pub(super) fn dispensable_brokers(world: &World) -> Vec<&Machine> {
     let mut nodes = dispensable_nodes(world);
-    nodes.retain(|node| world.cast.active_broker_epoch(node.id()).is_some());
+    nodes.retain(|node| world.view.active_broker_epoch(node.id()).is_some());
     nodes
 }
 
@@ -233,7 +233,7 @@ fn stop_name_server(world: &World) -> Outage {
 
 /// A controller on a broker's node would be unreachable too, or could not reach the broker.
 fn tolerates_unreachable_broker(world: &World) -> bool {
-    let image = world.cast.image();
+    let image = world.view.image();
     let detects = |controller: &Machine| {
         let dynamic = image.configs().broker_value(controller.id(), DETECTION_ENABLE);
         let configured = controller.config().static_overrides.get(DETECTION_ENABLE);
@@ -296,7 +296,7 @@ pub(super) fn take_down(node: &Machine) {
 
 async fn lose_quorum(world: &World) -> Result<Outage> {
     // A partition stops if only some of its replicas learn of an election.
-    let is_current = |broker: &Machine| world.cast.has_published(broker.id(), world.cast.applied());
+    let is_current = |broker: &Machine| world.view.has_published(broker.id(), world.view.applied());
     world.wait_for("metadata propagation", || world.brokers().all(is_current)).await?;
 
     // No ISR can shrink, so every broker must keep running.
@@ -306,7 +306,7 @@ async fn lose_quorum(world: &World) -> Result<Outage> {
         for node in world.machines() {
             world.network.block_port(node.address(), CONTROLLER_PORT);
         }
-        let last_published = Some(world.cast.image());
+        let last_published = Some(world.view.image());
         return Ok(Outage { last_published, ..Outage::promising(Promise::CurrentLeaders) });
     }
 

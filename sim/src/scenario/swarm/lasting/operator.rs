@@ -82,7 +82,7 @@ pub(super) struct Operator<'a> {
 impl<'a> Operator<'a> {
     pub(super) async fn new(world: &'a World, flush: Flush) -> Result<Self> {
         let ids = world.brokers().map(Machine::id);
-        let brokers = ids.filter(|id| world.cast.active_broker_epoch(*id).is_some()).collect();
+        let brokers = ids.filter(|id| world.view.active_broker_epoch(*id).is_some()).collect();
         Ok(Self { world, cluster: world.client().await?, flush, brokers, topics_created: 0 })
     }
 
@@ -162,7 +162,7 @@ impl<'a> Operator<'a> {
     /// A target may have the impaired broker. That move never ends, and the original replicas must go on.
     async fn reassign(&self) {
         let mut targets = ReassignmentTargets::new();
-        for (at, _) in self.world.cast.partitions() {
+        for (at, _) in self.world.view.partitions() {
             if at.topic.as_str() == OLD_TOPIC && task_rng().gen_bool(0.5) {
                 let mut replicas = self.brokers.clone();
                 replicas.shuffle(&mut task_rng());

@@ -114,7 +114,7 @@ impl<'a> Progress<'a> {
             topic == OLD_TOPIC
                 || topic.starts_with(TOPIC_PREFIX) && outage.promise.covers_new_topics()
         };
-        let mut partitions = self.world.cast.partitions();
+        let mut partitions = self.world.view.partitions();
         partitions.retain(|(at, _)| is_promised(at.topic.as_str()));
         try_join_all(partitions.iter().map(|(at, _)| self.expect_partition(at, outage))).await?;
 
@@ -175,7 +175,7 @@ impl<'a> Progress<'a> {
     }
 
     pub(super) async fn try_commit(&self, outage: &Outage) -> Result<()> {
-        let mut partitions = self.world.cast.partitions();
+        let mut partitions = self.world.view.partitions();
         partitions.retain(|(at, _)| at.topic.as_str() == OFFSETS.name);
         let is_able = partitions.iter().all(|(at, _)| self.state_if_able(at, outage).is_some());
         if partitions.is_empty() || !is_able {

@@ -57,7 +57,7 @@ pub(super) async fn run(world: &World, flush: Flush) -> Result<()> {
     let reading = Reading::take(world).await?;
     let gathering = async || anyhow::Ok(gather(&cluster).await?);
     let inputs = Box::pin(expect(world, "reading the cluster", gathering)).await?;
-    if !reading.is_settled() || !reading.is_current(&world.cast.image()) {
+    if !reading.is_settled() || !reading.is_current(&world.view.image()) {
         discard(world);
         return Ok(());
     }
@@ -177,7 +177,7 @@ impl Rehearsal<'_> {
         steps.sort_by_key(|step| step.nodes.first().copied());
 
         for step in &steps {
-            if !self.reading.has_same_isrs(&world.cast.image(), None) {
+            if !self.reading.has_same_isrs(&world.view.image(), None) {
                 discard(world);
                 return Ok(());
             }

@@ -48,7 +48,7 @@ impl<'a> Probes<'a> {
     /// below the minimum ISR could not find that out.
     pub(super) async fn prepare(world: &'a World) -> Result<Self> {
         let progress = Progress::new(world).await?;
-        let mut partitions = world.cast.partitions();
+        let mut partitions = world.view.partitions();
         partitions.retain(|(at, _)| at.topic.as_str().starts_with(TOPIC_PREFIX));
 
         let writes = partitions.iter().map(|(at, _)| first_write(world, &progress, at));
@@ -57,7 +57,7 @@ impl<'a> Probes<'a> {
             partitions.into_iter().map(|(at, _)| at).zip(offsets).collect();
 
         let is_committed = |at: &TopicPartition| {
-            world.cast.isr_of(at).into_iter().all(|id| world.cast.is_committed_on(at, id))
+            world.view.isr_of(at).into_iter().all(|id| world.view.is_committed_on(at, id))
         };
         world.wait_for("the high watermarks", || acknowledged.keys().all(is_committed)).await?;
         Ok(Self { world, progress, acknowledged })
@@ -66,7 +66,7 @@ impl<'a> Probes<'a> {
     /// Makes a broker write to its disk. The record need not be acknowledged.
     pub(super) async fn cause_write_on(&self, broker: BrokerId) {
         let mut partitions = self.acknowledged.keys();
-        if let Some(at) = partitions.find(|at| self.world.cast.isr_of(at).contains(&broker)) {
+        if let Some(at) = partitions.find(|at| self.world.view.isr_of(at).contains(&broker)) {
             let _result = Box::pin(self.progress.write(at)).await;
         }
     }
@@ -131,7 +131,7 @@ impl<'a> Probes<'a> {
         let service = service_of(outcome, at);
         if service == Service::Works
             || self.progress.write(at).await.is_err()
-            || !reading.has_same_replicas(&self.world.cast.image(), at)
+            || !reading.has_same_replicas(&self.world.view.image(), at)
         {
             return Ok(());
         }

@@ -44,16 +44,16 @@ impl Reaction {
         shows_loss: impl Fn(&ClusterImage) -> bool,
     ) -> Option<Self> {
         let deadline = Instant::now() + time_max(world);
-        let (mut index, mut before) = (world.cast.applied(), world.cast.image());
+        let (mut index, mut before) = (world.view.applied(), world.view.image());
 
         while Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
-            let applied = world.cast.applied();
+            let applied = world.view.applied();
             if applied == index {
                 continue;
             }
 
-            let after = world.cast.image();
+            let after = world.view.image();
             if shows_loss(&after) {
                 return Some(Self { broker, before, after, entries: applied - index });
             }
@@ -66,7 +66,7 @@ impl Reaction {
 impl Reading {
     /// Waits until all brokers have the metadata, since they get no more once the quorum is lost.
     pub(super) async fn take(world: &World) -> Result<Self> {
-        let image = world.cast.image();
+        let image = world.view.image();
         world.wait_for_metadata_propagation().await?;
         Ok(Self { image })
     }

@@ -29,7 +29,7 @@ pub(super) enum Trial<'a> {
 
 impl<'a> Trial<'a> {
     pub(super) fn draw(world: &'a World) -> Self {
-        let (image, voters) = (world.cast.image(), world.cast.voters());
+        let (image, voters) = (world.view.image(), world.view.voters());
         let mut nodes: Vec<&Machine> = world.machines().iter().collect();
         nodes.retain(|node| image.brokers().is_active(node.id()) || voters.contains(&node.id()));
         nodes.shuffle(&mut task_rng());
