@@ -65,7 +65,6 @@ pub struct Leader {
 #[derive(Debug, Default)]
 pub(crate) struct MetadataCache {
     cluster_id: Option<String>,
-    controller_id: Option<BrokerId>,
     brokers: BTreeMap<BrokerId, Broker>,
     topics: BTreeMap<TopicName, Entry>,
 }
@@ -82,11 +81,6 @@ impl MetadataCache {
     /// The cluster's id, once it is known.
     pub(crate) fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.as_deref()
-    }
-
-    /// The broker that requests to the controller are sent to.
-    pub(crate) fn controller_id(&self) -> Option<BrokerId> {
-        self.controller_id
     }
 
     /// The brokers, by id.
@@ -179,7 +173,6 @@ impl MetadataCache {
         now: Instant,
     ) -> BTreeMap<TopicName, ErrorCode> {
         self.cluster_id.clone_from(&response.cluster_id);
-        self.controller_id = Some(response.controller_id).filter(|id| id.0 >= 0);
         // Keep the old list if the response has no brokers, as from a broker that just started.
         if !response.brokers.is_empty() {
             let brokers = response.brokers.iter().filter_map(|broker| {
