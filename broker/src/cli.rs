@@ -27,7 +27,7 @@ mod start;
 mod systemd;
 mod unwritable;
 
-use std::{fmt, future, io, process::ExitCode};
+use std::{fmt, future, io};
 
 use base::config::broker_keys;
 use clap::{Parser, Subcommand};
@@ -127,7 +127,7 @@ impl Cli {
     /// The log filter, in `RUST_LOG` syntax. The default is `info` for a node, and `warn` for other
     /// commands.
     #[must_use]
-    pub fn log_filter(&self) -> &str {
+    fn log_filter(&self) -> &str {
         let default = match self.command {
             // Openraft warns several times a second while a voter is down. The controller logs that
             // once.
@@ -156,25 +156,17 @@ impl Cli {
         matches!(self.command, Command::Dev(_))
     }
 
-    /// Runs the command to completion.
-    ///
-    /// # Errors
-    /// The reason why the command failed. A verdict of `verify` other than valid is an error too.
-    pub async fn run(self, process: Process) -> Result<(), Error> {
-        Ok(self.dispatch(process).await??)
-    }
-
-    /// Like [`Cli::run`], but returns the process's exit code. `verify` and `cluster rehearse` have
-    /// their own codes for their verdicts, which are results rather than errors.
+    /// Runs the command to completion. The verdicts of `verify` and `cluster rehearse` are results
+    /// rather than errors.
     ///
     /// # Errors
     /// The reason why the command failed.
-    pub async fn run_to_exit_code(self, process: Process) -> Result<ExitCode, Error> {
+    pub async fn run(self, process: Process) -> Result<Exit, Error> {
         match self.dispatch(process).await? {
-            Ok(()) => Ok(Exit::Done.into()),
-            Err(tools::Error::Invalid) => Ok(exit::INVALID.into()),
-            Err(tools::Error::Inconclusive) => Ok(exit::INCONCLUSIVE.into()),
-            Err(tools::Error::AtRisk) => Ok(exit::AT_RISK.into()),
+            Ok(()) => Ok(Exit::Done),
+            Err(tools::Error::Invalid) => Ok(Exit::Invalid),
+            Err(tools::Error::Inconclusive) => Ok(Exit::Inconclusive),
+            Err(tools::Error::AtRisk) => Ok(Exit::AtRisk),
             Err(error) => Err(error.into()),
         }
     }

@@ -12,23 +12,19 @@ mod api;
 
 mod node;
 
+// Only for `main.rs`, which is a crate of its own.
 #[cfg(feature = "cli")]
+#[doc(hidden)]
 pub mod cli;
 
 /// A node's configuration, read from Kafka's `server.properties` with Kafka's keys.
 pub mod config {
-    pub use base::config::{
-        Address, AuthorizerSettings, BrokerConfig, ClusterId, ConfigError, ConsoleSettings,
-        DelegationTokenSettings, InitialUser, Listener, Loaded, OffsetsTopic, Origin, PeerSettings,
-        Quorum, QuotaSettings, QuotaWindow, RecordsAccess, ReplicaSelector, Roles, SaslSettings,
-        ScrubConfig, SecurityProtocol, ShareSettings, Sources, TlsSettings, TransactionSettings,
-        TransactionsTopic, Voter, broker_key, describe_broker, describe_cluster_default,
-    };
+    pub use base::config::{Address, BrokerConfig, Sources, broker_key};
 }
 
 pub use base::error::Error;
 pub use base::remote_storage::object_store;
-pub use base::runtime::{Env, build_info, descriptors, observer};
+pub use base::runtime::{Env, observer};
 pub use node::recover;
 pub use node::{
     DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,

@@ -9,11 +9,8 @@ use std::{
     time::Duration,
 };
 
-use broker::{
-    build_info,
-    cli::{Cli, Error, Exit, Logging, Process},
-    descriptors,
-};
+use base::runtime::{build_info, descriptors};
+use broker::cli::{Cli, Error, Exit, Logging, Process};
 use clap::{CommandFactory as _, FromArgMatches as _};
 use futures_util::future::select;
 use rustix::process::{WaitOptions, getpid, wait};
@@ -64,7 +61,7 @@ fn main() -> ExitCode {
     let cli = parse_command_line();
     let logging = Logging::new(&cli);
     match logging.install().and_then(|()| run(cli, &logging)) {
-        Ok(code) => code,
+        Ok(exit) => exit.into(),
         Err(error) => {
             logging.report(&error);
             error.exit().into()
@@ -118,7 +115,7 @@ fn parse_command_line() -> Cli {
     parsed.unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
-fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
+fn run(cli: Cli, logging: &Logging) -> Result<Exit, Error> {
     // With transparent huge pages always on, a node that uses 20 MB would occupy 60 MB.
     #[cfg(target_os = "linux")]
     let _best_effort = rustix::thread::disable_transparent_huge_pages(true);
@@ -161,7 +158,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
     };
     runtime.spawn(logging.clone().run());
 
-    let result = runtime.block_on(cli.run_to_exit_code(process));
+    let result = runtime.block_on(cli.run(process));
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     quorum.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     logging.flush();

@@ -43,7 +43,6 @@ pub struct Request {
     query: Vec<(String, String)>,
     body: Bytes,
     cluster_id: String,
-    is_before_upgrade: bool,
 }
 
 /// The outcome of a request that is not refused.
@@ -77,7 +76,6 @@ impl Request {
             query: query.collect(),
             body,
             cluster_id: String::new(),
-            is_before_upgrade: false,
         }
     }
 
@@ -85,12 +83,6 @@ impl Request {
     #[must_use]
     pub fn in_cluster(self, cluster_id: &str) -> Self {
         Self { cluster_id: cluster_id.to_owned(), ..self }
-    }
-
-    /// Sets whether a node may still run Ottla 0.3.0, which cannot read every Protobuf schema.
-    #[must_use]
-    pub fn before_upgrade(self, is_before_upgrade: bool) -> Self {
-        Self { is_before_upgrade, ..self }
     }
 
     /// Whether a success from an older state is as good: an id or a GUID keeps its schema.

@@ -67,8 +67,6 @@ struct File {
     services: Vec<Service>,
     /// Describes the first part of the source that this tree lacks. Such a file is never stored.
     loss: Option<String>,
-    /// Describes syntax in the source that Ottla 0.3.0 cannot parse.
-    recent_syntax: Option<&'static str>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

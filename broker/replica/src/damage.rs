@@ -10,7 +10,7 @@ use metadata::{
     DAMAGED_RANGES_MAX, Partition,
     record::{DamageKind, ReplicaDamage},
 };
-use protocol::{BrokerId, DirectoryId, LeaderEpoch, Offset, bug};
+use protocol::{BrokerId, LeaderEpoch, Offset, bug};
 
 use crate::WriteErrors;
 
@@ -71,7 +71,6 @@ impl Damage {
         &mut self,
         local: BrokerId,
         listed: &Partition,
-        compares_logs: bool,
     ) -> Option<Vec<Offsets>> {
         self.damaged_replicas =
             listed.replicas.iter().copied().filter(|id| listed.is_damaged(*id)).collect();
@@ -81,10 +80,6 @@ impl Damage {
 
         self.set_aside_before = listed.set_aside_before();
         self.protected_from = listed.protected_from;
-        // Without protection, the refusal of a leader cannot be reported to the controller.
-        if !listed.is_protected() {
-            self.missing_on_leader = None;
-        }
 
         // A finished scrub counts for as long as the reassignment waits for this replica.
         let must_verify = listed.replica_to_verify() == Some(local);
@@ -93,12 +88,7 @@ impl Damage {
         // A lost tail counts as reported only once the replica is outside the ISR and the ELR.
         // Until then it could be elected as a complete replica.
         let own_damage = || listed.damage.iter().filter(move |damage| damage.broker == local);
-        let is_listed = if compares_logs {
-            own_damage().any(|damage| damage.kind == DamageKind::LostTail)
-        } else {
-            // A lower `metadata.version` has only the report of a lost directory.
-            listed.directory(local) == Some(DirectoryId::LOST)
-        };
+        let is_listed = own_damage().any(|damage| damage.kind == DamageKind::LostTail);
         let is_known = is_listed && !listed.is_electable(local);
         if is_known && let Some(LostTail::Unreported(offsets)) = &self.lost_tail {
             self.lost_tail = Some(LostTail::Reported(offsets.clone()));
@@ -147,12 +137,6 @@ impl Damage {
         } else {
             &self.damaged_replicas
         }
-    }
-
-    /// See [`Partition::is_protected`].
-    #[must_use]
-    pub fn is_protected(&self) -> bool {
-        self.protected_from >= LeaderEpoch(0)
     }
 
     /// Whether an election or a recovery may have left out committed records of this epoch.
@@ -243,11 +227,6 @@ impl Damage {
         }
         let holes = join_excess(holes, DAMAGED_RANGES_MAX - ranges.len());
         ranges.extend(holes.iter().map(|hole| damage(hole, self.kind_of_hole(hole))));
-
-        // A lower `metadata.version` knows fewer kinds of damage.
-        if !self.is_protected() {
-            ranges = ranges.into_iter().filter_map(ReplicaDamage::unprotected).collect();
-        }
 
         // An empty report would clear the listed holes before they have been checked again.
         if ranges.is_empty() { self.unchecked.clone().unwrap_or_default() } else { ranges }
@@ -342,10 +321,10 @@ mod tests {
         damage.opened(Some(Offset(5)..Offset(9)), Offset(7));
         let report = damage.report(LOCAL, &[]);
         for image in [listed(Vec::new(), &[]), listed(report.clone(), &[LOCAL])] {
-            damage.apply_metadata(LOCAL, &image, true);
+            damage.apply_metadata(LOCAL, &image);
             assert!(damage.is_unreported());
         }
-        damage.apply_metadata(LOCAL, &listed(report, &[]), true);
+        damage.apply_metadata(LOCAL, &listed(report, &[]));
         assert_eq!(damage.committed_end(Offset(5)), Offset(7));
         assert_eq!(damage.end_lost_tail(Offset(8), Offset(20)), None);
         assert_eq!(damage.end_lost_tail(Offset(9), Offset(20)), Some(Offset(5)..Offset(9)));
@@ -357,7 +336,7 @@ mod tests {
         let mut damage = Damage::default();
         let image = listed(damage.report(LOCAL, &HOLES), &[]);
         assert_eq!(
-            [(); 2].map(|()| damage.apply_metadata(LOCAL, &image, true)),
+            [(); 2].map(|()| damage.apply_metadata(LOCAL, &image)),
             [Some(HOLES.to_vec()), None]
         );
         assert_eq!(damage.report(LOCAL, &[]), image.damage);

@@ -125,7 +125,7 @@ impl ReplicaManager {
         let mut keys = Vec::new();
         for (key, newer) in delta.removed_replicas(self.cluster.node_id) {
             if let Some(partition) = hosted.get(&key) {
-                partition.assign(newer, image.compares_logs(), None, &active);
+                partition.assign(newer, None, &active);
             }
             if !bug!(RemovedReplicaKeepsLog) {
                 keys.push(key);
@@ -176,7 +176,7 @@ impl ReplicaManager {
                     is_expected: is_first_image && partition.newer.elr.contains(&node_id),
                     has_peers: partition.newer.replicas.len() > 1,
                     recovery: storage::RecoveryConfig {
-                        is_protected: partition.newer.is_protected(),
+                        is_protected: true,
                         leader_epoch: Some(partition.newer.leader_epoch),
                     },
                 };
@@ -240,23 +240,14 @@ impl ReplicaManager {
             let registration = image.topics().by_id(id).and_then(|topic| topic.partition(index));
             if let Some(registration) = registration {
                 let assigned_dir = registration.directory(self.cluster.node_id);
-                self.report_directory(&image, partition, assigned_dir);
+                self.report_directory(partition, assigned_dir);
             }
         }
     }
 
     /// Reports a replica's log directory to the controller, or that the replica is lost (KIP-858).
-    fn report_directory(
-        &self,
-        image: &ClusterImage,
-        partition: &Partition,
-        assigned_dir: Option<DirectoryId>,
-    ) {
-        // Before the `metadata.version` that has damage reports, a replica that has lost records
-        // leaves the ISR and the ELR by reporting its directory as lost.
-        let is_lost = partition.is_offline_in_healthy_dir()
-            || (!image.compares_logs() && partition.has_unreported_loss());
-        if is_lost {
+    fn report_directory(&self, partition: &Partition, assigned_dir: Option<DirectoryId>) {
+        if partition.is_offline_in_healthy_dir() {
             self.directory_assignments.report_lost(partition.key(), assigned_dir);
         } else {
             self.directory_assignments.maybe_report(partition, assigned_dir);
@@ -393,13 +384,12 @@ impl ReplicaManager {
                 // The first election waits for the bucket only if the replica has a store by then.
                 self.attach_remote_log(partition);
                 let config = configs.get(partition);
-                let may_expand_isr =
-                    partition.assign(newer, image.compares_logs(), config.as_deref(), &active);
+                let may_expand_isr = partition.assign(newer, config.as_deref(), &active);
                 if may_expand_isr {
                     self.alter_partition.schedule_isr_check(partition);
                 }
                 self.attach_remote_log(partition);
-                self.report_directory(image, partition, newer.directory(node_id));
+                self.report_directory(partition, newer.directory(node_id));
 
                 // A replica with an unreported loss takes its role only later, which an idle
                 // fetcher would not notice. It gets no fetcher until then.

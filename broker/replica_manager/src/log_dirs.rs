@@ -190,6 +190,7 @@ impl LogManager {
             for error in dir.checkpoint_errors() {
                 warn!(error = %error, "ignoring an unreadable checkpoint file");
             }
+            dir.update_checksums_marker()?;
             // Later lookups of an entry then need no I/O.
             dir.list_trash()?;
             let handle =

@@ -2,7 +2,7 @@
 //! the damaged ones.
 
 use metadata::{
-    ClusterImage, DamagedLog, Partition,
+    ClusterImage, DamagedLog,
     generation::{LogPosition, ReportedLog},
 };
 
@@ -16,12 +16,9 @@ impl ReplicaManager {
         }
 
         let (hosted, mut logs) = (self.partitions.hosted.load(), Vec::new());
-        let is_compared = |it: &Partition| {
-            image.awaits_log_reports(it) || (image.compares_logs() && it.leader.is_none())
-        };
 
         for topic in image.topics().iter() {
-            for (index, state) in topic.partitions().filter(|(_, it)| is_compared(it)) {
+            for (index, state) in topic.partitions().filter(|(_, state)| state.leader.is_none()) {
                 let Some(assigned_dir) = state.directory(self.cluster.node_id) else { continue };
                 let replica = hosted.get(&(topic.id, index));
                 let end = replica.and_then(|replica| replica.log_end());

@@ -148,7 +148,6 @@ impl RemoteLogManager {
                     has_failed_write: AtomicBool::new(false),
                     is_store_full: AtomicBool::new(false),
                     is_behind_bucket: AtomicBool::new(false),
-                    has_other_records: AtomicBool::new(false),
                     first_look_ended: Notify::new(),
                 };
                 tokio::spawn(leader::run(context))
@@ -188,9 +187,6 @@ struct Context {
     is_store_full: AtomicBool,
     /// Whether the bucket has shown that the local log lacks tiered records.
     is_behind_bucket: AtomicBool,
-    /// Whether the log may have other records than the bucket, although `metadata.version` allows no fork. The
-    /// leader epochs alone would hide that once the log has grown.
-    has_other_records: AtomicBool,
     /// Notified when a cleanly elected replica takes its role, with or without the manifest.
     first_look_ended: Notify,
 }

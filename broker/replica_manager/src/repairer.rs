@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use base::{
-    cluster::{BrokerChannel, BrokerChannelError, ClusterView},
+    cluster::{BrokerChannel, ClusterView},
     metrics::Metrics,
     runtime::log::{debug, error, info, warn},
 };
@@ -537,7 +537,7 @@ impl Repairer {
         Ok(repair)
     }
 
-    /// Fails if the peer may respond later. A replica whose build lacks the API has nothing to supply.
+    /// Fails if the peer may respond later.
     async fn read(
         &self,
         partition: &Partition,
@@ -568,9 +568,6 @@ impl Repairer {
             Ok(Ok(response)) if response.error_code == ErrorCode::ReplicaNotAvailable => {
                 Err(Failure::Transient)
             }
-            Ok(Err(BrokerChannelError::Connection(client::Error::UnsupportedVersion {
-                ..
-            }))) => Ok(ReadReplicaResponse::default()),
             _ => Err(no_response()),
         }
     }

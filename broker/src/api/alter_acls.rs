@@ -108,13 +108,7 @@ async fn alter<R: Request + Sync>(
     }
     // The image cannot show a deletion: it may not have had the ACL yet.
     let is_visible = |_: &ClusterImage, _: &R::Response| true;
-    let response = match decide_or_forward(broker, context, request, decide, is_visible).await {
-        // A controller of an older build does not know the API.
-        Err(ErrorCode::UnsupportedVersion) if !broker.authorizer.is_enabled() => {
-            return Err(ErrorCode::SecurityDisabled);
-        }
-        decided => decided?,
-    };
+    let response = decide_or_forward(broker, context, request, decide, is_visible).await?;
     if context.connection.kind == ListenerKind::Broker && has_success(&response) {
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
@@ -123,11 +117,6 @@ async fn alter<R: Request + Sync>(
 
 /// The message is repeated for each item, so an oversized request gets none.
 fn message(error_code: ErrorCode, count: usize) -> Option<String> {
-    let message = match error_code {
-        _ if count > ACLS_PER_REQUEST_MAX => return None,
-        ErrorCode::SecurityDisabled => NO_AUTHORIZER,
-        ErrorCode::UnsupportedVersion => "The active controller runs a build without ACLs.",
-        _ => return None,
-    };
-    Some(message.to_owned())
+    let has_message = error_code == ErrorCode::SecurityDisabled && count <= ACLS_PER_REQUEST_MAX;
+    has_message.then(|| NO_AUTHORIZER.to_owned())
 }

@@ -33,16 +33,10 @@ pub(super) async fn handle(
         targets_visible(image, &requested, response)
     };
     let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
-    decided.unwrap_or_else(|error_code| {
-        // A controller of an older build does not know the API.
-        let too_old = broker.cluster.metadata.image().check_reassignment_level().err();
-        let too_old = too_old.filter(|refusal| refusal.error == error_code);
-        AlterPartitionReassignmentsResponse {
-            allow_replication_factor_change,
-            error_code,
-            error_message: too_old.map(|refusal| refusal.message),
-            ..AlterPartitionReassignmentsResponse::default()
-        }
+    decided.unwrap_or_else(|error_code| AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change,
+        error_code,
+        ..AlterPartitionReassignmentsResponse::default()
     })
 }
 

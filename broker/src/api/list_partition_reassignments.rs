@@ -34,14 +34,9 @@ pub(super) async fn handle(
             lists_all && response.error_code.is_none() && response.topics.is_empty();
         !have_all_ended || image.reassigning_partitions().next().is_none()
     };
-    match decide_or_forward(&broker, &context, request, decide, is_visible).await {
-        Ok(response) => response,
-        // A controller of an older build does not know the API, and runs no reassignment. Kafka's
-        // `kafka-topics.sh --describe` sends this request, and must work during an upgrade.
-        Err(ErrorCode::UnsupportedVersion) => ListPartitionReassignmentsResponse::default(),
-        Err(error_code) => ListPartitionReassignmentsResponse {
-            error_code,
-            ..ListPartitionReassignmentsResponse::default()
-        },
-    }
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
+    decided.unwrap_or_else(|error_code| ListPartitionReassignmentsResponse {
+        error_code,
+        ..ListPartitionReassignmentsResponse::default()
+    })
 }

@@ -16,7 +16,7 @@ use base::{
     runtime::offload::{self, Lane},
     security::{Operation, Resource},
 };
-use metadata::{ClusterImage, MetadataVersion};
+use metadata::ClusterImage;
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
     api::offset_fetch::{
@@ -264,9 +264,7 @@ impl OffsetReader<'_> {
     ) -> Result<bool, ErrorCode> {
         let image = self.broker.cluster.metadata.owned_image();
         // An unknown id gets an error, which the client retries.
-        if image.metadata_version() < MetadataVersion::TRASH
-            || self.context.api_version >= TOPIC_ID_FROM
-        {
+        if self.context.api_version >= TOPIC_ID_FROM {
             return Ok(false);
         }
 

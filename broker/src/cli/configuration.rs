@@ -49,7 +49,7 @@ impl Configuration {
         }
     }
 
-    pub(super) fn sources(&self, process: &Process) -> Result<Sources, ConfigError> {
+    fn sources(&self, process: &Process) -> Result<Sources, ConfigError> {
         let read = |path: &PathBuf| match read_text(path) {
             Ok(text) => Ok((path.clone(), text)),
             Err(source) => Err(ConfigError::Read { path: path.clone(), source }),

@@ -20,7 +20,6 @@ mod object_store;
 mod rehearsal;
 mod resolver;
 mod schema_registry;
-mod upgrade;
 
 use std::{io, time::Duration};
 
@@ -84,10 +83,7 @@ impl Doctor {
             Ok(loaded) => tokio::select! {
                 biased;
                 () = &mut process.stop => return Err(Error::Interrupted),
-                findings = Box::pin(check(loaded, &process.environment)) => {
-                    let sources = self.configuration.sources(&process)?;
-                    [findings, upgrade::check(&loaded.config, &sources)].concat()
-                }
+                findings = Box::pin(check(loaded, &process.environment)) => findings,
             },
             Err(error) => {
                 let finding = Finding::of("configuration", "")

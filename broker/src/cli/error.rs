@@ -53,13 +53,13 @@ pub enum Error {
 impl Error {
     /// Attaches a suggested fix.
     #[must_use]
-    pub fn with_tip(self, tip: impl Into<String>) -> Self {
+    pub(super) fn with_tip(self, tip: impl Into<String>) -> Self {
         Self::Advised { error: Box::new(self), tip: tip.into() }
     }
 
     /// The suggested fix, if there is one.
     #[must_use]
-    pub fn tip(&self) -> Option<&str> {
+    pub(super) fn tip(&self) -> Option<&str> {
         match self {
             Self::Advised { tip, .. } => Some(tip),
             _ => None,

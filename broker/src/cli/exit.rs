@@ -19,13 +19,6 @@ Environment:
   OTTLA_PROFILE    the connection profile, unless a flag or variable names the cluster
   NO_COLOR         disables colours, even on a terminal";
 
-/// The verdicts of `verify`. They are no variants of [`Exit`], which users match exhaustively.
-pub(super) const INVALID: u8 = 4;
-pub(super) const INCONCLUSIVE: u8 = 5;
-
-/// The verdict of `cluster rehearse` if it has a finding.
-pub(super) const AT_RISK: u8 = 6;
-
 /// An exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
@@ -37,6 +30,12 @@ pub enum Exit {
     Usage,
     /// The named topic, group, broker or key does not exist.
     NotFound,
+    /// `verify` has found the history invalid.
+    Invalid,
+    /// `verify` could not decide on the history.
+    Inconclusive,
+    /// `cluster rehearse` has a finding.
+    AtRisk,
     /// A signal stopped the command before it finished. Shells use the same code for SIGINT.
     Interrupted,
 }
@@ -50,6 +49,9 @@ impl Exit {
             Self::Fault => 1,
             Self::Usage => 2,
             Self::NotFound => 3,
+            Self::Invalid => 4,
+            Self::Inconclusive => 5,
+            Self::AtRisk => 6,
             Self::Interrupted => 130,
         }
     }
@@ -67,14 +69,21 @@ mod tests {
 
     #[test]
     fn every_exit_code_is_in_the_help() {
-        let all = [Exit::Done, Exit::Fault, Exit::Usage, Exit::NotFound, Exit::Interrupted];
+        let all = [
+            Exit::Done,
+            Exit::Fault,
+            Exit::Usage,
+            Exit::NotFound,
+            Exit::Invalid,
+            Exit::Inconclusive,
+            Exit::AtRisk,
+            Exit::Interrupted,
+        ];
         let documented: Vec<u8> = HELP
             .lines()
             .skip(1)
             .map_while(|line| line.split_whitespace().next()?.parse().ok())
             .collect();
-        let mut codes = [&all.map(Exit::code)[..], &[INVALID, INCONCLUSIVE, AT_RISK]].concat();
-        codes.sort_unstable();
-        assert_eq!(documented, codes);
+        assert_eq!(documented, all.map(Exit::code));
     }
 }

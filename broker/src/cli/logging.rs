@@ -48,7 +48,6 @@ impl LogFormat {
 
 /// The standard error of an `ottla` process.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Logging {
     stderr: &'static Stderr,
     filter: String,

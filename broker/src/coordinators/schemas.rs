@@ -19,7 +19,7 @@ use base::{
     runtime::Env,
     security::{Authorizer, Principal},
 };
-use metadata::{ClusterImage, MetadataVersion, SCHEMAS_TOPIC};
+use metadata::{ClusterImage, SCHEMAS_TOPIC};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex,
     api::call_registry::{CallRegistryRequest, CallRegistryResponse},
@@ -128,20 +128,16 @@ impl SchemaRegistry {
         waiting: &mut Waiting,
     ) -> Result<CallRegistryResponse, Error> {
         if !self.cluster.metadata.image().has_registry() {
-            let level = MetadataVersion::SCHEMA_REGISTRY;
-            return Err(Code::StoreFailed.error(format!(
-                "the registry needs metadata.version {level}; run `ottla cluster upgrade`"
-            )));
+            let reason = "the registry is off: no registered broker has ottla.registry.listener";
+            return Err(Code::StoreFailed.error(reason.to_owned()));
         }
         if call.body.len() > BODY_BYTES_MAX {
             return Err(Code::TooLarge
                 .error(format!("the request body exceeds the limit of {BODY_BYTES_MAX} bytes")));
         }
 
-        let level = self.cluster.metadata.image().metadata_version();
         let request = &Request::new(&call.method, &call.target, call.body.clone())
-            .in_cluster(&self.cluster.cluster_id)
-            .before_upgrade(level < MetadataVersion::PROTOBUF_GROUPS);
+            .in_cluster(&self.cluster.cluster_id);
         if call.principal.is_some() {
             // The versions remember this first decision's comparisons, so the one that holds up other changes is short.
             if let Some(state) = self.replayed().filter(|_| call.method == "POST") {

@@ -14,7 +14,7 @@ use base::{
 };
 use coordinator::share::{Refusal, StateRequest};
 use dead_letters::Leaders;
-use metadata::{ClusterImage, Feature, MetadataVersion};
+use metadata::{ClusterImage, Feature};
 use protocol::{
     ErrorCode, TopicPartition,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
@@ -122,11 +122,6 @@ impl ShareCoordinator {
 /// that skip their records.
 pub(crate) fn share_version(image: &ClusterImage) -> i16 {
     image.features().level(Feature::SHARE_VERSION.name)
-}
-
-/// Whether all brokers read changes and log epochs, and wait for a previous leader's lease.
-pub(crate) fn has_state_changes(image: &ClusterImage) -> bool {
-    image.metadata_version() >= MetadataVersion::SHARE_STATE_CHANGES
 }
 
 /// The key of FindCoordinator for a share-partition.

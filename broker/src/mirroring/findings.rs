@@ -1,7 +1,5 @@
 //! A partition's findings: the evidence of a loss that the next leader could not find again. The leader stores each
 //! before the append that would hide it.
-//!
-//! Below `metadata.version` 6 they last only as long as the leader, whose successor compares the keys again.
 
 use metadata::ClusterImage;
 use protocol::api::{
@@ -13,10 +11,7 @@ use super::{Mirror, PartitionCopy, Problem};
 
 impl PartitionCopy {
     pub(super) fn findings(&self, image: &ClusterImage) -> MirrorFindings {
-        match image.stores_mirror_findings() {
-            true => image.mirrors().findings(self.partition.key()),
-            false => self.unstored_findings.lock().clone(),
-        }
+        image.mirrors().findings(self.partition.key())
     }
 }
 
@@ -28,10 +23,6 @@ impl Mirror {
         change: impl FnOnce(&mut MirrorFindings),
     ) -> Result<(), Problem> {
         let image = self.context.cluster.metadata.owned_image();
-        if !image.stores_mirror_findings() {
-            change(&mut copy.unstored_findings.lock());
-            return Ok(());
-        }
         let mut findings = copy.findings(&image);
         change(&mut findings);
         if findings == copy.findings(&image) {

@@ -91,18 +91,16 @@ pub(super) async fn list_groups(
     }
 }
 
-/// Copies the offsets for some topics once more. They are final for the response's shards if it has no waits.
+/// Copies the offsets for some topics once more. They are final for the response's shards if it has no waits and no
+/// blocking difference.
 pub(super) async fn copy_for_promotion(
     mirror: &Mirror,
     request: &CopyMirrorOffsetsRequest,
 ) -> CopyMirrorOffsetsResponse {
     let outcome = Box::pin(Round::run(mirror, Some(&request.topics), &request.accepted)).await;
-    let (shards, waits) = (outcome.shards.into_iter().collect(), outcome.waits);
-    // A coordinator of 0.2.0 reads only the waits.
-    let waits = waits.into_iter().chain(outcome.comparison.waits()).collect();
     CopyMirrorOffsetsResponse {
-        shards,
-        waits,
+        shards: outcome.shards.into_iter().collect(),
+        waits: outcome.waits,
         comparison: outcome.comparison.to_wire(),
         ..CopyMirrorOffsetsResponse::default()
     }

@@ -7,10 +7,7 @@ use client::warnings::Warnings;
 use metadata::record::MirrorTopicRecord;
 use protocol::{
     LeaderEpoch, Offset, Timestamp, TopicId,
-    api::{
-        describe_mirrors::{MirrorFindings, MirrorPartition},
-        fetch::PartitionData,
-    },
+    api::{describe_mirrors::MirrorPartition, fetch::PartitionData},
     sync::Mutex,
 };
 use replica_manager::partition::{FetchIsolation, MirrorLog, Partition};
@@ -32,7 +29,6 @@ pub(super) struct PartitionCopy {
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) source_topic_id: TopicId,
     created_at: Timestamp,
-    pub(super) unstored_findings: Mutex<MirrorFindings>,
     progress: Mutex<Progress>,
 }
 
@@ -96,14 +92,12 @@ impl PartitionCopy {
         leader_epoch: LeaderEpoch,
         record: &MirrorTopicRecord,
     ) -> Self {
-        let (progress, unstored_findings) = Default::default();
         Self {
             partition,
             leader_epoch,
             source_topic_id: record.source_topic_id,
             created_at: record.created_at,
-            unstored_findings,
-            progress,
+            progress: Mutex::default(),
         }
     }
 

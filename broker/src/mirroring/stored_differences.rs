@@ -14,10 +14,6 @@ use super::Mirror;
 
 /// The coordinator calls this after each complete refresh, so the next one repeats a failed write.
 pub(super) async fn update(mirror: &Mirror) {
-    if !mirror.context.cluster.metadata.image().stores_mirror_differences() {
-        return;
-    }
-
     let name = &mirror.record.name;
     let Some(described) = mirror.context.describe(Some(name)).await.pop() else { return };
     let Some(differences) = changed_differences(&described, &mirror.record.accepted) else {

@@ -215,10 +215,6 @@ pub(crate) async fn probe(
     if cluster.error_code.is_none() && cluster.cluster_id != identity.cluster_id {
         return Err(CheckFailure::OtherCluster(cluster.cluster_id));
     }
-    // An older controller does not serve DescribeConfigs.
-    if connection.version_of::<DescribeConfigsRequest>().is_err() {
-        return Ok(());
-    }
     // A node rejects DescribeConfigs for any node id but its own.
     let own = DescribeConfigsResource {
         resource_type,

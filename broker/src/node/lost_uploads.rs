@@ -29,6 +29,7 @@ pub(super) async fn find<T: Upload>(
     kind: UploadKind,
     shard: PartitionIndex,
 ) -> Result<Vec<LostUpload<T>>, Failure> {
+    // Before the first metadata, every topic would count as lost.
     if broker.image().life().is_none() {
         return Ok(Vec::new());
     }

@@ -77,7 +77,6 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         self.broker.authorizer.publish(image.acls());
         let _changing = self.changing.lock().await;
         replicas.log_dirs.update_cordons(&image);
-        replicas.log_dirs.update_journals(&image);
         super::dynamic_config::apply(&self.broker, &image);
         replicas.update_kept_logs(&mut *self.kept_logs.lock().await, &image).await;
         // A topic that recovered metadata lacks was not deleted, so its committed offsets stay.

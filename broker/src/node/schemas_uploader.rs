@@ -59,7 +59,6 @@ async fn create_lost_topic(broker: &Broker, remote: &RemoteStorage) {
     // During a recovery, the operator may still adopt the topic's surviving log.
     let is_missing = |image: &ClusterImage| {
         image.has_registry()
-            && image.life().is_some()
             && !image.recovery().is_open
             && image.topics().get(SCHEMAS_TOPIC).is_none()
     };

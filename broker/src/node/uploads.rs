@@ -258,16 +258,12 @@ impl Destination<'_> {
         self.broker.image().position(index)
     }
 
-    /// Has the metadata show whether the directory has content that the cluster has lost, which refuses a safe
-    /// downgrade. The caller repeats this after each upload, so a failure needs no handling.
+    /// Has the metadata show whether the directory has content that the cluster has lost. A controller of 0.4.0 then
+    /// refuses a safe downgrade. The caller repeats this after each upload, so a failure needs no handling.
     pub(super) async fn report_kept(&self, has_kept: bool) {
         let cluster = &self.broker.cluster;
         let (topic_id, partition_index) = (self.directory.topic_id, self.directory.shard);
-        let is_due = {
-            let image = self.broker.image();
-            image.life().is_some() && image.has_kept_upload(topic_id, partition_index) != has_kept
-        };
-        if !is_due {
+        if self.broker.image().has_kept_upload(topic_id, partition_index) == has_kept {
             return;
         }
 

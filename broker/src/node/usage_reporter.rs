@@ -7,7 +7,6 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base::runtime::blocking;
-use metadata::MetadataVersion;
 use protocol::{
     TopicId,
     api::report_disk_usage::{PartitionUsage, ReportDiskUsageRequest, TopicUsage, WantedFactor},
@@ -56,11 +55,11 @@ pub(super) async fn run(broker: Arc<Broker>) {
     }
 }
 
-/// `None` while this broker is not registered, or a controller may not know the API.
+/// `None` while this broker is not registered, or has no metadata.
 fn measure(broker: &Broker, has_sizes: bool) -> Option<ReportDiskUsageRequest> {
     let image = Arc::clone(&*broker.image());
     let (broker_id, broker_epoch) = (broker.id(), broker.cluster.broker_epoch());
-    if image.metadata_version() < MetadataVersion::REASSIGNMENT || broker_epoch.0 < 0 {
+    if broker.cluster.metadata.index() < 0 || broker_epoch.0 < 0 {
         return None;
     }
     let partitions =

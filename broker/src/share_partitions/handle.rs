@@ -3,7 +3,6 @@
 
 use std::{ops::Range, pin::pin, sync::Arc, time::Duration};
 
-use base::cluster::ClusterView;
 use controller::failure_detection::LEADERSHIP_LEASE;
 use coordinator::share::{DeliveryConfig, SharePartition};
 use protocol::{
@@ -18,7 +17,7 @@ use tokio::{
 };
 
 use super::SharePartitionManager;
-use crate::coordinators::{runtime::Lease, share::has_state_changes};
+use crate::coordinators::runtime::Lease;
 
 #[derive(Debug)]
 pub(super) struct SharePartitionHandle {
@@ -26,9 +25,6 @@ pub(super) struct SharePartitionHandle {
     pub(super) partition: Arc<Partition>,
     /// The epoch of the load, which all writes have.
     pub(super) leader_epoch: LeaderEpoch,
-    /// See [`has_state_changes`]. Without it, the share-partition lasts for one epoch, and has no lease.
-    pub(super) has_state_changes: bool,
-    cluster: Arc<ClusterView>,
     /// The end of the previous leader's lease, until which it may deliver any record.
     confirms_from: Instant,
     /// The high watermark when the first fetch arrived, which `latest` stands for.
@@ -100,8 +96,6 @@ impl SharePartitionHandle {
             lease: Lease::new(Arc::clone(&partition), controller, clock, session_timeout, false),
             partition,
             leader_epoch,
-            cluster: Arc::clone(&manager.cluster),
-            has_state_changes: has_state_changes(&manager.cluster.metadata.image()),
             confirms_from: if first_epoch > LeaderEpoch(0) {
                 started_at + LEADERSHIP_LEASE
             } else {
@@ -120,13 +114,7 @@ impl SharePartitionHandle {
     /// The partition's leader epoch, while the leadership of the load lasts.
     pub(super) fn current_epoch(&self) -> Result<LeaderEpoch, ErrorCode> {
         let Leadership { first_epoch, epoch, .. } = self.partition.leadership()?;
-        let is_same = match self.has_state_changes {
-            true => self.leader_epoch >= first_epoch,
-            // After the upgrade, a new load compares the state with the log.
-            false => {
-                self.leader_epoch >= epoch && !has_state_changes(&self.cluster.metadata.image())
-            }
-        };
+        let is_same = self.leader_epoch >= first_epoch;
         is_same.then_some(epoch).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
@@ -187,11 +175,7 @@ impl SharePartitionHandle {
     /// lease. A later write shows it too, since the successor's load would have fenced that write.
     pub(super) async fn may_deliver(&self, instant: Instant) -> bool {
         let is_written = self.state.lock().written_at.is_some_and(|at| at >= instant);
-        is_written
-            || match self.has_state_changes {
-                true => self.lease.covers(instant).await,
-                false => self.lease.confirm_since(instant).await,
-            }
+        is_written || self.lease.covers(instant).await
     }
 
     /// Wakes `waiter` when there may be more to acquire, other than by an append.

@@ -23,7 +23,6 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::{SharePartitionHandle, SharePartitionManager, dead_letters};
-use crate::coordinators::share::has_state_changes;
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =
@@ -46,8 +45,6 @@ pub(super) async fn run(manager: Arc<SharePartitionManager>, handle: Arc<SharePa
         biased;
         () = manager.shutdown.requested() => RELOAD,
         () = task.leadership_ended() => RELOAD,
-        // The upgrade invalidates the handle, but changes no role.
-        () = manager.cluster.metadata.watch_until(has_state_changes), if !handle.has_state_changes => RELOAD,
         Err(error) = task.load_and_store() => error,
         () = task.fire_timers_until_idle() => RELOAD,
         Err(error) = dead_letters::copy_all(&task) => error,
@@ -126,9 +123,6 @@ impl Task<'_> {
     }
 
     fn log_epochs(&self) -> Result<Vec<LogEpoch>, ErrorCode> {
-        if !self.handle.has_state_changes {
-            return Ok(Vec::new());
-        }
         loop {
             if let Some(epochs) =
                 self.handle.partition.latest_epochs(self.handle.current_epoch()?, LOG_EPOCHS_MAX)
@@ -148,9 +142,6 @@ impl Task<'_> {
             self.call(|| Ok(Some(StateRequest::Read { leader_epoch }))).await?.ok_or(RELOAD)
         };
         let stored = read().await?;
-        if !handle.has_state_changes {
-            return Ok(stored);
-        }
         let end_of = |epoch| -> Result<_, ErrorCode> {
             let end = handle.partition.epoch_end_offset(handle.current_epoch()?, epoch)?;
             Ok(EpochEndOffset { epoch: end.epoch, end_offset: end.end_offset })

@@ -52,7 +52,7 @@ pub struct LogConfig {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryConfig {
     /// Whether records are dropped only for a recorded reason. Intact batches after a bad one then stay, and a first
-    /// segment above the recorded log start offset is a hole.
+    /// segment above the recorded log start offset is a hole. Recovery ignores it for a log from before checksums.
     pub is_protected: bool,
     /// The partition's leader epoch, which no batch exceeds.
     pub leader_epoch: Option<LeaderEpoch>,

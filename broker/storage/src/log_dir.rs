@@ -6,6 +6,7 @@
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
 mod bad_blocks;
+mod before_checksums;
 mod bulk_creation;
 pub(crate) mod checkpoint;
 mod latency_probe;
@@ -81,6 +82,8 @@ pub struct LogDir {
     high_watermarks: Checkpoint,
     cleaner_offsets: Checkpoint,
     checkpoint_errors: Vec<Error>,
+    /// See [`before_checksums`].
+    predates_checksums: bool,
     journal: Journal,
     trash: TrashIndex,
     /// The files and block numbers at which reads have failed.
@@ -117,6 +120,9 @@ impl LogDir {
             checkpoint_errors.extend(damaged);
             Ok(checkpoint)
         };
+        let recovery_points = checkpoint(RECOVERY_POINTS)?;
+        let predates_checksums = before_checksums::detect(&*disk, path, &recovery_points);
+
         let journal = match marker {
             Some(_) => Journal::default(),
             None => Journal::recover(&*disk, path)?,
@@ -124,7 +130,7 @@ impl LogDir {
         let sync_observer = ObserverSlot::default();
         let inode_floor = Arc::new(InodeFloor::new(path));
         let dir = Self {
-            recovery_points: checkpoint(RECOVERY_POINTS)?,
+            recovery_points,
             log_start_offsets: checkpoint(LOG_START_OFFSETS)?,
             high_watermarks: checkpoint(HIGH_WATERMARKS)?,
             cleaner_offsets: checkpoint(CLEANER_OFFSETS)?,
@@ -134,6 +140,7 @@ impl LogDir {
             previous_broker_epoch,
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
             checkpoint_errors,
+            predates_checksums,
             journal,
             trash: TrashIndex::default(),
             bad_blocks: Mutex::default(),

@@ -6,7 +6,7 @@
 //!
 //! | operation | function |
 //! |---|---|
-//! | add a whole log | [`LogDir::trash_log`], [`LogDir::keep_log_for_rollback`] |
+//! | add a whole log | [`LogDir::trash_log`] |
 //! | add many whole logs | [`LogDir::trash_log_unsynced`], then [`LogDir::sync_trashed_logs`] |
 //! | add a tail | [`Log::truncate_into_trash`]; recovery, for a torn tail |
 //! | add damaged segments | [`Repair::skip_to`] |

@@ -55,6 +55,7 @@ mod share_groups;
 mod topics;
 mod transactions;
 mod trash;
+mod unidentified_store;
 mod users;
 mod verify;
 mod versions;

@@ -8,7 +8,7 @@ use std::{
 
 use client::{
     Admin, Cluster, ClusterOptions, ConfigResource, Endpoint, Env, Error, NewTopic,
-    admin::{ConfigChange, NewLevel},
+    admin::ConfigChange,
 };
 use protocol::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicPartition};
 use simdisk::{Call, SimDisk};
@@ -149,7 +149,7 @@ async fn throttled_move_resumes_after_a_kill_and_keeps_the_producer_state() {
 }
 
 #[tokio::test]
-async fn cancellation_cordon_downgrade_and_deletion_each_remove_the_copy() {
+async fn cancellation_cordon_and_deletion_each_remove_the_copy() {
     let mut fixture = Fixture::start(Host::new(&[])).await;
     fixture.start_paused_move().await;
     fixture.request("t", "a").await.unwrap();
@@ -160,13 +160,6 @@ async fn cancellation_cordon_downgrade_and_deletion_each_remove_the_copy() {
     fixture.configure(ConfigChange::set(CORDONED, b)).await.unwrap();
     fixture.wait_for_logs(&["t-0"], &[]).await;
     fixture.configure(ConfigChange::delete(CORDONED)).await.unwrap();
-
-    fixture.start_paused_move().await;
-    let level = |level| BTreeMap::from([("metadata.version".to_owned(), level)]);
-    fixture.admin.update_features(&level(NewLevel::UnsafeDowngrade(2)), false).await.unwrap();
-    fixture.wait_for_logs(&["t-0"], &[]).await;
-    assert_eq!(fixture.refusal("t", "b").await.0, ErrorCode::UnsupportedVersion);
-    fixture.admin.update_features(&level(NewLevel::Upgrade(3)), false).await.unwrap();
     assert_eq!(fixture.record_count().await, 10);
 
     fixture.start_paused_move().await;

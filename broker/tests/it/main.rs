@@ -81,7 +81,6 @@ mod restored_disks;
 mod retention;
 mod sasl_logins;
 mod sasl_tokens;
-mod schema_validation;
 mod secure_client;
 mod segment_files;
 mod share_groups;

@@ -1,7 +1,6 @@
 //! Share groups over the wire: sessions, durability, dead letters, offsets and bad input.
 
 use bytes::Bytes;
-use metadata::MetadataVersion;
 use protocol::{
     ErrorCode, MemberEpoch, Offset, PartitionIndex, Timestamp,
     api::{
@@ -22,7 +21,7 @@ use protocol::{
             FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse,
         },
         share_group_heartbeat::ShareGroupHeartbeatRequest,
-        update_features::{SAFE_DOWNGRADE, UPGRADE},
+        update_features::SAFE_DOWNGRADE,
     },
     quota::QuotaKey::ConsumerByteRate,
     records::{BatchBuilder, BatchOptions},
@@ -379,18 +378,4 @@ async fn share_version_0_refuses_share_groups_and_names_the_remedy() {
     assert!(refused.await.error_message.unwrap().contains("ottla cluster upgrade"));
     let fetched = Session::new(&node, &topic, "one").await.call(&[]).await;
     assert_eq!(fetched.error_code, ErrorCode::UnsupportedVersion);
-}
-
-#[tokio::test]
-async fn open_session_outlasts_an_upgrade_and_a_downgrade() {
-    let (node, mut client, topic) = queue(&[], &[EARLIEST]).await;
-    let mut session = Session::new(&node, &topic, "one").await;
-    for (offset, level, kind) in [(0, 5, SAFE_DOWNGRADE), (1, 6, UPGRADE), (2, 5, SAFE_DOWNGRADE)] {
-        client.set_feature(MetadataVersion::FEATURE, level, kind).await;
-        // The broker has the level once it knows a later topic.
-        client.create_topic(&format!("later-{offset}"), 1, &[]).await;
-        client.append(&topic, batch(&["job"])).await;
-        assert_eq!(session.wait_for_records().await, [(offset, offset, 1)]);
-        assert_eq!(session.fetch(&[(offset, offset, ACCEPT)]).await, []);
-    }
 }

@@ -113,14 +113,11 @@ pub(crate) fn table(rows: &[Row]) -> Table {
 
 /// Adds a tip to an error of the ACL APIs. `right` is the operation on the cluster that they need.
 fn explain(error: client::Error, right: acl::Operation) -> Error {
-    let tip = match (&error, error.code()) {
-        (client::Error::UnsupportedVersion { .. }, _) => {
-            "this broker's build has no ACLs: upgrade it".to_owned()
-        }
-        (_, Some(ErrorCode::SecurityDisabled)) => "start every node with \
+    let tip = match error.code() {
+        Some(ErrorCode::SecurityDisabled) => "start every node with \
              authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
             .to_owned(),
-        (_, Some(ErrorCode::ClusterAuthorizationFailed)) => format!(
+        Some(ErrorCode::ClusterAuthorizationFailed) => format!(
             "this needs a super user, or {right} on the cluster; `ottla acl why --cluster` shows \
              your principal and its rights"
         ),

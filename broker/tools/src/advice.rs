@@ -48,9 +48,7 @@ pub(crate) async fn explain_unknown_topic(
 /// Adds a tip to the errors of a cluster that does not serve share groups.
 pub(crate) fn explain_share_error(error: client::Error) -> Error {
     let tip = match &error {
-        client::Error::UnsupportedVersion { .. } => {
-            "this broker's release has no share groups: upgrade every node, then run `ottla cluster upgrade`"
-        }
+        client::Error::UnsupportedVersion { .. } => "this broker's release has no share groups",
         _ if error.code() == Some(ErrorCode::UnsupportedVersion) => {
             "share groups need share.version: `ottla cluster upgrade --dry-run` shows the levels"
         }

@@ -252,10 +252,8 @@ fn explain(error: client::Error, name: &str, operation: &str) -> Error {
             address,
             api: ApiKey::ManageMirror | ApiKey::DescribeMirrors,
             ..
-        } => Error::Cluster(format!("the broker at {address} does not support mirrors")).with_tip(
-            "--bootstrap takes the Ottla cluster that receives the copy, not the source; upgrade an \
-             older Ottla, then run `ottla cluster upgrade`",
-        ),
+        } => Error::Cluster(format!("the broker at {address} does not support mirrors"))
+            .with_tip("--bootstrap takes the Ottla cluster that receives the copy, not the source"),
         client::Error::Answer { code: ErrorCode::ResourceNotFound, .. } => not_found(name),
         client::Error::Answer { code: ErrorCode::ClusterAuthorizationFailed, .. } => {
             Error::from(error).with_tip(format!("this command needs {operation} on the cluster"))

@@ -142,9 +142,7 @@ impl Probe {
             Outcome::NeverSafe => wait::never_safe(&mut context, "the node", self.wait),
             Outcome::Unsupported => {
                 let cause = format!("{admin} does not serve {path} (HTTP {})", response.status);
-                let tip = "is this an admin port? A node older than 0.1.0 has no probes, but \
-                           `ottla cluster can-stop ID` works with it";
-                Err(failed(cause).with_tip(tip))
+                Err(failed(cause).with_tip("is this an admin port?"))
             }
         }
     }

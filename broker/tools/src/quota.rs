@@ -6,7 +6,7 @@ mod explain;
 mod list;
 
 use clap::{Args, Subcommand};
-use protocol::{ErrorCode, quota::QuotaKey};
+use protocol::quota::QuotaKey;
 
 pub use self::change::parse_limit;
 use crate::{Context, Error, output::ignore_broken_pipe};
@@ -48,20 +48,7 @@ impl Quota {
                 Action::Explain(explain) => explain.run(context).await,
             }
         };
-        ignore_broken_pipe(connect.within(command).await.map_err(with_upgrade_tip))
-    }
-}
-
-/// Adds a tip to the errors of a cluster that is too old for quotas.
-fn with_upgrade_tip(error: Error) -> Error {
-    match &error {
-        Error::Client(client::Error::UnsupportedVersion { .. }) => error.with_tip(
-            "this broker has no quotas: upgrade all nodes, then run `ottla cluster upgrade`",
-        ),
-        Error::Client(cause) if cause.code() == Some(ErrorCode::UnsupportedVersion) => {
-            error.with_tip("`ottla cluster upgrade` raises metadata.version")
-        }
-        _ => error,
+        ignore_broken_pipe(connect.within(command).await)
     }
 }
 

@@ -7,7 +7,7 @@ use client::{
     admin::{PartitionReassignment, ReassignmentOptions, ReassignmentResults, ReassignmentTargets},
     metadata_cache::{Partition, Topic},
 };
-use protocol::{ApiKey, BrokerId, PartitionIndex, TopicName, TopicPartition};
+use protocol::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use crate::{Context, Error, connect::Connect, progress::Progress, wait::WaitNotes};
@@ -104,7 +104,7 @@ pub(crate) async fn wait(
                 }
                 // The reassignments go on while a broker restarts or a controller is elected.
                 Err(error) if error.is_retriable() => error.to_string(),
-                Err(error) => return Err(explain(error)),
+                Err(error) => return Err(error.into()),
             };
             if !context.output_is_terminal {
                 notes.note(context, [state.as_str()]);
@@ -129,22 +129,9 @@ pub(crate) async fn cancel(
     for chunk in Vec::from_iter(moving.keys()).chunks(PARTITIONS_PER_REQUEST_MAX) {
         let targets: ReassignmentTargets = chunk.iter().map(|at| ((*at).clone(), None)).collect();
         let altered = admin.alter_partition_reassignments(&targets, ReassignmentOptions::default());
-        results.extend(altered.await.map_err(explain)?);
+        results.extend(altered.await?);
     }
     Ok(results)
-}
-
-/// Adds a tip to the error of a cluster that lacks the reassignment APIs.
-pub(crate) fn explain(error: client::Error) -> Error {
-    match error {
-        client::Error::UnsupportedVersion {
-            api: ApiKey::AlterPartitionReassignments | ApiKey::ListPartitionReassignments,
-            ..
-        } => Error::from(error).with_tip(
-            "this broker is too old: upgrade every node, then run `ottla cluster upgrade`",
-        ),
-        error => error.into(),
-    }
 }
 
 /// Broker ids as plain numbers, for output.

@@ -160,9 +160,6 @@ impl RestoreFlags {
                 .configs
                 .extend(self.topic_configs.iter().map(|it| (it.key.clone(), it.value.clone())));
         }
-        if target.is_some_and(|it| it.needs_upgrade) {
-            context.warn("run `ottla cluster upgrade`: a broker of 0.2.0 can show a restored transaction in part");
-        }
 
         let mut report = Report::new(old_cluster_id, self.dry_run, self.own_objects);
         report.absent = AbsentTopics::of(&plan);

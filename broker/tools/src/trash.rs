@@ -16,8 +16,7 @@ pub(crate) mod verification;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use client::{Cluster, connection::api_versions_request};
-use metadata::MetadataVersion;
+use client::Cluster;
 use protocol::{
     ErrorCode, Uuid,
     api::manage_trash::{
@@ -63,46 +62,17 @@ impl Trash {
     }
 }
 
-/// How much of the trash a cluster has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Support {
-    /// Apache Kafka, or an older Ottla.
-    Nothing,
-    /// The brokers list their entries, but `metadata.version` is too low for deleted topics.
-    Entries,
-    DeletedTopics,
+/// Whether the cluster has a trash. Apache Kafka has none.
+pub(crate) async fn has_trash(cluster: &Cluster) -> Result<bool, Error> {
+    Ok(cluster.any().await?.version_of::<ManageTrashRequest>().is_ok())
 }
 
-impl Support {
-    pub(crate) async fn of(cluster: &Cluster) -> Result<Self, Error> {
-        let connection = cluster.any().await?;
-        if connection.version_of::<ManageTrashRequest>().is_err() {
-            return Ok(Self::Nothing);
-        }
-
-        let features = connection.call(&api_versions_request()).await?.finalized_features;
-        let is_upgraded = features.iter().any(|feature| {
-            feature.name == MetadataVersion::FEATURE
-                && feature.max_version_level >= MetadataVersion::TRASH.level()
-        });
-        Ok(if is_upgraded { Self::DeletedTopics } else { Self::Entries })
+pub(crate) async fn require_trash(cluster: &Cluster) -> Result<(), Error> {
+    if has_trash(cluster).await? {
+        return Ok(());
     }
-
-    /// Fails unless the cluster has at least the `needed` support.
-    pub(crate) fn require(self, needed: Self) -> Result<(), Error> {
-        match (self, needed) {
-            (Self::Nothing, Self::Entries | Self::DeletedTopics) => Err(Error::Cluster(
-                "this cluster has no trash".to_owned(),
-            )
-            .with_tip("it may be another Kafka implementation, or an older version of Ottla")),
-            (Self::Entries, Self::DeletedTopics) => {
-                let level = MetadataVersion::TRASH.level();
-                Err(Error::Cluster(format!("this command needs metadata.version {level}"))
-                    .with_tip("`ottla cluster upgrade` raises it, once every node is upgraded"))
-            }
-            _ => Ok(()),
-        }
-    }
+    Err(Error::Cluster("this cluster has no trash".to_owned())
+        .with_tip("it may be another Kafka implementation, or an older version of Ottla"))
 }
 
 /// Sends ManageTrash, and retries while no controller is active.
@@ -128,11 +98,7 @@ pub(crate) async fn manage(
 pub(crate) async fn deleted_topics(
     cluster: &Cluster,
 ) -> Result<Vec<DeletedTopicDescription>, Error> {
-    let support = Support::of(cluster).await?;
-    support.require(Support::Entries)?;
-    if support == Support::Entries {
-        return Ok(Vec::new());
-    }
+    require_trash(cluster).await?;
 
     let request = ManageTrashRequest { action: DESCRIBE, ..Default::default() };
     Ok(manage(cluster, &request).await?.topics)

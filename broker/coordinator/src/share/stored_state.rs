@@ -69,13 +69,8 @@ impl<'a> StoredState<'a> {
     }
 
     /// The keys and values that turn this state into `next`. They must be appended in one batch.
-    pub fn records_for(
-        &self,
-        next: Option<&ShareSnapshotValue>,
-        allows_changes: bool,
-    ) -> Vec<(Bytes, Option<Bytes>)> {
-        if let Some(change) = next.filter(|_| allows_changes).and_then(|next| self.change_to(next))
-        {
+    pub fn records_for(&self, next: Option<&ShareSnapshotValue>) -> Vec<(Bytes, Option<Bytes>)> {
+        if let Some(change) = next.and_then(|next| self.change_to(next)) {
             sometimes!("a share-partition's state is stored as a change");
             return vec![(change_key(self.key, self.changes), Some(change.to_bytes(0)))];
         }

@@ -95,20 +95,6 @@ impl Call<'_> {
         }
     }
 
-    /// Refuses a new version that a node of 0.3.0 could not read, while the cluster may have one.
-    pub(super) fn require_all_nodes_read(&self, parsed: &Parsed) -> Result {
-        if self.request.is_before_upgrade
-            && let Parsed::Protobuf(protobuf) = parsed
-            && let Some(part) = protobuf.recent_part(&self.budget())?
-        {
-            refuse!(
-                NotPermitted,
-                "a schema with {part} needs metadata.version 7; run `ottla cluster upgrade`"
-            );
-        }
-        Ok(())
-    }
-
     /// The checks of a schema by itself, before it becomes a version outside the mode `IMPORT`.
     pub(super) fn validate(&self, subject: &str, offered: &Offered) -> Result {
         let (schema, parsed) = (&offered.schema, offered.require_parsed()?);

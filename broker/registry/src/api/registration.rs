@@ -61,7 +61,7 @@ impl<'a> Call<'a> {
             return self.describe(found, WITHOUT);
         }
 
-        self.require_all_nodes_read(offered.require_parsed()?)?;
+        offered.require_parsed()?;
         self.require_writable(subject)?;
         let version = match (id, is_import) {
             (Some(id), true) => {

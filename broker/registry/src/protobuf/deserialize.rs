@@ -54,7 +54,6 @@ pub(super) fn file(bytes: &[u8], symbols: &Symbols<'_>) -> Result<File> {
         body,
         services,
         loss: reader.loss.into_inner().or(option),
-        recent_syntax: None,
     })
 }
 

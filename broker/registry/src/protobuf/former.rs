@@ -1,5 +1,5 @@
 //! A schema as Ottla 0.3.0 stored it. That release left some parts out, and its versions must still be found by the
-//! clients that registered them. It could not read some others, which must wait until no node runs it.
+//! clients that registered them.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use super::{
     normalize::{self, Form},
     symbols::Symbols,
 };
-use crate::{Code, error::Result, limits::Budget};
+use crate::{error::Result, limits::Budget};
 
 /// The standard options that it did not know.
 const UNKNOWN_OPTIONS: [&str; 9] = [
@@ -48,29 +48,7 @@ const UNKNOWN_TYPES: [&str; 21] = [
     "Cardinality",
 ];
 
-const UNKNOWN_FILE: &str = "google/protobuf/compiler/plugin.proto";
-
 impl Protobuf {
-    /// Describes a part of the schema that keeps that release from reading it, if there is one.
-    pub(crate) fn recent_part(&self, budget: &Budget) -> Result<Option<&'static str>> {
-        if self.root.recent_syntax.is_some() {
-            return Ok(self.root.recent_syntax);
-        }
-        if matches!(self.imported.get(UNKNOWN_FILE), Some(Cow::Borrowed(_))) {
-            return Ok(Some("an import of plugin.proto"));
-        }
-
-        // Normalising resolves each type.
-        match self.former_text(true, budget) {
-            Err(error) if error.code == Code::InvalidSchema => {
-                let is_resolved_now = self.print(true, budget).is_ok();
-                budget.spend(0)?;
-                Ok(is_resolved_now.then_some("one of the newer built-in types"))
-            }
-            other => other.map(|_| None),
-        }
-    }
-
     pub(crate) fn former_text(&self, normalizes: bool, budget: &Budget) -> Result<String> {
         let standard = Cow::Borrowed(&built_in::FILES["google/protobuf/descriptor.proto"]);
         let files: Vec<Cow<'_, File>> =

@@ -15,12 +15,10 @@ struct Parser<'a> {
     budget: &'a Budget,
     /// See [`File::loss`].
     loss: Option<&'static str>,
-    /// See [`File::recent_syntax`].
-    recent_syntax: Option<&'static str>,
 }
 
 pub(super) fn file(text: &str, budget: &Budget) -> Result<File> {
-    let mut parser = Parser { tokens: Tokens::new(text), budget, loss: None, recent_syntax: None };
+    let mut parser = Parser { tokens: Tokens::new(text), budget, loss: None };
     let mut file = File::default();
     while !parser.tokens.peek().is_empty() {
         budget.spend(1)?;
@@ -28,7 +26,7 @@ pub(super) fn file(text: &str, budget: &Budget) -> Result<File> {
             parser.top_level(&mut file)?;
         }
     }
-    Ok(File { loss: parser.loss.map(str::to_owned), recent_syntax: parser.recent_syntax, ..file })
+    Ok(File { loss: parser.loss.map(str::to_owned), ..file })
 }
 
 pub(super) fn refuse_edition<T>(edition: &str) -> Result<T> {
@@ -192,7 +190,6 @@ impl Parser<'_> {
     }
 
     fn group(&mut self, label: &'static str, messages: &mut Vec<Message>) -> Result<Field> {
-        self.recent_syntax = Some("a group");
         let type_name = self.tokens.name()?;
         self.tokens.expect("=")?;
         let (number, options) = (self.tokens.number()?, self.bracketed_options()?);
@@ -282,9 +279,6 @@ impl Parser<'_> {
             let parts = self.tokens.take("a name", |token| is_path(token).then_some(token))?;
             name += parts;
             if parts.ends_with('.') {
-                if parts != "." {
-                    self.recent_syntax = Some("an option with an extension after a field");
-                }
                 name += &self.option_name("(", ")")?;
             }
         }
@@ -299,7 +293,6 @@ impl Parser<'_> {
         let mut name = self.tokens.dotted_name()?;
         // The URL of an `Any`.
         if open == "[" && self.tokens.accept("/") {
-            self.recent_syntax = Some("an option with the URL of an Any");
             name = format!("{name}/{}", self.tokens.dotted_name()?);
         }
         self.tokens.expect(close).map(|()| format!("{open}{name}{close}"))

@@ -6,9 +6,7 @@ use protox::prost::encoding::encode_varint;
 use serde_json::{Value, json};
 
 use super::{Topic, protobuf_oracle::compiled};
-use crate::{
-    Code, Registry, Request, fuzz_protobuf, limits::Budget, printed_protobuf, protobuf::Protobuf,
-};
+use crate::{fuzz_protobuf, limits::Budget, printed_protobuf, protobuf::Protobuf};
 
 /// Uses most of the language.
 const RICH: &str = include_str!("../../../fuzz/seeds/proto_files/proto2");
@@ -427,28 +425,17 @@ fn feature_support_is_kept_in_each_form() {
 }
 
 #[test]
-fn schema_that_an_older_release_cannot_read_waits_for_the_upgrade() {
-    let decide = |text: &str| {
-        let body = json!({ "schemaType": "PROTOBUF", "schema": text }).to_string();
-        let request = Request::new("POST", "/subjects/s/versions", body.into());
-        Registry::default().decide(&request.before_upgrade(true), &|_, _| true)
-    };
+fn groups_and_all_built_in_types_can_be_registered() {
     let with_group = "message M { optional group G = 1 {} }";
 
-    for (text, part) in [
-        (with_group, "a group"),
-        (&descriptor(with_group), "a group"),
-        (&with_options("(any) = { [x.y/shop.Bounds] { low: 1 } }"), "the URL of an Any"),
-        ("import 'google/protobuf/compiler/plugin.proto';", "plugin.proto"),
-        (
-            "import 'google/protobuf/type.proto';
-            message M { optional google.protobuf.Field.Kind kind = 1; }",
-            "built-in types",
-        ),
+    for text in [
+        with_group,
+        &descriptor(with_group),
+        &with_options("(any) = { [x.y/shop.Bounds] { low: 1 } }"),
+        "import 'google/protobuf/compiler/plugin.proto';",
+        "import 'google/protobuf/type.proto';
+        message M { optional google.protobuf.Field.Kind kind = 1; }",
     ] {
-        let error = decide(text).unwrap_err();
-        assert!(error.code == Code::NotPermitted && error.message.contains(part), "{error:?}");
         assert_eq!(register(text)["id"], 1, "{text}");
     }
-    decide(&with_options("(owner).value = 'billing'")).unwrap();
 }

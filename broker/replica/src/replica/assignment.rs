@@ -91,14 +91,10 @@ pub struct Assigned {
 impl Replica {
     /// Records the partition's state from a metadata image. Its assignment is pending until
     /// [`Replica::update_role`]. The first call returns the ranges that the log must check.
-    pub fn receive_metadata(
-        &mut self,
-        listed: &Partition,
-        compares_logs: bool,
-    ) -> Option<Vec<Range<Offset>>> {
+    pub fn receive_metadata(&mut self, listed: &Partition) -> Option<Vec<Range<Offset>>> {
         self.electable = [&listed.isr[..], &listed.elr].concat();
         self.receive(listed.into());
-        self.damage.apply_metadata(self.local, listed, compares_logs)
+        self.damage.apply_metadata(self.local, listed)
     }
 
     /// Whether the current assignment has this replica in the ISR.
@@ -113,9 +109,7 @@ impl Replica {
         let Ok(leader) = self.leader() else { return false };
 
         let mut others = self.electable.iter().filter(|broker| **broker != self.local).peekable();
-        self.damage.is_protected()
-            && others.peek().is_some()
-            && others.all(|broker| !leader.has_fetched_since(*broker, since))
+        others.peek().is_some() && others.all(|broker| !leader.has_fetched_since(*broker, since))
     }
 
     /// Makes a leader refuse its clients, so that they look for its successor. A fetch from an ISR

@@ -68,7 +68,7 @@ impl From<&Partition> for RemainingReplicas {
         let is_intact = |leader| partition.damage.iter().all(|damage| damage.broker != leader);
         Self {
             has_intact_leader: partition.leader.is_some_and(is_intact),
-            // Below `metadata.version` 7, some lossy elections move only `protected_from`.
+            // Some lossy elections from before `metadata.version` 7 have moved only `protected_from`.
             complete_from: partition.set_aside_before().max(partition.protected_from),
         }
     }
@@ -159,9 +159,7 @@ impl Replica {
                 .ok_or(Refusal::Obsolete),
 
             // The leader has no reason for its start, so this may be the last copy of the records.
-            LeaderStart(offset, StartReason::Missing)
-                if self.damage.is_protected() && offset > self.log.log_start_offset =>
-            {
+            LeaderStart(offset, StartReason::Missing) if offset > self.log.log_start_offset => {
                 Err(Refusal::MustKeep)
             }
             LeaderStart(offset, StartReason::Missing) => {
@@ -268,9 +266,8 @@ impl Replica {
         // Only a lossy election, a disaster recovery or an upgrade excuses a leader that lacks
         // committed records. A lossy election empties the ISR and the ELR, so their members have
         // matched its leader since.
-        let drops_committed = is_divergence
-            && self.damage.is_protected()
-            && offset.max(self.log.log_start_offset) < self.high_watermark;
+        let drops_committed =
+            is_divergence && offset.max(self.log.log_start_offset) < self.high_watermark;
         let last_committed_epoch =
             log.epochs.epoch_for_offset(self.high_watermark.plus(-1)).unwrap_or_default();
         let may_drop_committed =

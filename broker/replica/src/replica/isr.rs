@@ -101,10 +101,8 @@ impl Replica {
         let leader = self.leader()?;
 
         // A replica that can be elected without the new start would serve deleted records again.
-        let must_wait_for = |broker: &BrokerId| {
-            self.active.contains_key(broker)
-                || (self.damage.is_protected() && self.electable.contains(broker))
-        };
+        let must_wait_for =
+            |broker: &BrokerId| self.active.contains_key(broker) || self.electable.contains(broker);
 
         Ok(leader
             .follower_log_start_offsets(must_wait_for)

@@ -165,7 +165,7 @@ impl LogDirHandle {
             signals,
             deletes: DelayedDeletes::default(),
             wake: Notify::default(),
-            journal: JournalTasks::default(),
+            journal: JournalTasks::new(config.log_journal_bytes as u64),
             background_syncs: BackgroundSyncs::new(config.log_background_sync_interval),
         }
     }

@@ -6,7 +6,7 @@ use std::{
     mem,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -16,11 +16,10 @@ use base::runtime::{
     log::{debug, error},
 };
 use futures_util::future::join_all;
-use metadata::{ClusterImage, MetadataVersion};
 use protocol::{TopicPartition, sometimes};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{LogDirHandle, LogManager, SYNCING_THREADS};
+use super::{LogDirHandle, SYNCING_THREADS};
 use crate::{
     Partitions,
     partition::Partition,
@@ -41,28 +40,22 @@ pub(super) struct JournalTasks {
     drain_requested: Notify,
     /// Whether a round has run since the last periodic drain.
     was_used: AtomicBool,
-    /// `ottla.log.journal.bytes`, or 0 if `metadata.version` allows no journal.
-    bytes_max: AtomicU64,
+    /// `ottla.log.journal.bytes`.
+    bytes_max: u64,
 }
 
-impl LogManager {
-    /// Turns the journals on or off, by the image's `metadata.version`.
-    pub fn update_journals(&self, image: &ClusterImage) {
-        let is_allowed = image.metadata_version() >= MetadataVersion::JOURNAL;
-        let bytes_max = if is_allowed { self.config.log_journal_bytes as u64 } else { 0 };
-        for dir in &self.dirs {
-            dir.journal.bytes_max.store(bytes_max, Ordering::Relaxed);
-            dir.update_journal_limit();
-        }
+impl JournalTasks {
+    pub(super) fn new(bytes_max: u64) -> Self {
+        Self { bytes_max, ..Self::default() }
     }
 }
 
 impl LogDirHandle {
-    /// Applies a change of the limit or of the free space.
+    /// Applies a change of the free space.
     pub(super) fn update_journal_limit(&self) {
         let space = self.spare_bytes().unwrap_or(u64::MAX) / FREE_SPACE_DIVISOR;
         let journal = self.dir.journal();
-        journal.set_bytes_max(space.min(self.journal.bytes_max.load(Ordering::Relaxed)));
+        journal.set_bytes_max(space.min(self.journal.bytes_max));
         if !journal.is_enabled() && journal.has_files() {
             self.journal.drain_requested.notify_one();
         }
@@ -127,6 +120,13 @@ impl LogDirHandle {
 
     async fn drain_loop(&self, partitions: &Partitions, interval: Duration) {
         let (journal, mut due_at) = (self.dir.journal(), Instant::now() + interval);
+
+        // The files that a crash has left take no append until they are drained.
+        if journal.has_files() {
+            journal.request_switch();
+            self.journal.drain_requested.notify_one();
+        }
+
         while !self.is_offline() {
             let is_due = tokio::select! {
                 biased;

@@ -9,7 +9,7 @@ use base::{
         observer::EraseCause,
     },
 };
-use metadata::{ClusterImage, MetadataVersion};
+use metadata::ClusterImage;
 use protocol::{DirectoryId, Offset, TopicId, TopicPartition};
 use storage::{
     LogConfig, LogExtent,
@@ -98,15 +98,8 @@ impl LogManager {
             return dir.sync_entries();
         }
 
-        if image.metadata_version() < MetadataVersion::TRASH {
-            let entry =
-                dir.keep_log_for_rollback(partition, self.env.entropy.uuid(), extent.ok())?;
-            self.dirs[dir_index].trash.entry_added(&entry);
-            self.forget(partition, dir_index);
-        } else {
-            let reason = Some(TrashReason::Kept);
-            let _trashed = self.remove_closed_log(dir_index, partition, reason, extent.ok())?;
-        }
+        let reason = Some(TrashReason::Kept);
+        let _trashed = self.remove_closed_log(dir_index, partition, reason, extent.ok())?;
         // The rename may have skipped its sync, but this one must not be undone.
         dir.sync_entries()?;
         warn!(

@@ -76,9 +76,7 @@ impl LogManager {
         else {
             return false;
         };
-        let waits = state.is_protected()
-            && state.leader.is_none_or(|it| it == local)
-            && !self.has_log(name);
+        let waits = state.leader.is_none_or(|it| it == local) && !self.has_log(name);
         if waits {
             error!(partition = %name, path = %path.display(), "the replica is offline: its directory is missing from log.dirs; add it again, or give up its records with ottla.lost.log.dirs={id}");
         }

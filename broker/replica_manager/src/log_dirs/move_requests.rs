@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use base::config::cordon::names_log_dir;
-use metadata::{ClusterImage, MetadataVersion};
+use metadata::ClusterImage;
 use protocol::{ErrorCode, TopicPartition};
 
 use super::{LogDirHandle, LogManager};
@@ -14,7 +14,6 @@ use crate::{Key, Partitions};
 pub enum MoveRefusal {
     UnknownPartition,
     UnknownLogDir,
-    OldMetadataVersion,
     TargetOffline,
     TargetCordoned,
     TargetFull,
@@ -28,7 +27,6 @@ impl MoveRefusal {
         match self {
             Self::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
             Self::UnknownLogDir => ErrorCode::LogDirNotFound,
-            Self::OldMetadataVersion => ErrorCode::UnsupportedVersion,
             Self::TargetCordoned | Self::NameCollision => ErrorCode::InvalidReplicaAssignment,
             Self::TargetOffline | Self::TargetFull | Self::ReplicaOffline => {
                 ErrorCode::KafkaStorageError
@@ -42,9 +40,6 @@ impl MoveRefusal {
         match self {
             Self::UnknownPartition => "",
             Self::UnknownLogDir => "the path is not one of this broker's log.dirs",
-            Self::OldMetadataVersion => {
-                "moves between log directories need metadata.version 3: see `ottla cluster upgrade`"
-            }
             Self::TargetOffline => "the target directory is offline",
             Self::TargetCordoned => "the target directory is cordoned (cordoned.log.dirs)",
             Self::TargetFull => {
@@ -63,15 +58,8 @@ impl MoveRefusal {
 }
 
 /// Checks that a directory can take `bytes` more of a moving replica. It holds for the whole move.
-pub(super) fn check_target(
-    image: &ClusterImage,
-    target: &LogDirHandle,
-    bytes: u64,
-) -> Result<(), MoveRefusal> {
-    // A build of 69bfdfb would neither remove a move's directories nor finish its switch.
-    if image.metadata_version() < MetadataVersion::LOG_DIR_MOVES {
-        Err(MoveRefusal::OldMetadataVersion)
-    } else if target.is_offline() {
+pub(super) fn check_target(target: &LogDirHandle, bytes: u64) -> Result<(), MoveRefusal> {
+    if target.is_offline() {
         Err(MoveRefusal::TargetOffline)
     } else if target.is_cordoned() {
         Err(MoveRefusal::TargetCordoned)
@@ -114,7 +102,7 @@ impl LogManager {
                     return Err(MoveRefusal::ReplicaOffline);
                 }
                 Err(_) => {
-                    check_target(image, target, 0)?;
+                    check_target(target, 0)?;
                     self.moves.prefer(key, index);
                     return Err(MoveRefusal::NoReplicaYet);
                 }
@@ -129,7 +117,7 @@ impl LogManager {
             }
             if by_key.get(&key) != Some(&index) {
                 let bytes = by_dir[index].saturating_add(partition.size_in_bytes());
-                check_target(image, target, bytes)?;
+                check_target(target, bytes)?;
                 by_dir[index] = bytes;
             }
             self.moves.set(key, name, Some(index));

@@ -291,8 +291,7 @@ impl LogMover {
         if !partition.is_online() {
             return Err(REPLICA_OFFLINE);
         }
-        let image = self.cluster.metadata.image();
-        check_target(&image, &self.log_dirs.dirs[target], bytes).map_err(Dropped::Refused)
+        check_target(&self.log_dirs.dirs[target], bytes).map_err(Dropped::Refused)
     }
 
     /// The dynamic rate, or else the static one.

@@ -193,8 +193,7 @@ impl Partition {
         let end = {
             let mut state = self.state();
             // One broker's wrong clock or default must not cost a copy. A disk that fills up cannot wait for a leader.
-            let follows = state.replica.damage().is_protected()
-                && state.replica.leader().is_err()
+            let follows = state.replica.leader().is_err()
                 && self.log_dir.disk_space_state() == DiskSpaceState::Normal;
             state.log.set_follows_start(follows);
             state.replica.last_stable_offset()

@@ -55,13 +55,12 @@ impl Partition {
     pub(crate) fn assign(
         self: &Arc<Self>,
         listed: &metadata::Partition,
-        compares_logs: bool,
         config: Option<&TopicConfig>,
         active: &Arc<ActiveBrokers>,
     ) -> bool {
         let mut state = self.state();
         let leader_epoch = state.replica.leader_epoch();
-        state.receive_metadata(listed, compares_logs);
+        state.receive_metadata(listed);
         if state.replica.damage().needs_verification() {
             self.request_work();
         }

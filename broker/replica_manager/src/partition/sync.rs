@@ -140,7 +140,7 @@ impl StateGuard<'_> {
 
     /// Stores whether a crash leaves this replica with all that it has acknowledged. That starts once it is in the ISR.
     pub(super) fn update_sync_promise(&mut self) {
-        let syncs = self.config.flush_messages == Some(1) && self.replica.damage().is_protected();
+        let syncs = self.config.flush_messages == Some(1);
         let has_peers = || self.replica.assignment().is_some_and(|it| it.replicas.len() > 1);
         if (!syncs || (self.replica.is_in_isr() && has_peers()))
             && self.replica.admit(Operation::Inspect).is_ok()

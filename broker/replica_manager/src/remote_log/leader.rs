@@ -277,7 +277,7 @@ impl Leader {
             .is_some_and(|topic| {
                 std::mem::replace(&mut self.manifest.topic, topic) != self.manifest.topic
             });
-        // Nothing else links the life before a downgrade to the one after the next upgrade.
+        // An idle partition's manifest must name the current life too.
         let names_other_life = self.manifest.life != image.life_id();
         owns_others
             || is_described_otherwise

@@ -122,8 +122,7 @@ impl Context {
         }
 
         let is_served = matches!(step, Reconciliation::StepDown | Reconciliation::Fork);
-        if is_served && (!self.handles_rollbacks() || bug!(RolledBackLogYieldsToBucket)) {
-            self.has_other_records.store(true, Ordering::Relaxed);
+        if is_served && bug!(RolledBackLogYieldsToBucket) {
             return Err(not_continued(manifest, &log));
         }
         if step == Reconciliation::StepDown {
@@ -140,15 +139,14 @@ impl Context {
         {
             self.keep_retention_of(manifest).await?;
         }
-        let needs_own_epoch = self.handles_rollbacks() || step != Reconciliation::Continue;
-        if last_writer > writer || (last_writer == writer && needs_own_epoch) {
+        if last_writer >= writer {
             return self.pass_epoch_of(manifest).await;
         }
 
         // An earlier attempt of this term may have restarted the log already.
         let restarts =
             step != Reconciliation::Fork && self.is_behind_bucket.load(Ordering::Relaxed);
-        if restarts && self.handles_rollbacks() {
+        if restarts {
             manifest.restarted_at = manifest.end_offset;
         }
 
@@ -179,7 +177,7 @@ impl Context {
     async fn pass_epoch_of(&self, manifest: &Manifest) -> Result<(), Failure> {
         let is_own_life = self.manager.cluster.metadata.image().descends_from(manifest.life);
         let is_later = manifest.id.leader_epoch >= self.term.leader_epoch;
-        if self.handles_rollbacks() && (is_own_life || !is_later) {
+        if is_own_life || !is_later {
             self.raise_leader_epoch(manifest.id.leader_epoch).await?;
             self.writer()?;
         }
@@ -246,8 +244,7 @@ impl Context {
     }
 
     fn has_unidentified_store(&self) -> bool {
-        let image = self.manager.cluster.metadata.image();
-        image.records_manifests() && image.remote_logs().has_unidentified_store()
+        self.manager.cluster.metadata.image().remote_logs().has_unidentified_store()
     }
 
     /// The first manifest of a restored partition, with the records that the restore has recorded.

@@ -93,8 +93,7 @@ impl Context {
             .remote_logs()
             .active(self.term.log.topic_id)
             .is_some_and(|it| it.store_id == Uuid::ZERO);
-        image.records_manifests()
-            && (self.recorded_start() < Some(start) || (lacks_store && start == Offset(0)))
+        self.recorded_start() < Some(start) || (lacks_store && start == Offset(0))
     }
 
     /// Returns once the metadata shows that the partition has a manifest, and starts at `log_start_offset` or later.
@@ -105,13 +104,13 @@ impl Context {
         (!self.needs_registration(log_start_offset)).then_some(()).ok_or(Failure::TRANSIENT)
     }
 
-    /// Has the metadata show whether the bucket keeps an unsettled other history, which refuses a safe downgrade.
+    /// Has the metadata show whether the bucket keeps an unsettled other history. A controller of 0.4.0 then refuses a
+    /// safe downgrade.
     pub(super) async fn register_other_history(
         &self,
         has_other_history: bool,
     ) -> Result<(), Failure> {
-        let is_recorded =
-            || self.recorded_other_history() == has_other_history || !self.handles_rollbacks();
+        let is_recorded = || self.recorded_other_history() == has_other_history;
         if !is_recorded() {
             self.send(ManifestReport { has_other_history, ..self.report() }).await?;
         }
@@ -136,11 +135,8 @@ impl Context {
         while self.writer().is_err() {
             sleep(UNCOMPARED_RETRY_PAUSE).await;
         }
-        let is_due = || {
-            self.handles_rollbacks()
-                && self.recorded_start().is_some()
-                && self.recorded_uncompared_from().is_none()
-        };
+        let is_due =
+            || self.recorded_start().is_some() && self.recorded_uncompared_from().is_none();
 
         while is_due() {
             let report = ManifestReport { is_uncompared: true, ..self.report() };

@@ -1,14 +1,14 @@
 //! A leader whose disks may have been rolled back: the comparison of its log with the bucket, and the other history
 //! that a fork leaves there. [`tiering::Reconciliation`] has the rules.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::Arc;
 
 use base::{
     remote_storage::RemoteLogReader,
     runtime::log::{error, warn},
 };
 use metadata::HistoryPosition;
-use protocol::{LeaderEpoch, Offset, Uuid, bug, sometimes};
+use protocol::{LeaderEpoch, Offset, bug, sometimes};
 use storage::FirstBatch;
 use tiering::{
     BatchDigest, BatchLimits, Histories, LocalLog, Manifest, Overlap, Probe, Standing,
@@ -18,11 +18,6 @@ use tiering::{
 use super::{Context, Failure, description::described_retention, loading::not_continued};
 
 impl Context {
-    /// Whether `metadata.version` has the records and the fields of manifests that settle a rollback.
-    pub(super) fn handles_rollbacks(&self) -> bool {
-        self.manager.cluster.metadata.image().life().is_some()
-    }
-
     /// Compares the last batch that the log and the remote log both have.
     pub(super) async fn overlap(
         &self,
@@ -32,9 +27,6 @@ impl Context {
     ) -> Result<Overlap, Failure> {
         if bug!(RolledBackLogYieldsToBucket) {
             return Ok(Overlap::Same);
-        }
-        if self.has_other_records.load(Ordering::Relaxed) {
-            return Ok(Overlap::Differs);
         }
 
         let (offset, remote) = match manifest.probe(log, standing) {
@@ -64,8 +56,7 @@ impl Context {
 
     /// Whether this life has written the manifest, for this remote log.
     fn is_own(&self, manifest: &Manifest) -> bool {
-        self.handles_rollbacks()
-            && manifest.life == self.manager.cluster.metadata.image().life_id()
+        manifest.life == self.manager.cluster.metadata.image().life_id()
             && manifest.stored_in() == Some(manifest.directory())
     }
 
@@ -73,11 +64,7 @@ impl Context {
     pub(super) fn stamp_metadata_position(&self, manifest: &mut Manifest) {
         let cache = &self.manager.cluster.metadata;
         let index = cache.index();
-        let position = if self.handles_rollbacks() {
-            cache.image().position(index)
-        } else {
-            HistoryPosition { index: 0, epoch: Uuid::ZERO, length: 0 }
-        };
+        let position = cache.image().position(index);
 
         manifest.metadata_index = position.index;
         manifest.history_epoch = position.epoch;

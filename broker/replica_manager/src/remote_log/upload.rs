@@ -74,7 +74,7 @@ impl Upload {
     ) -> Result<Option<Entry>, Failure> {
         let _slot = self.admit(context).await?;
         let (index, chunks, is_last) = self.read_part(context).await?;
-        let last_chunk = chunks.last().filter(|_| is_last && context.handles_rollbacks());
+        let last_chunk = chunks.last().filter(|_| is_last);
         self.last_batch = last_chunk.and_then(|chunk| BatchDigest::of_each(chunk).last());
 
         let (start, id) = (self.offsets.start, index.id);

@@ -12,8 +12,7 @@
 //! have reported a change, or that wait for a retry.
 //!
 //! A partition that cannot append or sync its fetched records is reported as stalled in the next
-//! request, and again after each retry. A leader that does not know the field falls back on
-//! `replica.lag.time.max.ms`.
+//! request, and again after each retry.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -86,7 +86,7 @@ pub(super) fn rate(
     ])
 }
 
-/// The first of the values that is a number. An older controller stores any text for these keys.
+/// The first of the values that is a number. An older release may have stored any text for these keys.
 fn parse_rate(by_precedence: [Option<&str>; 3]) -> Option<u64> {
     let rate: i64 =
         by_precedence.into_iter().flatten().find_map(|text| text.trim().parse().ok())?;

@@ -17,7 +17,7 @@ use controller::{
     voter_list_difference,
 };
 use protocol::{
-    BrokerId, ErrorCode, Timestamp,
+    BrokerId, ErrorCode,
     api::describe_cluster::{DescribeClusterRequest, ENDPOINT_CONTROLLERS},
 };
 use tokio::time::timeout;
@@ -123,8 +123,7 @@ async fn contact(
     let polled = connection.call(&poll).await.ok().filter(|polled| polled.error_code.is_none());
     let received_at = SystemClock.now();
     let leader = polled.as_ref().and_then(|polled| leader(polled, &config.controllers()));
-    // Older controllers do not report their time.
-    let remote = polled.map(|polled| polled.wall_clock).filter(|time| *time >= Timestamp(0));
+    let remote = polled.map(|polled| polled.wall_clock);
     Ok(Contact::Controller {
         cluster_id: cluster.cluster_id,
         voters: cluster.brokers.iter().map(|voter| voter.broker_id).collect(),

@@ -34,9 +34,7 @@ pub(super) struct MarkerNumber {
 /// One attempt to write a protocol 1 marker.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attempt {
-    /// `None` from release 0.3.0 and earlier. Those retry with the same number, so a floor would
-    /// refuse them for ever.
-    pub(super) coordinator: Option<CoordinatorPartition>,
+    pub(super) coordinator: CoordinatorPartition,
     pub(super) number: MarkerNumber,
 }
 
@@ -79,14 +77,12 @@ impl AcknowledgedMarkers {
             return Admission::Duplicate;
         }
 
-        if let Some(coordinator) = coordinator {
-            if !exists(coordinator) {
-                return Admission::Uncertain;
-            }
-            if self.floors.get(&coordinator).is_some_and(|&floor| number <= floor) {
-                sometimes!("a marker is not above its coordinator's floor");
-                return Admission::Uncertain;
-            }
+        if !exists(coordinator) {
+            return Admission::Uncertain;
+        }
+        if self.floors.get(&coordinator).is_some_and(|&floor| number <= floor) {
+            sometimes!("a marker is not above its coordinator's floor");
+            return Admission::Uncertain;
         }
 
         if self.in_progress.insert(key) { Admission::Append } else { Admission::Busy }
@@ -112,7 +108,6 @@ impl AcknowledgedMarkers {
     fn forget_older(&mut self) {
         let forgotten = mem::replace(&mut self.older, mem::take(&mut self.recent));
         for Attempt { coordinator, number } in forgotten.into_values() {
-            let Some(coordinator) = coordinator else { continue };
             let floor = self.floors.entry(coordinator).or_insert(number);
             *floor = number.max(*floor);
         }
@@ -135,7 +130,7 @@ mod tests {
 
     fn attempt(coordinator_epoch: i32, sequence: i64) -> Attempt {
         let number = MarkerNumber { coordinator_epoch, sequence };
-        Attempt { coordinator: Some(COORDINATOR), number }
+        Attempt { coordinator: COORDINATOR, number }
     }
 
     fn all_exist(_: CoordinatorPartition) -> bool {
@@ -148,7 +143,7 @@ mod tests {
         coordinator: CoordinatorPartition,
         exists: fn(CoordinatorPartition) -> bool,
     ) {
-        let filler = Attempt { coordinator: Some(coordinator), ..attempt(0, 0) };
+        let filler = Attempt { coordinator, ..attempt(0, 0) };
         for producer in 0..2 * ENTRIES_MAX.get() {
             markers.finish(key(100 + producer), Some(filler), exists);
         }
@@ -180,12 +175,9 @@ mod tests {
             assert_eq!(markers.begin(key(producer), late, all_exist), Admission::Uncertain);
         }
 
-        // A retry, a later coordinator, another partition's coordinator, and an older release.
-        let other = Attempt { coordinator: Some(OTHER_PARTITION), ..attempt(0, 0) };
-        let older_release = Attempt { coordinator: None, ..attempt(3, 5) };
-        for (producer, live) in
-            [(1, attempt(3, 8)), (2, attempt(4, 0)), (3, other), (4, older_release)]
-        {
+        // A retry, a later coordinator, and another partition's coordinator.
+        let other = Attempt { coordinator: OTHER_PARTITION, ..attempt(0, 0) };
+        for (producer, live) in [(1, attempt(3, 8)), (2, attempt(4, 0)), (3, other)] {
             assert_eq!(markers.begin(key(producer), live, all_exist), Admission::Append);
         }
     }
@@ -199,7 +191,7 @@ mod tests {
 
         assert_eq!(markers.floors.keys().collect::<Vec<_>>(), [&RECREATED]);
         assert_eq!(markers.begin(key(1), attempt(3, 7), exists), Admission::Uncertain);
-        let recreated = Attempt { coordinator: Some(RECREATED), ..attempt(0, 1) };
+        let recreated = Attempt { coordinator: RECREATED, ..attempt(0, 1) };
         assert_eq!(markers.begin(key(2), recreated, exists), Admission::Append);
     }
 }

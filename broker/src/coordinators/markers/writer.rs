@@ -134,8 +134,7 @@ impl MarkerWriter {
         let key = (topic, index, request.producer_id);
         let (coordinator_epoch, sequence) = (request.coordinator_epoch, request.sequence);
         let attempt = Attempt {
-            coordinator: (request.coordinator_topic_id != TopicId::ZERO)
-                .then_some((request.coordinator_topic_id, request.coordinator_partition)),
+            coordinator: (request.coordinator_topic_id, request.coordinator_partition),
             number: MarkerNumber { coordinator_epoch, sequence },
         };
 

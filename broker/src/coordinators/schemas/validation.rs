@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use base::runtime::blocking;
 use futures_util::future::BoxFuture;
-use metadata::{
-    MetadataVersion,
-    config::{SubjectStrategy, TopicConfig},
-};
+use metadata::config::{SubjectStrategy, TopicConfig};
 use protocol::{ErrorCode, TopicName};
 use registry::{Registry, Strategy};
 use replica_manager::partition::{RefusedBatch, SchemaCheck, SchemaIds};
@@ -28,10 +25,6 @@ impl SchemaCheck for SchemaRegistry {
                 .replayed()
                 .is_some_and(|it| look_up(&it.registry, topic, strategies, ids, false).is_ok())
             {
-                return Ok(());
-            }
-            // After a downgrade no schema can be looked up, and the older release looks up none either.
-            if self.cluster.metadata.image().metadata_version() < MetadataVersion::SCHEMA_REGISTRY {
                 return Ok(());
             }
             if !self.cluster.metadata.image().has_registry() {

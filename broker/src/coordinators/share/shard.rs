@@ -20,7 +20,6 @@ use protocol::{
 use super::{
     SHARE_STATE_TOPIC,
     dead_letters::{Leaders, RESUME_INTERVAL},
-    has_state_changes,
 };
 use crate::coordinators::runtime::{
     Effects, Keyspace, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -83,10 +82,7 @@ impl ShareShard {
                 && it.log_epochs.iter().fold(it.leader_epoch, |latest, it| latest.max(it.epoch))
                     < log_epoch
         };
-        if !request.is_appended()
-            && has_state_changes(&image)
-            && stored.value.as_ref().is_some_and(is_unchecked)
-        {
+        if !request.is_appended() && stored.value.as_ref().is_some_and(is_unchecked) {
             self.leaders.resume(std::iter::once(key.clone()));
         }
         let value = match request.decide(stored.value.clone(), log_epoch, now.timestamp) {
@@ -94,7 +90,7 @@ impl ShareShard {
             Err(refusal) => return Ok(respond(request_id, Err(refusal))),
         };
         let records = match request.is_appended() {
-            true => stored.records_for(value.as_ref(), has_state_changes(&image)),
+            true => stored.records_for(value.as_ref()),
             false => Vec::new(),
         };
         let needs_sync = match request {

@@ -89,11 +89,13 @@ impl BrokerMetadataPublisher {
             (self.kept_logs.lock().await, self.broker.cluster.metadata.owned_image());
         let (broker_id, replicas) = (self.broker.id(), &self.broker.replicas);
         let remote_logs = search.report(&self.broker, &image)?;
+        // Before the first image, the report would have no broker epoch.
+        let has_metadata = self.broker.cluster.metadata.index() >= 0;
         Some(ReportLogsRequest {
             broker_id,
             broker_epoch: image.brokers().get(broker_id).map(|own| own.epoch).unwrap_or_default(),
             logs: replicas.log_report(&kept, &image),
-            damaged_logs: if image.compares_logs() { replicas.damage_report() } else { Vec::new() },
+            damaged_logs: if has_metadata { replicas.damage_report() } else { Vec::new() },
             remote_logs,
         })
     }

@@ -135,7 +135,7 @@ impl Log {
         dir: &Arc<LogDir>,
         partition: TopicPartition,
         topic_id: Option<TopicId>,
-        config: LogConfig,
+        mut config: LogConfig,
         now: Timestamp,
         replay: &mut dyn Replay,
     ) -> Result<Self, Error> {
@@ -146,6 +146,11 @@ impl Log {
         let mut files = Files::list(dir, &path)?;
         let checksums = Checksums::read(dir, &path)?;
         let checksums = checksums.as_ref();
+
+        // Releases before 0.2.0 wrote no checksums, so their absence shows no loss.
+        if dir.predates_checksums() && checksums.is_none() && files.recent_epochs.is_empty() {
+            config.recovery.is_protected = false;
+        }
 
         let was_closed = dir.was_closed_cleanly() && !files.is_restored;
         // This becomes false if the log turns out to be damaged at its end.
@@ -380,8 +385,8 @@ impl Log {
     /// Limits the checkpointed log start offset `start` to the highest that the log's files record.
     ///
     /// The checkpoint knows a log only by name, so its entry may be that of a former topic. It
-    /// therefore deletes no records unless a file of the log agrees. Below `metadata.version` 6 the
-    /// entry counts anyway, and is stored in the log's directory for later starts.
+    /// therefore deletes no records unless a file of the log agrees. Releases before 0.3.0 recorded
+    /// the start only there, so their entry counts, and is stored in the log's directory for later starts.
     fn limit_log_start_offset(
         &mut self,
         start: Offset,
@@ -398,7 +403,11 @@ impl Log {
             return Ok(start);
         }
 
-        if !self.config.recovery.is_protected {
+        // Later releases leave at least one of these two files in a log whose start has advanced.
+        let is_of_old_release = self.recent_epochs.is_none()
+            && self.stored_start == Offset(0)
+            && self.all_segments().any(|segment| segment.size > 0);
+        if is_of_old_release || !self.config.recovery.is_protected {
             self.log_start_offset = start;
             self.try_store_start()?;
             return Ok(start);

@@ -573,10 +573,57 @@ fn start_that_only_the_checkpoint_of_a_release_has_survives_the_upgrade() {
     fixture.log.close(&Vec::new()).unwrap();
     fixture.log.log_dir().set_log_start_offset(&partition(), Offset(2));
     fixture.log.log_dir().checkpoint().unwrap();
-    for is_protected in [false, true] {
-        let recovery = crate::RecoveryConfig { is_protected, leader_epoch: None };
-        fixture = fixture.reopen(LogConfig { recovery, ..LogConfig::default() }, &mut ());
+    remove_files(&fixture.path(""), |name| name.starts_with("recent-epochs-"));
+
+    for _ in 0..2 {
+        fixture = fixture.reopen(protected(LogConfig::default()), &mut ());
         assert_eq!(fixture.log.log_start_offset(), Offset(2));
+        // The log then has the file again, and the start must survive that.
+        fixture.append(1, 10).unwrap();
+        fixture.log.close(&Vec::new()).unwrap();
+    }
+}
+
+#[test]
+fn missing_checksums_raise_doubt_only_in_a_directory_that_had_them() {
+    for predates_checksums in [true, false] {
+        let mut fixture = Fixture::new(small(200));
+        (0..3).for_each(|_| fixture.append(1, 10).unwrap());
+        fixture.log.close(&Vec::new()).unwrap();
+        fixture.log.log_dir().checkpoint().unwrap();
+
+        remove_files(&fixture.path(""), |name| {
+            name == "partition.checksums" || name.starts_with("recent-epochs-")
+        });
+        if predates_checksums {
+            remove_files(fixture.root.path(), |name| name.ends_with("-checkpoint.checksum"));
+        }
+
+        // A start that ends before it opens the logs has still written the copies.
+        let Fixture { root, log } = fixture;
+        drop(log);
+        let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
+        dir.update_checksums_marker().unwrap();
+        dir.checkpoint().unwrap();
+        drop(dir);
+
+        let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
+        let config = protected(small(200));
+        let log = dir.open_log(&partition(), Some(TOPIC_ID), config, Timestamp(0), &mut ());
+        assert_eq!(log.unwrap().damage.lacks_checksums, !predates_checksums);
+    }
+}
+
+fn protected(config: LogConfig) -> LogConfig {
+    let recovery = crate::RecoveryConfig { is_protected: true, leader_epoch: None };
+    LogConfig { recovery, ..config }
+}
+
+fn remove_files(directory: &std::path::Path, is_removed: impl Fn(&str) -> bool) {
+    use crate::disk::Disk as _;
+
+    for entry in OsDisk.list(directory).unwrap().iter().filter(|entry| is_removed(&entry.name)) {
+        OsDisk.remove_file(&directory.join(&entry.name)).unwrap();
     }
 }
 

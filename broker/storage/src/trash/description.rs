@@ -6,20 +6,18 @@
 use std::{io, path::Path};
 
 use bytes::Bytes;
-use protocol::{
-    LeaderEpoch, Offset, Stored as _, TopicId, TopicName, TopicPartition, Uuid, records::crc32c,
-};
+use protocol::{LeaderEpoch, Offset, Stored as _, TopicId, TopicName, Uuid, records::crc32c};
 
 use super::{LogExtent, OpenTransaction};
 use crate::{
     Error, LogDir,
-    disk::{Mode, read_file, replace_file},
+    disk::{Mode, read_file},
     properties,
 };
 
 const FILE_NAME: &str = "trash.description";
 
-/// Its predecessor in the `-kept` directories of releases up to 0.3.0.
+/// Its predecessor in the `-kept` directories of earlier releases.
 const KEPT_FILE_NAME: &str = "kept.properties";
 
 /// The files that describe an entry, and mean nothing in a log.
@@ -113,39 +111,6 @@ impl Description {
             ..Self::default()
         })
     }
-}
-
-/// Writes the description that release 0.3.0 needs of a kept log into the directory `path`, durably.
-/// Blocks.
-pub(super) fn write_kept(
-    dir: &LogDir,
-    path: &Path,
-    partition: &TopicPartition,
-    topic_id: TopicId,
-    extent: Option<LogExtent>,
-) -> Result<(), Error> {
-    let (topic, index) = (properties::escape(partition.topic.as_str()), partition.partition);
-    let offsets = extent.map_or_else(String::new, |extent| {
-        format!(
-            "log.start.offset={}\nlog.end.offset={}\nhigh.watermark={}\nlast.epoch={}\n\
-             last.epoch.start={}\n",
-            extent.log_start_offset,
-            extent.log_end_offset,
-            extent.high_watermark,
-            extent.last_epoch,
-            extent.last_epoch_start
-        )
-    });
-
-    // Release 0.3.0 ignores this key.
-    let is_undecided = extent.is_some_and(|extent| extent.is_undecided);
-    let undecided = if is_undecided { "undecided=true\n" } else { "" };
-
-    let text = format!(
-        "version=1\ntopic={topic}\npartition={index}\ntopic.id={topic_id}\n{offsets}{undecided}"
-    );
-    let path = path.join(KEPT_FILE_NAME);
-    dir.check(&path, replace_file(dir.disk(), &path, text.as_bytes()))
 }
 
 /// Reads a file of an entry. It is empty if it cannot be read. Blocks.

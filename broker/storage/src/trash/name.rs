@@ -12,14 +12,11 @@ use crate::log_dir::{parse_log_name, unique_name};
 /// Without it, the name of an entry beside the logs could end like that of a partition.
 const SUFFIX: &str = "-trash";
 
-/// The suffix by which release 0.3.0 finds the logs that a disaster recovery has kept.
-pub(super) const KEPT_SUFFIX: &str = "-kept";
-
 /// The suffixes of earlier releases.
 const LEGACY_SUFFIXES: [(&str, TrashReason); 3] = [
     ("-stray", TrashReason::Stray),
     ("-truncated", TrashReason::LossyTruncation),
-    (KEPT_SUFFIX, TrashReason::Kept),
+    ("-kept", TrashReason::Kept),
 ];
 
 /// The reasons that a name may have.

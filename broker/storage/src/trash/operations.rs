@@ -15,7 +15,7 @@ use super::{
     DIRECTORY, LogExtent, TrashClass, TrashEntry, TrashReason, Trashing,
     description::{self, Description},
     index::{Claim, segment_base_offsets},
-    name::{EntryName, KEPT_SUFFIX},
+    name::EntryName,
 };
 use crate::{
     Error, LogDir,
@@ -119,33 +119,6 @@ impl LogDir {
             entry
         };
         Ok(logs.into_iter().map(publish).collect())
-    }
-
-    /// Like [`LogDir::trash_log`] for a closed log that a disaster recovery keeps, but in the layout of
-    /// release 0.3.0. After a rollback, that release would otherwise recover without the log. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::Io`], also on a full disk; [`Error::LogDirOffline`].
-    pub fn keep_log_for_rollback(
-        &self,
-        partition: &TopicPartition,
-        unique: Uuid,
-        extent: Option<LogExtent>,
-    ) -> Result<TrashEntry, Error> {
-        let path = self.log_path(partition);
-        self.before_write()?;
-        self.replay_journal(partition)?;
-        self.sync_segments(partition)?;
-        description::write_kept(self, &path, partition, self.recorded_topic_id(&path)?, extent)?;
-
-        let directory = unique_name(partition, unique, KEPT_SUFFIX);
-        let name = EntryName::of_other(&directory, self.derive_entry_id(&directory));
-        let (claim, entry_path) = (self.claim_entry(name.id)?, self.path().join(directory));
-        self.check(&path, self.disk().rename(&path, &entry_path))?;
-        self.trash().has_none_beside_logs.store(false, Ordering::SeqCst);
-
-        self.forget_renamed_log(partition)?;
-        self.publish_entry(claim, entry_path, name)
     }
 
     /// The topic id that the files of the log at `path` record; zero if none does.

@@ -429,29 +429,6 @@ fn kept_log_remembers_its_torn_write() {
     drop(log);
 
     let extent = Some(LogExtent { is_undecided: true, ..LogExtent::default() });
-    assert_eq!(dir.keep_log_for_rollback(&partition(), ID, extent).unwrap().extent, extent);
-}
-
-#[test]
-fn log_that_is_kept_for_a_rollback_has_the_former_layout() {
-    let disk = SimDisk::new(1);
-    let (log, model) = filled_log(&disk, 3000);
-    let (dir, end) = (Arc::clone(log.log_dir()), log.log_end_offset());
-    drop(log);
-    assert_eq!(dir.list_trash().unwrap(), []);
-
-    let extent =
-        LogExtent { log_end_offset: end, last_epoch: LeaderEpoch(3), ..LogExtent::default() };
-    let entry = dir.keep_log_for_rollback(&partition(), ID, Some(extent)).unwrap();
-    assert_eq!(entry.path, Path::new(DIR).join(format!("orders-0.{}-kept", "01".repeat(16))));
-    let expected = format!(
-        "version=1\ntopic=orders\npartition=0\ntopic.id={TOPIC_ID}\nlog.start.offset=0\n\
-         log.end.offset={end}\nhigh.watermark=0\nlast.epoch=3\nlast.epoch.start=0\n"
-    );
-    let written = disk.look_at(&entry.path.join("kept.properties")).unwrap();
-    assert_eq!(&written[..], expected.as_bytes());
-
-    assert_eq!((entry.reason, entry.extent), (TrashReason::Kept, Some(extent)));
-    assert_eq!(dir.list_trash().unwrap(), std::slice::from_ref(&entry));
-    check_restored(&dir, entry.id, &model);
+    let trashing = Trashing { extent, ..Trashing::new(ID, TrashReason::Kept, NOW) };
+    assert_eq!(dir.trash_log(&partition(), trashing).unwrap().extent, extent);
 }

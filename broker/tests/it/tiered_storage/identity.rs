@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use metadata::MetadataVersion;
 use protocol::api::{
     list_offsets::LATEST,
     manage_remote_logs::{FORGET_STORE, ManageRemoteLogsRequest},
-    update_features::{SAFE_DOWNGRADE, UPGRADE},
 };
 use tiering::StoreIdentity;
 
@@ -44,23 +42,6 @@ async fn empty_store_is_an_outage_for_a_running_and_for_a_new_leader() {
     let mut client = node.connect().await;
     wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 60).await;
     assert_readable(&mut client, &topic, 0..65).await;
-}
-
-#[tokio::test]
-async fn only_the_store_with_the_manifests_of_level_5_gains_an_id() {
-    let (node, mut client, store) = start().await;
-    client.set_feature(MetadataVersion::FEATURE, 5, SAFE_DOWNGRADE).await;
-    let topic = tier_later(&mut client).await;
-    let right = store.swap(BTreeMap::new());
-    client.set_feature(MetadataVersion::FEATURE, 6, UPGRADE).await;
-    let_tasks_run().await;
-    let node = node.restart().await;
-    let mut client = node.connect().await;
-    assert_outage(&node, &topic, 25..45).await;
-    assert_eq!(store.swap(right), BTreeMap::new());
-    wait_for_offset(&mut client, &topic, EARLIEST_LOCAL, 40).await;
-    assert_readable(&mut client, &topic, 0..45).await;
-    assert!(store.swap(BTreeMap::new()).keys().any(|key| StoreIdentity::parse(key).is_some()));
 }
 
 #[tokio::test]

@@ -4,8 +4,8 @@ use protocol::{
     ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId,
     TransactionProtocol::{V1, V2},
     api::{
-        init_producer_id::InitProducerIdRequest, produce::ProduceRequest,
-        write_txn_markers::WritableTxnMarker,
+        init_producer_id::InitProducerIdRequest, metadata::MetadataRequest,
+        produce::ProduceRequest, write_txn_markers::WritableTxnMarker,
     },
     records::{BatchOptions, ControlRecord, EndTransactionMarker},
 };
@@ -112,9 +112,24 @@ async fn late_protocol_1_marker_does_not_end_the_next_transaction() {
     producer.send(&node, &topic, "first").await;
     producer.end(false).await;
     producer.send(&node, &topic, "second").await;
+
+    let described = node
+        .connect()
+        .await
+        .call(12, &MetadataRequest { topics: None, ..Default::default() })
+        .await;
+    let mut topics = described.topics.iter();
+    let state_topic =
+        topics.find(|found| found.name == Some("__transaction_state".into())).unwrap();
+
     // The coordinator's first marker had sequence 0.
     for (leader_epoch, expected) in [(0, ErrorCode::None), (-1, ErrorCode::NotLeaderOrFollower)] {
-        let mut marker = WritableTxnMarker { sequence: 0, ..producer.abort_marker(&topic) };
+        let mut marker = WritableTxnMarker {
+            sequence: 0,
+            coordinator_topic_id: state_topic.topic_id,
+            coordinator_partition: protocol::PartitionIndex(0),
+            ..producer.abort_marker(&topic)
+        };
         marker.topics[0].leader_epochs = vec![LeaderEpoch(leader_epoch)];
         assert_eq!(write_marker(&node, marker).await, expected);
     }

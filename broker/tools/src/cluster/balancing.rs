@@ -164,7 +164,6 @@ fn explain_unsupported(error: Error) -> Error {
     match error {
         Error::Client(client::Error::UnsupportedVersion { .. }) => {
             Error::Cluster("this cluster cannot reassign partitions".to_owned())
-                .with_tip("upgrade every node, then run `ottla cluster upgrade`")
         }
         error => error,
     }

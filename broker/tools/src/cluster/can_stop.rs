@@ -1,6 +1,6 @@
 //! `ottla cluster can-stop`: gathers the cluster's current state for [`StopCheck`].
 //!
-//! It uses only standard Kafka APIs, so it also works against Apache Kafka and older nodes.
+//! It uses only standard Kafka APIs, so it also works against Apache Kafka.
 
 use std::{collections::BTreeMap, time::Duration};
 

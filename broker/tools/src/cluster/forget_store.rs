@@ -142,7 +142,7 @@ impl Forgotten {
 }
 
 async fn deleted_tiered_topics(cluster: &Cluster) -> Result<Vec<String>, Error> {
-    if trash::Support::of(cluster).await? == trash::Support::Nothing {
+    if !trash::has_trash(cluster).await? {
         return Ok(Vec::new());
     }
 

@@ -62,7 +62,7 @@ impl LogDirs {
         };
         let admin = Admin::new(cluster.clone());
         let described = join_all(ids.iter().map(|id| admin.describe_log_dirs(*id, None))).await;
-        // Apache Kafka and older brokers have no trash to describe.
+        // Apache Kafka has no trash to describe.
         let trash = Survey::fetch(&cluster, None, self.connect.timeout.limit() / 4).await;
         let mut trash = trash.unwrap_or_default();
         trash.restrict_to(self.broker);

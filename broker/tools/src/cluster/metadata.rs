@@ -29,8 +29,8 @@ Examples:
   ottla cluster metadata --dir /var/lib/ottla/data --depth 3
 
 The root has source, features, quorum, brokers, topics, topic_ids, configs, users, acls, quotas and
-producer_ids; life from metadata.version 7, and remote_logs if there are any. Sensitive
-configuration values are hidden.";
+producer_ids; also life, and remote_logs if there are any. Sensitive configuration
+values are hidden.";
 
 /// The levels of a text tree without `--depth`.
 const DEFAULT_DEPTH: u16 = 2;

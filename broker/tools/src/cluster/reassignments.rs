@@ -24,7 +24,7 @@ use crate::{
     outcomes::Outcomes,
     output::{Output, Table, ids_cell, ignore_broken_pipe, optional_cell},
     printable::printable,
-    reassignments::{self, explain, numbers, wait},
+    reassignments::{self, numbers, wait},
     topic::partition_list::PartitionList,
 };
 
@@ -120,7 +120,7 @@ impl Reassignments {
             describe_topic(admin, topic).await?;
         }
         let selected = PartitionList::union(&self.partitions);
-        let mut moving = admin.list_partition_reassignments(None).await.map_err(explain)?;
+        let mut moving = admin.list_partition_reassignments(None).await?;
         moving.retain(|at, _| {
             (topics.is_empty() || topics.contains(&at.topic))
                 && selected.as_ref().is_none_or(|selected| selected.contains(at.partition.0))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use client::{
     Admin,
-    admin::{ConfigChange, ConfigResource, Operation, ResourceId, ResourceKind},
+    admin::{ConfigChange, ConfigResource, Operation, ResourceId},
 };
 use protocol::{ErrorCode, TopicName, api::describe_configs::DescribeConfigsResourceResult};
 use serde::Serialize;
@@ -59,7 +59,7 @@ pub(crate) async fn alter(
 ) -> Result<(), Error> {
     reject_unknown_keys(admin, resource, keys, changes).await?;
     let result = admin.alter_resource_configs(resource, changes, validate_only).await;
-    result.map_err(|error| explain(resource, keys, changes, error))
+    result.map_err(|error| explain(keys, changes, error))
 }
 
 /// Rejects the deletion of an unknown key. Brokers accept it, but it is most likely a typo.
@@ -87,7 +87,7 @@ pub(super) async fn describe(
     keys: Keys<'_>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
     let described = admin.describe_resource_configs(resource).await;
-    described.map_err(|error| explain(resource, keys, &[], error))
+    described.map_err(|error| explain(keys, &[], error))
 }
 
 /// Describes all keys of each topic, without their documentation.
@@ -109,21 +109,9 @@ pub(crate) async fn describe_topics(
     Ok(described)
 }
 
-fn explain(
-    resource: &ResourceId,
-    keys: Keys<'_>,
-    changes: &[ConfigChange],
-    error: client::Error,
-) -> Error {
+fn explain(keys: Keys<'_>, changes: &[ConfigChange], error: client::Error) -> Error {
     if error.code() == Some(ErrorCode::BrokerIdNotRegistered) {
         return Error::from(error).with_tip("`ottla cluster` lists the brokers");
-    }
-    // The message of 69bfdfb, which has neither type.
-    if matches!(resource.kind, ResourceKind::Group | ResourceKind::ClientMetrics)
-        && error.to_string().contains("resource type")
-    {
-        let tip = "the cluster is too old: upgrade every node, then run `ottla cluster upgrade`";
-        return Error::from(error).with_tip(tip);
     }
     explain_config_error(keys, changes.iter().map(as_pair), error)
 }

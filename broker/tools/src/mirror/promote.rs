@@ -116,7 +116,7 @@ impl Promote {
                 );
             }
             let outcome = if promotion.was_done { "already-writable" } else { "promoted" };
-            // Below metadata.version 6 the last check is not stored. An earlier one may be that of other topics.
+            // A promotion from before metadata.version 6 has no stored check. An earlier one may be that of other topics.
             let is_stored = !mirror.promoted.counts.is_empty()
                 && (!promotion.was_done || promotion.selection.is_whole());
             promotion.comparison.differences.retain(|it| it.severity != BLOCKING);
@@ -279,8 +279,7 @@ impl Promotion<'_> {
     }
 }
 
-/// The conditions for a promotion that a description shows not to hold. A paused mirror, or a broker of 0.2.0,
-/// gives no more.
+/// The conditions for a promotion that a description shows not to hold. A paused mirror gives no more.
 pub(super) fn obstacles(selection: &Selection, mirror: &DescribedMirror) -> Vec<String> {
     let mut obstacles = Vec::new();
     if mirror.is_paused {

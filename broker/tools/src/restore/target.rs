@@ -46,9 +46,6 @@ pub struct RestoreTarget {
     connect: Connect,
     pub(super) cluster: Cluster,
     pub(super) serving_at_start: usize,
-    pub(super) needs_upgrade: bool,
-    /// Whether every broker ends a restored partition at the recorded offset.
-    can_truncate: bool,
     admin: Admin,
     cluster_id: String,
     broker_count: usize,
@@ -119,14 +116,12 @@ impl RestoreTarget {
         for broker in &brokers {
             check_store(&admin, broker.id, url).await?;
         }
-        let level = check_metadata_version(&cluster).await?;
+        check_metadata_version(&cluster).await?;
         let topics = admin.list_topics().await?;
         let mut target = Self {
             connect: connect.clone(),
             cluster,
             serving_at_start: 0,
-            needs_upgrade: level < MetadataVersion::STORE_IDENTITY.level(),
-            can_truncate: level >= MetadataVersion::LIVES.level(),
             cluster_id: admin.describe_cluster().await?.cluster_id,
             admin,
             broker_count: brokers.len(),
@@ -244,14 +239,6 @@ impl RestoreTarget {
         if self.topics.contains_key(&topic.name) {
             return Err(exists());
         }
-        if topic.is_truncated && !self.can_truncate {
-            let message = format!(
-                "topic {} lacks its last segments, and the cluster's {} is too low to restore the rest",
-                topic.name,
-                MetadataVersion::FEATURE
-            );
-            return Err(Error::Cluster(message).with_tip("`ottla cluster upgrade` raises it"));
-        }
 
         let mut new = NewTopic::new(topic.name.clone())
             .partitions(i32::try_from(topic.partitions.len()).ok())
@@ -322,12 +309,13 @@ async fn check_store(admin: &Admin, broker: BrokerId, url: &str) -> Result<(), E
         .with_tip(format!("start every broker with {ENABLE_KEY}=true and {URL_KEY}={url}")))
 }
 
-async fn check_metadata_version(cluster: &Cluster) -> Result<i16, Error> {
+/// Brokers at a lower level would serve records that the restore has to hide.
+async fn check_metadata_version(cluster: &Cluster) -> Result<(), Error> {
     let features = cluster.any().await?.call(&api_versions_request()).await?.finalized_features;
-    let (name, needed) = (MetadataVersion::FEATURE, MetadataVersion::TIERED_STORAGE.level());
+    let (name, needed) = (MetadataVersion::FEATURE, MetadataVersion::PREVIOUS.level());
     let level = features.iter().find(|it| it.name == name).map_or(0, |it| it.max_version_level);
     if level >= needed {
-        return Ok(level);
+        return Ok(());
     }
     Err(Error::Cluster(format!("the cluster has {name} {level}, and a restore needs {needed}"))
         .with_tip("`ottla cluster upgrade` raises it"))

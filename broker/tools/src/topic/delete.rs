@@ -21,7 +21,7 @@ use crate::{
     record_count::{RecordCount, RecordCounts, count_all},
     topic_pattern::TopicSelection,
     trash::{
-        Support,
+        has_trash,
         purge::{erase_entries, purge_topics, warn_of_unreached},
         survey::Survey,
     },
@@ -75,13 +75,15 @@ impl Delete {
         };
         let Some(first) = names.first() else { return outcomes.finish(context, &self.output) };
 
-        let support = Support::of(&cluster).await?;
+        let has_trash = has_trash(&cluster).await?;
         let undo = match self.purge {
             true => {
-                check_right_to_purge(&cluster, support).await?;
+                if has_trash {
+                    check_right_to_purge(&cluster).await?;
+                }
                 Undo::Impossible("--purge skips the trash".to_owned())
             }
-            false => Undo::of(&cluster, support, first).await,
+            false => Undo::of(&cluster, has_trash, first).await,
         };
 
         // An ordinary deletion destroys no records yet, and does not wait for a count.
@@ -138,8 +140,8 @@ impl Delete {
         }
 
         let mut purged = Ok(());
-        if self.purge && support != Support::Nothing {
-            let purge = purge(&mut context, &cluster, support, &deleted, &topics, limit);
+        if self.purge && has_trash {
+            let purge = purge(&mut context, &cluster, &deleted, &topics, limit);
             purged = Box::pin(purge).await.map_err(|error| {
                 error.with_tip(
                     "the topics are deleted; `ottla trash purge --topic TOPIC` erases them",
@@ -182,11 +184,7 @@ impl Delete {
 }
 
 /// Fails before the deletion if the purge after it would be denied.
-async fn check_right_to_purge(cluster: &Cluster, support: Support) -> Result<(), Error> {
-    if support == Support::Nothing {
-        return Ok(());
-    }
-
+async fn check_right_to_purge(cluster: &Cluster) -> Result<(), Error> {
     let request = PurgeTrashRequest { entry_ids: Vec::new(), validate_only: true };
     match cluster.any().await?.call(&request).await?.error_code {
         ErrorCode::None => Ok(()),
@@ -200,11 +198,10 @@ async fn check_right_to_purge(cluster: &Cluster, support: Support) -> Result<(),
 }
 
 /// Erases the topics that were just deleted, with their earlier entries, such as truncated tails.
-/// `described` has the ids that a cluster without deleted topics in its metadata cannot supply.
+/// `described` has the ids of the topics that the metadata has purged at once.
 async fn purge(
     context: &mut Context,
     cluster: &Cluster,
-    support: Support,
     deleted: &[TopicName],
     described: &[Arc<Topic>],
     limit: Duration,
@@ -212,12 +209,11 @@ async fn purge(
     let names = BTreeSet::from_iter(deleted);
     let described = described.iter().filter(|topic| names.contains(&topic.name));
     let mut topic_ids: BTreeSet<_> = described.filter_map(|topic| topic.id).collect();
-    if support == Support::DeletedTopics {
-        let topics = undo::find_deleted(cluster, deleted).await?;
-        let in_trash: Vec<_> = topics.iter().map(|topic| topic.topic_id).collect();
-        purge_topics(cluster, &in_trash, false).await?;
-        topic_ids.extend(in_trash);
-    }
+
+    let topics = undo::find_deleted(cluster, deleted).await?;
+    let in_trash: Vec<_> = topics.iter().map(|topic| topic.topic_id).collect();
+    purge_topics(cluster, &in_trash, false).await?;
+    topic_ids.extend(in_trash);
 
     let mut survey = Survey::fetch(cluster, None, limit).await?;
     warn_of_unreached(context, &survey);

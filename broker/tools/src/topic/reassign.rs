@@ -24,7 +24,7 @@ use crate::{
     connect::Connect,
     output::{Output, Table, ids_cell, ignore_broken_pipe},
     printable::printable,
-    reassignments::{self, PARTITIONS_PER_REQUEST_MAX, explain, numbers},
+    reassignments::{self, PARTITIONS_PER_REQUEST_MAX, numbers},
 };
 
 const EXAMPLES: &str = "\
@@ -105,7 +105,7 @@ struct Snapshot {
 
 impl Snapshot {
     async fn read(admin: &Admin) -> Result<Self, Error> {
-        let moving = admin.list_partition_reassignments(None).await.map_err(explain)?;
+        let moving = admin.list_partition_reassignments(None).await?;
         let topics = admin.list_topics().await?;
         Ok(Self { topics: topics.into_iter().map(|it| (it.name.clone(), it)).collect(), moving })
     }
@@ -308,7 +308,7 @@ pub(crate) async fn send(
     }
 
     let options = options.atomic(true);
-    let results = admin.alter_partition_reassignments(changes, options).await.map_err(explain)?;
+    let results = admin.alter_partition_reassignments(changes, options).await?;
     let errors = results.values().filter_map(|result| result.as_ref().err());
     let refusals: Vec<_> =
         errors.filter(|error| error.code() != Some(ErrorCode::OperationNotAttempted)).collect();

@@ -33,7 +33,7 @@ use crate::{
     printable::{printable, shell_word},
     time::rfc3339,
     trash::{
-        RETRY_PAUSE, Support, access_gain, manage, parse_id,
+        RETRY_PAUSE, access_gain, manage, parse_id, require_trash,
         survey::Survey,
         verification::{self, Verification},
     },
@@ -151,7 +151,7 @@ impl Undelete {
 
     /// The id of the deleted topic that the command line means.
     async fn choose(&self, context: &mut Context, cluster: &Cluster) -> Result<TopicId, Error> {
-        Support::of(cluster).await?.require(Support::DeletedTopics)?;
+        require_trash(cluster).await?;
         let name = self.topic.name();
         let request =
             ManageTrashRequest { action: DESCRIBE, name: Some(name.clone()), ..Default::default() };

@@ -193,9 +193,8 @@ pub(crate) fn warn_of_unreached(context: &mut Context, survey: &Survey) {
     survey.warn_of_gaps(context);
     if !survey.gaps.is_empty() {
         context.warn(
-            "a broker that is left out erases a purged topic's logs when it returns, from \
-             metadata.version 7 on; for its other entries, such as truncated tails, run \
-             `ottla trash purge` then",
+            "a broker that is left out erases a purged topic's logs when it returns; for its other \
+             entries, such as truncated tails, run `ottla trash purge` then",
         );
     }
 }

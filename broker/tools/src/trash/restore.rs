@@ -14,9 +14,8 @@ use protocol::{
 use serde::Serialize;
 
 use super::{
-    Support,
     access_gain::{self, AccessGain},
-    manage, parse_id,
+    manage, parse_id, require_trash,
     survey::{Entry, Survey},
     verification::{self, Verification},
 };
@@ -125,7 +124,7 @@ impl Restore {
             return Err(Error::Usage("an entry is named twice".to_owned()));
         }
 
-        Support::of(cluster).await?.require(Support::DeletedTopics)?;
+        require_trash(cluster).await?;
         let entry_ids = self.entries.clone();
         let selection = DescribeTrashRequest { topic_ids: None, entry_ids, ..Default::default() };
         let mut survey = Survey::scan(cluster, selection, self.connect.timeout.limit() / 3).await?;

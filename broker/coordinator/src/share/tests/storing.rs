@@ -131,7 +131,7 @@ fn acknowledgement_stores_bytes_that_do_not_grow_with_the_state() {
         queue.settle("a", offset..offset + 1, ACCEPT);
         let (start_offset, batches) = queue.partition.to_stored();
         stored.apply(&write(3, (start_offset, changed_batches(&sent, &batches)))).unwrap();
-        let records = read(&log).records_for(stored.0.as_ref(), true);
+        let records = read(&log).records_for(stored.0.as_ref());
         bytes += records
             .iter()
             .map(|(key, value)| key.len() + value.as_deref().map_or(0, <[u8]>::len))
@@ -141,7 +141,7 @@ fn acknowledgement_stores_bytes_that_do_not_grow_with_the_state() {
         sent = batches;
     }
     assert!(bytes / 1000 < 300, "{bytes}");
-    log.extend(read(&log).records_for(None, true));
+    log.extend(read(&log).records_for(None));
     assert!(log.values().all(Option::is_none));
 }
 

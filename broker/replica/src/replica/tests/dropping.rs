@@ -57,7 +57,7 @@ fn protected_follower(isr: &[i32], protected_from: i32) -> Replica {
         protected_from: LeaderEpoch(protected_from),
         ..Default::default()
     };
-    replica.damage.apply_metadata(LOCAL, &(&record).into(), true);
+    replica.damage.apply_metadata(LOCAL, &(&record).into());
     replica
 }
 
@@ -85,7 +85,6 @@ fn committed_records_are_truncated_only_after_a_lossy_election_and_then_set_asid
     assert_eq!(set_aside(&[2], 0, 5), Err(Refusal::Committed(Offset(5))));
     assert_eq!(set_aside(&[2], 1, 5), Ok(Some(Offset(5))));
     assert_eq!(set_aside(&[1, 2], 1, 5), Err(Refusal::Committed(Offset(5))));
-    assert_eq!(set_aside(&[1, 2], -1, 5), Ok(None));
 }
 
 #[test]
@@ -103,7 +102,7 @@ fn log_that_restarts_after_a_lossy_election_goes_to_the_trash() {
         let mut partition =
             metadata::Partition::from(&metadata::record::PartitionRecord::default());
         partition.lossy_epoch = LeaderEpoch(lossy_epoch);
-        replica.damage.apply_metadata(LOCAL, &partition, true);
+        replica.damage.apply_metadata(LOCAL, &partition);
 
         // The leader's log starts after this one's end, or within it but after they diverge.
         let fetch = replica.fetch_position().unwrap();
@@ -125,8 +124,7 @@ fn log_that_restarts_after_a_lossy_election_goes_to_the_trash() {
 #[test]
 fn follower_requires_a_reason_for_its_leaders_start() {
     let reason = LeaderStart(Offset(3), StartReason::Missing);
-    assert_eq!(decide(&protected_follower(&[2], 0), reason.clone()), Err(Refusal::MustKeep));
-    assert!(decide(&protected_follower(&[2], -1), reason).is_ok());
+    assert_eq!(decide(&follower(&[2]), reason), Err(Refusal::MustKeep));
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(in crate::log_dirs) struct Cluster(ClusterImage);
 
 impl Cluster {
     pub(in crate::log_dirs) fn new() -> Self {
-        let (name, level) = (MetadataVersion::FEATURE.to_owned(), MetadataVersion::TRASH.level());
+        let (name, level) = (MetadataVersion::FEATURE.to_owned(), MetadataVersion::CURRENT.level());
         Self(ClusterImage::default()).with(FeatureLevelRecord::new(name, level))
     }
 

@@ -9,10 +9,10 @@
 //! An entry that a replica is about to start from never leaves. Before the first image, any entry may
 //! be such a one, so entries then yield only to the controller's store, which the image depends on.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use base::{config::BrokerConfig, runtime::observer::EraseCause};
-use metadata::{ClusterImage, MetadataVersion};
+use metadata::ClusterImage;
 use protocol::{PartitionIndex, Timestamp, Uuid, bug};
 use storage::{
     disk::Space,
@@ -86,12 +86,6 @@ impl Policy {
         Self { image, config, is_open, adopted }
     }
 
-    /// `None` is for ever. Release 0.2.0 promised never to delete the records that it set aside.
-    fn last_copy_retention(&self) -> Option<Duration> {
-        let may_expire = self.image.metadata_version() >= MetadataVersion::PROTECTED_RECORDS;
-        self.config.set_aside_retention.filter(|_| may_expire)
-    }
-
     fn standing(&self, entry: &TrashEntry) -> Standing {
         let key = (entry.topic_id, entry.partition.partition);
         let assignments = Assignments { image: &self.image, broker: self.config.node_id };
@@ -102,6 +96,7 @@ impl Policy {
             return Standing::awaited(entry);
         }
 
+        // An entry of release 0.2.0 has no time. That release promised never to delete its records.
         let kept = Standing::without_expiry(TrashClass::UntilCommand);
         let Some(time) = entry.time.filter(|_| entry.class() != TrashClass::UntilCommand) else {
             return kept;
@@ -112,7 +107,7 @@ impl Policy {
 
         // This includes the entry of an undeleted topic whose replica has not started from it: the
         // topic's leader may lack its records.
-        let Some(retention) = self.last_copy_retention() else { return kept };
+        let Some(retention) = self.config.set_aside_retention else { return kept };
         let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
         Standing {
             expires_at: Some(Timestamp(time.0.saturating_add(retention_ms))),

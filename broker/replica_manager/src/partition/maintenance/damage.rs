@@ -188,9 +188,9 @@ impl StateGuard<'_> {
     }
 
     /// See [`replica::Replica::receive_metadata`].
-    pub(crate) fn receive_metadata(&mut self, listed: &metadata::Partition, compares_logs: bool) {
+    pub(crate) fn receive_metadata(&mut self, listed: &metadata::Partition) {
         let (partition, was_unreported) = (self.partition, self.replica.damage().is_unreported());
-        if let Some(unchecked) = self.replica.receive_metadata(listed, compares_logs) {
+        if let Some(unchecked) = self.replica.receive_metadata(listed) {
             unchecked.iter().for_each(|offsets| self.log.suspect_offsets(offsets));
             // The partition was not hosted yet when opening it found damage.
             if !unchecked.is_empty()

@@ -104,5 +104,5 @@ pub(super) fn assign(partition: &Arc<Partition>, leader: BrokerId, epoch: i32) {
         partition_epoch,
         ..Default::default()
     };
-    partition.assign(&(&record).into(), true, None, &active);
+    partition.assign(&(&record).into(), None, &active);
 }

@@ -224,7 +224,7 @@ pub(super) fn no_result() -> Failure {
 
 fn unsupported(broker: BrokerId) -> Failure {
     Failure::unsent(&format!(
-        "broker {broker} serves no actions: it has ottla.console.actions.access=none or an older \
-         version, or this node's inter.broker.listener.name is not the broker's"
+        "broker {broker} serves no actions: it has ottla.console.actions.access=none, or this \
+         node's inter.broker.listener.name is not the broker's"
     ))
 }

@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use client::Cluster;
-use metadata::MetadataVersion;
 use protocol::{
     BrokerId, DirectoryId, TopicName,
     api::manage_trash::{
@@ -15,7 +14,7 @@ use crate::{
     Context, Error,
     printable::shell_word,
     time::rfc3339,
-    trash::{Support, manage, survey::Survey},
+    trash::{manage, survey::Survey},
 };
 
 /// Up to this many deleted topics, the command finds those whose volumes are too full to keep them.
@@ -42,24 +41,19 @@ pub(super) enum Undo {
 
 impl Undo {
     /// `name` keeps the response small.
-    pub(super) async fn of(cluster: &Cluster, support: Support, name: &TopicName) -> Self {
-        let reason = match support {
-            Support::Nothing => "this cluster has no trash".to_owned(),
-            Support::Entries => {
-                format!("metadata.version is below {}", MetadataVersion::TRASH.level())
-            }
-            Support::DeletedTopics => {
-                let name = Some(name.clone());
-                let request = ManageTrashRequest { action: DESCRIBE, name, ..Default::default() };
-                match manage(cluster, &request).await {
-                    Ok(response) if response.retention_ms != 0 => return Self::Possible,
-                    Ok(_) => "ottla.deleted.topic.retention.ms is 0".to_owned(),
-                    // The deletion needs other rights, and reports its own errors.
-                    Err(_) => return Self::Unknown,
-                }
-            }
-        };
-        Self::Impossible(reason)
+    pub(super) async fn of(cluster: &Cluster, has_trash: bool, name: &TopicName) -> Self {
+        if !has_trash {
+            return Self::Impossible("this cluster has no trash".to_owned());
+        }
+
+        let name = Some(name.clone());
+        let request = ManageTrashRequest { action: DESCRIBE, name, ..Default::default() };
+        match manage(cluster, &request).await {
+            Ok(response) if response.retention_ms != 0 => Self::Possible,
+            Ok(_) => Self::Impossible("ottla.deleted.topic.retention.ms is 0".to_owned()),
+            // The deletion needs other rights, and reports its own errors.
+            Err(_) => Self::Unknown,
+        }
     }
 }
 

@@ -11,10 +11,9 @@ pub(in crate::topic) struct Facts {
     /// `min.insync.replicas`, if a broker reported it.
     pub(super) min_insync_replicas: Option<usize>,
     pub(in crate::topic) has_controller: bool,
+    /// Ottla's controller compares logs when no available replica is known to be complete.
     /// Otherwise Apache Kafka's election rule applies.
     pub(super) is_ottla: bool,
-    /// Whether the controller compares logs when no available replica is known to be complete.
-    pub(super) compares_logs: bool,
     /// Whether the unfinished restore of a backup keeps the topic closed to clients.
     pub(super) is_restoring: bool,
     /// A replica's broker is missing here if it is not registered.

@@ -14,7 +14,7 @@ use client::{Admin, ConfigResource, Endpoint};
 use controller::{blocking, events::ClusterEventsRequest, join::join_all};
 use futures_util::future::join;
 use metadata::{
-    MetadataRecord, MetadataVersion,
+    MetadataRecord,
     record::{FenceReason, LeaderRecoveryState},
 };
 use protocol::{
@@ -228,11 +228,6 @@ async fn from_metadata(
                 state.leader = Some(record.leader).filter(|id| id.0 >= 0);
             }
         }
-        if let MetadataRecord::FeatureLevel(record) = &record
-            && record.name == MetadataVersion::FEATURE
-        {
-            facts.compares_logs = record.level >= MetadataVersion::REPLICA_REPAIR.level();
-        }
         if let MetadataRecord::RegisterBroker(record) = record {
             let state = match (record.fenced, record.in_controlled_shutdown) {
                 (true, _) => BrokerState::Fenced(record.fence_reason),
@@ -428,7 +423,7 @@ fn add_notes(facts: &mut Facts, topic: &DescribeTopicPartitionsResponseTopic, is
         ),
         (
             logs.any(|log| log.epochs.is_none()),
-            "Apache Kafka and older Ottla brokers do not report a follower's leader epochs, so \
+            "Apache Kafka does not report a follower's leader epochs, so \
              logs are compared by offset only, and every loss is a lower bound",
         ),
     ];

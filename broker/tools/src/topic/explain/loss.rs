@@ -75,7 +75,7 @@ impl UncleanElection {
         }
         let is_eligible = |id: &BrokerId| state.isr.contains(id) || state.elr.contains(id);
         let winner = state.unclean_election_winner(&may_lead);
-        let by_logs = facts.compares_logs && !winner.as_ref().is_some_and(is_eligible);
+        let by_logs = facts.is_ottla && !winner.as_ref().is_some_and(is_eligible);
         let winner = by_logs.then(|| most_complete(partition, &may_lead)).flatten().or(winner);
         let comparison = Comparison::of(partition);
         let replicas = state.replicas.iter().map(|id| {

@@ -124,7 +124,6 @@ impl Probe {
                 let reading = match found.error_code {
                     ErrorCode::None if found.offset.0 >= 0 => Ok(reading),
                     ErrorCode::KafkaStorageError => Err(found.error_code),
-                    // An older Ottla refuses the debugging replica on a follower.
                     _ => continue,
                 };
                 readings.insert(found.partition_index, reading);

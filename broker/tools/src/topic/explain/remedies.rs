@@ -52,7 +52,7 @@ pub(super) fn remedies(
 
     // Only these can end an outage without an unclean election.
     let compares_logs =
-        facts.compares_logs && problem.causes.iter().all(|it| it.role == Role::OutOfSync);
+        facts.is_ottla && problem.causes.iter().all(|it| it.role == Role::OutOfSync);
     let can_lead =
         |cause: &&Cause| compares_logs || cause.role != Role::OutOfSync || cause.last_known_leader;
     let mut causes: Vec<&Cause> = problem.causes.iter().collect();
@@ -191,7 +191,7 @@ fn clean_election(facts: &Facts, causes: &[Cause]) -> Option<Remedy> {
     let last = causes.iter().find(|cause| cause.last_known_leader)?.broker;
     let has_elr = causes.iter().any(|cause| cause.role == Role::Elr);
     Some(safe(match has_elr {
-        true if facts.compares_logs => "The controller then elects the first ELR member that returns, which has all committed \
+        true if facts.is_ottla => "The controller then elects the first ELR member that returns, which has all committed \
              records. A member that had crashed leaves the ELR instead; once all have, it compares the \
              logs of all replicas."
             .to_owned(),

@@ -59,7 +59,6 @@ impl Case {
             min_insync_replicas: Some(2),
             has_controller: true,
             is_ottla: true,
-            compares_logs: false,
             is_restoring: false,
             brokers: state.replicas.iter().map(|id| (*id, Broker::default())).collect(),
             partitions: [(PartitionIndex(0), Partition { state, replicas, group_offsets: vec![] })]
@@ -154,7 +153,6 @@ fn follower_that_is_behind_at_one_reading_is_healthy() {
 #[test]
 fn election_that_compares_logs_names_the_awaited_broker_and_the_best_candidate() {
     let mut case = Case::offline(&[]);
-    case.0.compares_logs = true;
     case.replica(1).log = Some(log(&[(0, 0)], 40));
     case.stop(3);
     assert_eq!(case.election().winner, Some(2));
@@ -327,14 +325,18 @@ fn report_says_when_the_winner_led_last() {
 }
 
 #[test]
-fn winner_follows_the_controllers_rule_and_not_the_logs() {
-    let mut case = Case::offline(&[2]);
+fn winner_follows_kafkas_rule_and_not_the_logs() {
+    let mut case = Case::offline(&[]);
+    case.0.is_ottla = false;
     case.partition().state.last_known_elr = ids(&[3]);
     case.replica(3).log = Some(log(&[(0, 0)], 40));
     assert_eq!((case.election().winner, case.election().better_candidate()), (Some(3), Some(1)));
     let advice = case.report().problems.remove(0).remedies.pop().unwrap().description;
     assert!(advice.contains("stop broker 3"), "{advice}");
-    case.0.is_ottla = false;
+
+    // Kafka prefers the last known leader only once the ELR is empty.
+    case.partition().state.elr = ids(&[2]);
+    case.stop(2);
     assert_eq!((case.election().winner, case.election().better_candidate()), (Some(1), None));
 }
 
@@ -486,7 +488,6 @@ fn hanging_transaction_is_a_problem_with_the_command_that_aborts_it() {
 #[test]
 fn unregistered_last_leader_is_awaited_without_a_limit() {
     let mut case = Case::offline(&[]);
-    case.0.compares_logs = true;
     case.0.brokers.remove(&BrokerId(1));
     let remedies = |case: &Case| {
         format!("{:?}", diagnose(&case.0, &Commands::default(), 10).problems[0].remedies)
