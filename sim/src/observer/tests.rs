@@ -66,7 +66,7 @@ fn events_of_dead_processes_are_ignored() {
 }
 
 #[test]
-fn external_coverage_points_are_counted() {
+fn coverage_points_are_counted() {
     let observer = observer();
     observer.model().coverage.reach("a client was throttled");
     observer.model().coverage.reach("a client was throttled");
