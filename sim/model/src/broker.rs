@@ -234,7 +234,7 @@ impl Broker {
             (partition.partition_epoch, partition.isr, partition.elr) =
                 (*elected_in, Vec::new(), Vec::new());
         }
-        self.replica.receive_metadata(&partition, true);
+        self.replica.receive_metadata(&partition);
         let _ = self.replica.update_active_brokers(Arc::clone(active));
         self.update_role();
         if follows {
