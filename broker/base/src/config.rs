@@ -111,8 +111,6 @@ pub use reserve::Reserve;
 pub use system::read_text;
 
 use endpoints::Endpoints;
-#[cfg(feature = "cli")]
-pub use jvm_options::has_jvm_trust_store;
 use memory::explicit_size;
 use security::Security;
 use sources::{FOREVER, Settings};

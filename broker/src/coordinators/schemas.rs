@@ -129,7 +129,7 @@ impl SchemaRegistry {
     ) -> Result<CallRegistryResponse, Error> {
         if !self.cluster.metadata.image().has_registry() {
             let reason = "the registry is off: no registered broker has ottla.registry.listener";
-            return Err(Code::StoreFailed.error(reason.to_owned()));
+            return Err(Code::StoreFailed.error(reason));
         }
         if call.body.len() > BODY_BYTES_MAX {
             return Err(Code::TooLarge

@@ -238,7 +238,8 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_112, 0, 0),
                     (10_113, 0, 0),
                     (10_120, 0, 0),
-                    (10_121, 0, 0)
+                    (10_121, 0, 0),
+                    (10_130, 0, 0)
                 ]
             ]
             .concat()

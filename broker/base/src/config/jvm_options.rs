@@ -143,12 +143,6 @@ impl<'a> JvmOptions<'a> {
     }
 }
 
-/// Whether the JVM options of an environment name a trust store.
-#[cfg(feature = "cli")]
-pub fn has_jvm_trust_store(environment: &[(String, String)]) -> bool {
-    !JvmOptions(environment).default_trust().is_empty()
-}
-
 /// The `krb5.conf` that the JVM options of an environment name.
 pub fn jvm_kerberos_file(environment: &[(String, String)]) -> Option<&str> {
     JvmOptions(environment).property(KERBEROS_FILE).map(|(path, _)| path)
