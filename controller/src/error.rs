@@ -73,7 +73,7 @@ pub enum Error {
 
     /// The metadata needs a migration, but a node of an older release is running.
     #[error(
-        "node {node} runs an older release, and the cluster's metadata.version is {level}, but a \
+        "node {node} runs an older release, and this node's metadata.version is {level}, but a \
          rolling upgrade needs {}. {MIGRATION_ADVICE}",
         MetadataVersion::PREVIOUS
     )]

@@ -240,7 +240,8 @@ impl VoterChanges {
             return Err(unreachable(&found.error_code));
         }
         let image = Arc::clone(&self.published.current().image);
-        let mut levels = image.features().iter();
+        // No node supports the levels of old metadata, whose migration may need this voter.
+        let mut levels = image.features().iter().filter(|_| !image.needs_migration());
         if let Some((name, level)) =
             levels.find(|(name, level)| *level > 0 && !connection.has_feature(name, *level))
         {

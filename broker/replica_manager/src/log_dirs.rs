@@ -190,7 +190,6 @@ impl LogManager {
             for error in dir.checkpoint_errors() {
                 warn!(error = %error, "ignoring an unreadable checkpoint file");
             }
-            dir.update_checksums_marker()?;
             // Later lookups of an entry then need no I/O.
             dir.list_trash()?;
             let handle =
@@ -294,11 +293,22 @@ impl LogManager {
         }
     }
 
+    /// Whether the broker has got its first metadata. It writes no checkpoint before, so that a node that
+    /// the cluster refuses leaves them as its former release needs them.
+    #[must_use]
+    pub fn has_image(&self) -> bool {
+        self.image.load().is_some()
+    }
+
     /// Closes all logs in parallel, then writes the checkpoints, and the clean shutdown marker of each directory that
     /// needs no recovery: all its logs were opened and closed, or it was not written to since its
     /// last marker. A negative epoch writes no marker, because this process never registered as a
     /// broker.
     pub(crate) async fn close(&self, hosted: Vec<Arc<Partition>>, epoch: BrokerEpoch) {
+        if epoch < BrokerEpoch(0) && !self.has_image() {
+            return;
+        }
+
         let mut open = self.locations.lock().clone();
         let closings = hosted.into_iter().map(|partition| async move {
             let closed = partition.close().await;

@@ -159,7 +159,7 @@ pub(super) fn start(
             every(broker, interval, blocking(move |broker| task(broker, &dir)))
         };
         tasks.extend([
-            on_dir(config.recovery_point_checkpoint_interval, |_, dir| dir.checkpoint()),
+            on_dir(config.recovery_point_checkpoint_interval, checkpoint_recovery_points),
             on_dir(config.high_watermark_checkpoint_interval, checkpoint_high_watermarks),
             on_dir(FREE_SPACE_CHECK_INTERVAL, |_, dir| dir.check_disk_space()),
         ]);
@@ -217,7 +217,17 @@ async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
     }
 }
 
+fn checkpoint_recovery_points(broker: &Broker, dir: &LogDirHandle) {
+    if broker.replicas.log_dirs.has_image() {
+        dir.checkpoint();
+    }
+}
+
 fn checkpoint_high_watermarks(broker: &Broker, dir: &LogDirHandle) {
+    if !broker.replicas.log_dirs.has_image() {
+        return;
+    }
+
     let changed = broker.replicas.log_dirs.signals.partitions_to_check();
     changed
         .iter()

@@ -84,6 +84,7 @@ pub struct LogDir {
     checkpoint_errors: Vec<Error>,
     /// See [`before_checksums`].
     predates_checksums: bool,
+    is_checksums_marker_current: Mutex<bool>,
     journal: Journal,
     trash: TrashIndex,
     /// The files and block numbers at which reads have failed.
@@ -141,6 +142,7 @@ impl LogDir {
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
             checkpoint_errors,
             predates_checksums,
+            is_checksums_marker_current: Mutex::default(),
             journal,
             trash: TrashIndex::default(),
             bad_blocks: Mutex::default(),
@@ -469,6 +471,8 @@ impl LogDir {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn checkpoint_high_watermarks(&self) -> Result<(), Error> {
         self.ensure_present()?;
+        self.update_checksums_marker()?;
+
         let checkpoint = &self.high_watermarks;
         self.check(checkpoint.path(), checkpoint.write(&*self.disk))
     }
@@ -481,6 +485,8 @@ impl LogDir {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn checkpoint(&self) -> Result<(), Error> {
         self.ensure_present()?;
+        self.update_checksums_marker()?;
+
         for checkpoint in [&self.recovery_points, &self.log_start_offsets, &self.cleaner_offsets] {
             self.check(checkpoint.path(), checkpoint.write(&*self.disk))?;
         }
@@ -514,6 +520,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn begin_writing(&self) -> Result<(), Error> {
+        self.update_checksums_marker()?;
         self.before_write()
     }
 

@@ -2,6 +2,7 @@
 //! never beside a running node of an older release.
 
 use std::{
+    collections::BTreeMap,
     fs,
     ops::Range,
     os::unix::fs::PermissionsExt as _,
@@ -54,7 +55,8 @@ async fn migrations_of_later_levels_survive_a_kill_at_each_write() {
 
 #[tokio::test]
 async fn running_broker_of_an_older_release_stops_the_controller_before_it_writes() {
-    let host = level_6_data::DATA_SET.unpack(SETTINGS).remove(0);
+    let host = released_data::DATA_SET.unpack(SETTINGS).remove(0);
+    let checkpoints_before = checkpoints(&host);
     let before = stored(&host.metadata_dir());
     let broker_epoch = before.image.brokers().get(BrokerId(2)).unwrap().epoch;
     let heartbeat =
@@ -81,6 +83,27 @@ async fn running_broker_of_an_older_release_stops_the_controller_before_it_write
     let after = stored(&host.metadata_dir());
     assert_eq!((after.term, after.last_entry), (before.term, before.last_entry));
     assert!(!host.metadata_dir().join(BACKUP).exists());
+    assert_eq!(checkpoints(&host), checkpoints_before);
+}
+
+#[tokio::test]
+async fn added_voter_with_a_new_address_is_found() {
+    let mut hosts = level_3_data::DATA_SET.unpack(SETTINGS);
+    let original = stored(&hosts[0].metadata_dir()).last_image;
+    for host in &mut hosts {
+        // The stored addresses then lead nowhere.
+        host.override_env(|env| env.net = Arc::new(client::net::Tcp));
+    }
+
+    assert_migrates(hosts, &original).await;
+}
+
+/// The checkpoints of a log directory with their copies, and the marker of missing checksums.
+fn checkpoints(host: &Host) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(host.log_dir()).unwrap().map(|entry| entry.unwrap().path());
+    let is_checkpoint =
+        |path: &PathBuf| path.file_name().unwrap().to_string_lossy().contains("check");
+    paths.filter(is_checkpoint).map(|path| (path.clone(), fs::read(path).unwrap())).collect()
 }
 
 /// Migrates the data set once, and copies the three nodes' metadata before each write. Each copy is what

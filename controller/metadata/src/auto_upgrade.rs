@@ -1,13 +1,15 @@
 //! The rules by which `metadata.version` rises without an operator.
 //!
 //! The active controller records the time at which it first finds every node on this release, and
-//! raises the level a week later. Until then any node can be rolled back, which starts the week again.
+//! raises the level a week later. The rise cannot be undone, so whatever casts doubt on that week
+//! starts it again: a rollback of any node, a hold, or a disaster recovery.
 
 use protocol::{BrokerId, Timestamp, api::describe_upgrade::DescribeUpgradeResponse};
 
 use crate::{
-    AUTO_UPGRADE_KEY, BrokerRegistration, ClusterImage, MetadataVersion, config::Overrides,
-    record::FeatureLevelRecord,
+    AUTO_UPGRADE_KEY, BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion,
+    config::Overrides,
+    record::{BrokerFeature, FeatureLevelRecord},
 };
 
 /// The feature in the registration of a broker whose static configuration holds the upgrade back.
@@ -15,6 +17,16 @@ pub const HOLD_FEATURE: &str = "ottla.upgrade.hold";
 
 /// For how long all nodes run this release before the level rises.
 const DELAY_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+
+/// The current time, as far as the nodes' clocks agree. The week runs from the later bound until the
+/// earlier one, so that wrong clocks can only lengthen it, unless they are a majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeBounds {
+    /// The latest time that a majority of the clocks has reached.
+    pub earliest: Timestamp,
+    /// The earliest time that a majority of the clocks has not passed.
+    pub latest: Timestamp,
+}
 
 /// The release that a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,13 +69,43 @@ struct Blockers {
     holding: Vec<BrokerId>,
 }
 
+impl Blockers {
+    /// A silent controller only delays the rise, or else every restart would postpone it.
+    fn cancel_the_week(&self) -> bool {
+        !self.older.is_empty() || !self.holding.is_empty()
+    }
+
+    fn is_empty(&self) -> bool {
+        !self.cancel_the_week() && self.silent.is_empty()
+    }
+}
+
 impl ClusterImage {
-    /// The record that starts the delay, cancels it, or raises the level. `now` is the majority's time.
+    /// Cancels the week if the record shows that an older release has run, however briefly.
+    pub(crate) fn notice_rollback(&mut self, record: &MetadataRecord) {
+        if self.features().upgradable_since().is_none() {
+            return;
+        }
+
+        let is_rollback = match record {
+            MetadataRecord::RegisterBroker(record) => !supports_current(&record.features),
+            // After a rollback of all controllers, only this record shows it.
+            MetadataRecord::History(record) => {
+                record.writer_level < MetadataVersion::CURRENT.level()
+            }
+            _ => false,
+        };
+        if is_rollback {
+            self.cancel_upgrade();
+        }
+    }
+
+    /// The record that starts the week, cancels it, or raises the level.
     #[must_use]
     pub fn auto_upgrade(
         &self,
         controllers: &[NodeBuild],
-        now: Timestamp,
+        now: TimeBounds,
     ) -> Option<FeatureLevelRecord> {
         if self.metadata_version() != MetadataVersion::PREVIOUS {
             return None;
@@ -72,17 +114,17 @@ impl ClusterImage {
         let record = |level: MetadataVersion| {
             FeatureLevelRecord::new(MetadataVersion::FEATURE, level.level())
         };
-        let Blockers { older, silent, holding } = self.upgrade_blockers(controllers);
+        let blockers = self.upgrade_blockers(controllers);
         match self.features().upgradable_since() {
-            Some(_) if !older.is_empty() => Some(record(MetadataVersion::PREVIOUS)),
-            _ if !older.is_empty() || !silent.is_empty() => None,
-            None => {
-                Some(FeatureLevelRecord { upgradable_at: now, ..record(MetadataVersion::PREVIOUS) })
+            Some(_) if blockers.cancel_the_week() => Some(record(MetadataVersion::PREVIOUS)),
+            _ if !blockers.is_empty() => None,
+            None => Some(FeatureLevelRecord {
+                upgradable_at: now.latest,
+                ..record(MetadataVersion::PREVIOUS)
+            }),
+            Some(since) => {
+                (now.earliest >= due_at(since)).then(|| record(MetadataVersion::CURRENT))
             }
-            Some(since) if holding.is_empty() && now >= due_at(since) => {
-                Some(record(MetadataVersion::CURRENT))
-            }
-            Some(_) => None,
         }
     }
 
@@ -99,12 +141,14 @@ impl ClusterImage {
         }
         response.level = MetadataVersion::CURRENT.level();
 
-        let Blockers { older, silent, holding } = self.upgrade_blockers(controllers);
-        let since = self.features().upgradable_since().or_else(|| silent.is_empty().then_some(now));
-        if let Some(since) = since.filter(|_| older.is_empty()) {
-            response.due_at = due_at(since);
+        let blockers = self.upgrade_blockers(controllers);
+        match self.features().upgradable_since() {
+            Some(since) if !blockers.cancel_the_week() => response.due_at = due_at(since),
+            None if blockers.is_empty() => response.due_at = due_at(now),
+            _ => {}
         }
 
+        let Blockers { older, silent, holding } = blockers;
         for id in older {
             let is_down = self.brokers().get(id).is_some_and(|broker| broker.fenced);
             response.blockers.push(if is_down {
@@ -154,15 +198,18 @@ impl ClusterImage {
 
 /// A broker's registration counts also while it is down: it could not register again above its level.
 fn build_of(broker: &BrokerRegistration) -> NodeBuild {
-    let offered = |name: &str| broker.features.iter().find(|feature| feature.name == name);
-    let is_current = offered(MetadataVersion::FEATURE)
-        .is_some_and(|feature| feature.max_level >= MetadataVersion::CURRENT.level());
-
     NodeBuild {
         id: broker.id,
-        support: if is_current { Support::Current } else { Support::Older },
-        holds_upgrade: offered(HOLD_FEATURE).is_some(),
+        support: if supports_current(&broker.features) { Support::Current } else { Support::Older },
+        holds_upgrade: broker.features.iter().any(|feature| feature.name == HOLD_FEATURE),
     }
+}
+
+fn supports_current(features: &[BrokerFeature]) -> bool {
+    features.iter().any(|feature| {
+        feature.name == MetadataVersion::FEATURE
+            && feature.max_level >= MetadataVersion::CURRENT.level()
+    })
 }
 
 fn due_at(since: Timestamp) -> Timestamp {

@@ -15,9 +15,9 @@ use crate::{
     acl::Acls,
     quota::ClientQuotas,
     record::{
-        AclRecord, FeatureLevelRecord, HistoryRecord, LastBrokerEpochRecord, LifeRecord,
-        PartitionRecord, ProducerIdsRecord, RecoveryRecord, RemoteLogRecord, RemoteLogState,
-        RemoveTopicRecord, TopicRecord, TrashTopicRecord,
+        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, LifeRecord, PartitionRecord,
+        ProducerIdsRecord, RecoveryRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord,
+        TopicRecord, TrashTopicRecord,
     },
 };
 
@@ -169,6 +169,7 @@ impl ClusterImage {
     /// another cluster.
     pub fn replay(&mut self, record: &MetadataRecord) {
         self.history.count_record();
+        self.notice_rollback(record);
         match record {
             MetadataRecord::RegisterBroker(record) => self.brokers_mut().register(record),
             MetadataRecord::UnregisterBroker(record) => self.brokers_mut().unregister(record),
@@ -192,7 +193,7 @@ impl ClusterImage {
             MetadataRecord::DelegationToken(record) => self.credentials.set_token(record),
             MetadataRecord::RemoveDelegationToken(record) => self.credentials.remove_token(record),
             MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
-            MetadataRecord::History(record) => self.replay_history(record),
+            MetadataRecord::History(record) => self.history = record.into(),
             MetadataRecord::Life(record) => self.life = Some(Arc::new(record.clone())),
             MetadataRecord::Mirror(record) => self.mirrors_mut().set(record),
             MetadataRecord::RemoveMirror(record) => self.mirrors_mut().remove(record),
@@ -294,14 +295,9 @@ impl ClusterImage {
         self.topics_mut().add_partition(record.topic_id, record.partition, partition);
     }
 
-    fn replay_history(&mut self, record: &HistoryRecord) {
-        self.history = record.into();
-
-        // After a rollback of all controllers, only this record shows that an older release has run.
-        let is_from_older_release = record.writer_level < MetadataVersion::CURRENT.level();
-        if is_from_older_release && self.features.upgradable_since().is_some() {
-            Arc::make_mut(&mut self.features).cancel_upgrade();
-        }
+    /// Makes `metadata.version` wait for a whole week again.
+    pub(crate) fn cancel_upgrade(&mut self) {
+        Arc::make_mut(&mut self.features).cancel_upgrade();
     }
 
     fn add_topic(&mut self, record: &TopicRecord) {

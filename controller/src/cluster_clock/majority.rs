@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use metadata::auto_upgrade::TimeBounds;
 use protocol::{BrokerId, Timestamp, sync::Mutex};
 use tokio::time::Instant;
 
@@ -45,6 +46,13 @@ impl MajorityClock {
 
         self.own.follow(time, now);
         Some(time)
+    }
+
+    /// [`Self::majority_time`], and its counterpart for the start of a period, which may only err late.
+    pub(crate) fn bounds(&self) -> Option<TimeBounds> {
+        let earliest = self.majority_time()?;
+        let latest = self.votes.lock().upper_bound(Instant::now())?;
+        Some(TimeBounds { earliest, latest })
     }
 
     /// Fenced brokers are included: after a restart of the whole cluster, all brokers are fenced.

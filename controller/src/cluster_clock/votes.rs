@@ -83,6 +83,13 @@ impl ClockVotes {
         self.result = Some(Reading { time, at: now });
         Some(time)
     }
+
+    /// The earliest time that a majority of the votes has not passed; `None` without votes.
+    pub(super) fn upper_bound(&self, now: Instant) -> Option<Timestamp> {
+        let mut times: Vec<_> = self.by_node.values().map(|vote| vote.time_at(now)).collect();
+        times.sort_unstable();
+        times.get(times.len() / 2).copied()
+    }
 }
 
 #[cfg(test)]

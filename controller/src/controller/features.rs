@@ -69,7 +69,7 @@ impl Controller {
         }
 
         let controllers = controller_builds(&self.survey, &self.settings, SURVEY_TIME_MAX).await;
-        let now = self.clock.majority_time().unwrap_or_else(|| self.clock.own.stamp_time());
+        let now = self.clock.bounds().map_or_else(|| self.clock.own.stamp_time(), |now| now.latest);
         Ok(self.image().describe_upgrade(&controllers, now))
     }
 }

@@ -18,8 +18,7 @@ use crate::{
 /// The time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The builds of this controller and of the others. Observers that do not respond are left out, because
-/// the quorum does not depend on them.
+/// The builds of this controller and of the others. Observers count too, since each may hold the upgrade back.
 pub(crate) async fn controller_builds(
     survey: &Survey,
     settings: &Settings,
@@ -31,12 +30,11 @@ pub(crate) async fn controller_builds(
         holds_upgrade: auto_upgrade::is_held_by(&settings.static_config),
     }];
 
-    for Peer { id, is_voter, build } in survey.peers(limit).await {
+    for Peer { id, build, .. } in survey.peers(limit).await {
         let support = match &build {
             Ok(build) if build.supports_current() => Support::Current,
             Ok(_) => Support::Older,
-            Err(_) if is_voter => Support::Unknown,
-            Err(_) => continue,
+            Err(_) => Support::Unknown,
         };
         let holds_upgrade = build.is_ok_and(|build| build.holds_upgrade);
         builds.push(NodeBuild { id, support, holds_upgrade });
@@ -70,7 +68,7 @@ impl AutoUpgrade {
 
     async fn check(&self) {
         // Only the active controller has this time. One node's clock must not shorten the delay.
-        let Some(now) = self.clock.majority_time() else { return };
+        let Some(now) = self.clock.bounds() else { return };
         let controllers = controller_builds(&self.survey, &self.settings, REQUEST_TIMEOUT).await;
 
         // Even a decision without records would cost a round trip to the quorum.
@@ -94,7 +92,7 @@ impl AutoUpgrade {
                 metadata::AUTO_UPGRADE_KEY
             );
         } else {
-            tracing::info!(%level, "a node runs an older release again; metadata.version does not rise");
+            tracing::info!(%level, "metadata.version does not rise; `ottla cluster status` has the reason");
         }
     }
 }

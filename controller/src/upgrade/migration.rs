@@ -1,7 +1,7 @@
 //! Migrates metadata from before the previous release, in a cluster that was stopped.
 //!
 //! 1. A controller with such metadata takes no part in Raft, and serves no broker, until it has found
-//!    that no node runs an older release. If one does, it stops, and its data is as that release left it.
+//!    that no node runs an older release. If one does, it stops, and that release can run its data again.
 //! 2. The elected leader saves a backup of the metadata.
 //! 3. Only then is it active, and its first entry has the records of the migration. That entry is
 //!    atomic, so after a crash the metadata is either migrated, or starts again at step 1.
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use self::rules::BrokerBuilds;
 use self::rules::{Evidence, Verdict};
-use super::survey::Survey;
+use super::survey::{Peer, Survey};
 use crate::{
     Error, blocking,
     disaster_recovery::backup::Backup,
@@ -71,13 +71,19 @@ impl Migration {
                 continue;
             }
 
-            match self.assess(started_at).await {
+            let has_waited = started_at.elapsed() >= self.session_timeout;
+            let peers = self.survey.peers(REQUEST_TIMEOUT).await;
+            let silent: Vec<_> =
+                peers.iter().filter_map(|peer| peer.build.as_ref().err()).collect();
+
+            match self.assess(&peers, has_waited) {
                 Verdict::Stop { node } => {
                     let level = applied.image.metadata_version().level();
                     return self.quorum.fail(Error::OlderNode { node, level });
                 }
                 Verdict::Wait if self.quorum.is_held() && warnings.are_due() => tracing::info!(
                     level = %applied.image.metadata_version(),
+                    ?silent,
                     "the metadata needs a migration; waiting for the other nodes to start with \
                      this release"
                 ),
@@ -95,23 +101,17 @@ impl Migration {
         }
     }
 
-    async fn assess(&self, started_at: Instant) -> Verdict {
-        // A newcomer's image is not the cluster's yet.
-        if self.quorum.is_catching_up() {
-            return Verdict::Wait;
-        }
-
-        let has_waited = started_at.elapsed() >= self.session_timeout;
-        let peers = self.survey.peers(REQUEST_TIMEOUT).await;
+    fn assess(&self, peers: &[Peer], has_waited: bool) -> Verdict {
+        // A newcomer's image is not the cluster's yet, and any image may have changed during the survey.
         let image = Arc::clone(&self.published.current().image);
-        if !image.needs_migration() {
+        if self.quorum.is_catching_up() || !image.needs_migration() {
             return Verdict::Wait;
         }
 
         rules::assess(&Evidence {
             image: &image,
             voters: self.quorum.info().voters.len(),
-            peers: &peers,
+            peers,
             brokers: &self.brokers.lock(),
             has_waited,
         })

@@ -70,7 +70,9 @@ impl Survey {
             let endpoint = self.quorum.endpoint_of(*key, &member.endpoint);
             requests.push(async move {
                 let build = timeout(limit, self.ask(id, &endpoint)).await;
-                let build = build.unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
+                let build = build.unwrap_or_else(|_| {
+                    Err(format!("{endpoint} has not responded within {limit:?}"))
+                });
                 Peer { id, is_voter, build }
             });
         }

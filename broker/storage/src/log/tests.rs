@@ -603,7 +603,6 @@ fn missing_checksums_raise_doubt_only_in_a_directory_that_had_them() {
         let Fixture { root, log } = fixture;
         drop(log);
         let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
-        dir.update_checksums_marker().unwrap();
         dir.checkpoint().unwrap();
         drop(dir);
 

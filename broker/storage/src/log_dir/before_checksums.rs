@@ -28,15 +28,21 @@ pub(super) fn detect(disk: &dyn Disk, path: &Path, recovery_points: &Checkpoint)
 
 impl LogDir {
     /// Writes the marker of a directory from before checksums, or removes it once all its logs have
-    /// them. A broker calls this before it writes a checkpoint. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn update_checksums_marker(&self) -> Result<(), Error> {
+    /// them. It acts once, before the first write of a log or a checkpoint. Blocks.
+    pub(super) fn update_checksums_marker(&self) -> Result<(), Error> {
         if !self.predates_checksums {
             return Ok(());
         }
 
+        let mut is_current = self.is_checksums_marker_current.lock();
+        if !*is_current {
+            self.write_or_remove_marker()?;
+            *is_current = true;
+        }
+        Ok(())
+    }
+
+    fn write_or_remove_marker(&self) -> Result<(), Error> {
         let marker = self.path.join(MARKER);
         if self.have_all_logs_checksums()? {
             return self.remove_if_exists(&marker).map(drop);

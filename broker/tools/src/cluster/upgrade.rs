@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use clap::Args;
 use client::{Admin, Cluster, admin::NewLevel, cluster::Pool, connection::api_versions_request};
 use futures_util::future::try_join_all;
+use metadata::MetadataVersion;
 use protocol::{BrokerId, api::api_versions::ApiVersionsResponse};
 use tokio::time::sleep;
 
@@ -125,13 +126,23 @@ impl BrokerFeatures {
 /// some broker holds back.
 fn common_levels(brokers: &[BrokerFeatures], finalized: &Levels) -> (Levels, Vec<String>) {
     let mut levels = highest(brokers.iter().map(|broker| &broker.supported));
+    // All brokers may still run the release before this command's.
+    if let Some(target) = levels.get_mut(MetadataVersion::FEATURE) {
+        *target = (*target).max(MetadataVersion::CURRENT.level());
+    }
+
     let mut warnings = Vec::new();
     for (name, target) in &mut levels {
-        let supported = brokers.iter().map(|broker| (level(&broker.supported, name), broker.id));
-        if let Some((lowest, id)) = supported.min().filter(|(lowest, _)| lowest < target) {
-            warnings
-                .push(format!("broker {id} does not support {name} {target}: upgrade it first"));
-            *target = lowest.max(level(finalized, name));
+        let highest = *target;
+        for broker in brokers {
+            let supported = level(&broker.supported, name);
+            if supported < highest {
+                let id = broker.id;
+                warnings.push(format!(
+                    "broker {id} does not support {name} {highest}: upgrade it first"
+                ));
+                *target = (*target).min(supported.max(level(finalized, name)));
+            }
         }
     }
     (levels, warnings)
@@ -182,5 +193,19 @@ mod tests {
             "broker 2 does not support b 2: upgrade it first",
         ];
         assert_eq!(warnings, expected);
+    }
+
+    #[test]
+    fn every_broker_of_the_previous_release_is_named() {
+        let previous = || levels(&[(MetadataVersion::FEATURE, MetadataVersion::PREVIOUS.level())]);
+        let brokers = [1, 2].map(|id| BrokerFeatures {
+            id: BrokerId(id),
+            supported: previous(),
+            finalized: previous(),
+        });
+
+        let (common, warnings) = common_levels(&brokers, &previous());
+
+        assert_eq!((common, warnings.len()), (previous(), 2));
     }
 }

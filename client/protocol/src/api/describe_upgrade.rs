@@ -13,7 +13,7 @@ crate::api! {
         error_code: ErrorCode { 0.. },
         /// The level to which `metadata.version` will rise; 0 if it is at the highest.
         level: i16 { 0.. },
-        /// The time from which it rises; -1 while a node may run an older release.
+        /// The time from which it rises; -1 while the week before it does not run.
         due_at: Timestamp { 0.. },
         /// The reasons why it would not rise then, for people.
         blockers: Vec<String> { 0.. },

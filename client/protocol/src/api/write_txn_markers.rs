@@ -32,7 +32,7 @@ crate::api! {
         sequence: i64 { 2.., tag 10000, default -1 },
         /// Ottla's extension: for each of `topics`, the id that the sender knows by its name; empty = any.
         expected_topic_ids: Vec<TopicId> { 2.., tag 10001 },
-        /// Ottla's extension: the id of `__transaction_state`; zero = a retry keeps its `sequence`.
+        /// Ottla's extension: the id of `__transaction_state`.
         coordinator_topic_id: TopicId { 2.., tag 10002 },
         /// Ottla's extension: the coordinator's partition of that topic.
         coordinator_partition: PartitionIndex { 2.., tag 10003 },

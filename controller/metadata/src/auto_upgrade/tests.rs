@@ -57,7 +57,13 @@ impl Cluster {
 
     /// Runs the controller's check, and returns the level after it.
     fn check_on_day(&mut self, day: i64) -> MetadataVersion {
-        if let Some(record) = self.image.auto_upgrade(&[self.controller], Timestamp(day * DAY_MS)) {
+        self.check_between_days(day, day)
+    }
+
+    fn check_between_days(&mut self, earliest: i64, latest: i64) -> MetadataVersion {
+        let [earliest, latest] = [earliest, latest].map(|day| Timestamp(day * DAY_MS));
+        let now = TimeBounds { earliest, latest };
+        if let Some(record) = self.image.auto_upgrade(&[self.controller], now) {
             self.image.replay(&record.into());
         }
         self.image.metadata_version()
@@ -81,7 +87,44 @@ fn level_rises_seven_days_after_all_nodes_run_this_release() {
 
     assert_eq!(cluster.check_on_day(17), CURRENT);
     assert_eq!(cluster.described_on_day(17), DescribeUpgradeResponse::default());
-    assert_eq!(cluster.image.auto_upgrade(&[cluster.controller], Timestamp(i64::MAX)), None);
+}
+
+#[test]
+fn clocks_that_disagree_only_lengthen_the_week() {
+    let mut cluster = Cluster::new();
+    cluster.check_between_days(0, 30);
+
+    assert_eq!(cluster.check_on_day(36), PREVIOUS);
+    assert_eq!(cluster.check_between_days(36, 66), PREVIOUS);
+    assert_eq!(cluster.check_on_day(37), CURRENT);
+}
+
+#[test]
+fn rollback_between_two_checks_starts_the_week_again() {
+    let mut cluster = Cluster::new();
+    cluster.check_on_day(0);
+
+    cluster.register(PREVIOUS, &[]);
+    cluster.register(CURRENT, &[]);
+
+    assert_eq!(cluster.check_on_day(8), PREVIOUS);
+}
+
+#[test]
+fn disaster_recovery_starts_the_week_again() {
+    let mut cluster = Cluster::new();
+    cluster.check_on_day(0);
+
+    let new = crate::generation::NewGeneration {
+        generation: crate::record::QuorumGeneration { number: 1, id: Uuid([1; 16]) },
+        now: Timestamp(8 * DAY_MS),
+        expected_brokers: Vec::new(),
+        lost_brokers: Vec::new(),
+    };
+    cluster.image = cluster.image.start_generation(&new).unwrap();
+
+    assert_eq!(cluster.check_on_day(8), PREVIOUS);
+    assert_eq!(cluster.check_on_day(15), CURRENT);
 }
 
 #[test]
@@ -143,14 +186,16 @@ fn key_of_any_node_holds_the_upgrade_back_and_the_dynamic_value_wins() {
     ];
     for hold in holds {
         let mut cluster = Cluster::new();
-        hold(&mut cluster);
         cluster.check_on_day(0);
+        hold(&mut cluster);
 
         assert_eq!(cluster.check_on_day(100), PREVIOUS);
         assert!(cluster.described_on_day(100).blockers[0].contains(AUTO_UPGRADE_KEY));
 
+        // The end of a hold must not end the chance of a rollback at once.
         cluster.set_key(Some("TRUE"));
-        assert_eq!(cluster.check_on_day(100), CURRENT);
+        assert_eq!(cluster.check_on_day(100), PREVIOUS);
+        assert_eq!(cluster.check_on_day(107), CURRENT);
     }
 }
 

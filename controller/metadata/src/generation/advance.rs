@@ -125,6 +125,9 @@ impl ClusterImage {
             image.replay(&TxnOutcomesRecord { topic_id, outcomes, is_incomplete: true }.into());
         }
 
+        // The lost history may have held the upgrade back.
+        image.cancel_upgrade();
+
         image.replay(&self.first_recovery_record(new).into());
         image.replay(&self.recovered_life(new.generation.id, new.now).into());
         Ok(image)

@@ -18,7 +18,7 @@ use crate::{printable::printable, time::rfc3339};
 pub(super) struct UpgradeView {
     /// The level to which `metadata.version` will rise.
     level: i16,
-    /// `None` while a node may run an older release.
+    /// `None` while the week before the rise does not run.
     due_at_ms: Option<i64>,
     /// The reasons why it would not rise then.
     blockers: Vec<String>,
