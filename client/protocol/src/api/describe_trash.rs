@@ -11,6 +11,9 @@ pub const DELETED_TOPIC: i8 = 0;
 pub const POSSIBLE_LAST_COPY: i8 = 1;
 /// The class of entries that only a command erases.
 pub const UNTIL_COMMAND: i8 = 2;
+/// The class of records that a lowered retention or a new cleanup policy has removed. They expire, and
+/// yield to a full disk or bucket.
+pub const CHANGED_RETENTION: i8 = 3;
 
 /// The certainty of offsets and open transactions that are those of the log when it was open.
 pub const RECORDED: i8 = 0;

@@ -21,7 +21,7 @@ use bytes::Bytes;
 
 use crate::{
     BrokerEpoch, BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, ProducerId,
-    TopicId, TopicName,
+    Timestamp, TopicId, TopicName,
 };
 
 crate::api! {
@@ -144,6 +144,14 @@ crate::api! {
         /// Ottla's extension, for a follower whose log starts earlier: the recorded reason for `log_start_offset`.
         /// 0 = none.
         log_start_reason: i8 { 15.., tag 10411 },
+        /// Ottla's extension, for a follower: when the records arrived at the partition's leader, at the latest.
+        /// -1 = not recorded.
+        arrived_at: Timestamp { 15.., tag 10412 },
+        /// Ottla's extension, for a follower whose log starts earlier: the first offset that a lowered
+        /// retention has removed. The follower moves those records to its trash.
+        trashed_from: Offset { 15.., tag 10413 },
+        /// The offset after those records.
+        trashed_until: Offset { 15.., tag 10414 },
         /// Ottla's extension, with OFFSET_MOVED_TO_TIERED_STORAGE: the offset at which the follower restarts,
         /// and the place of the producer snapshot in the bucket.
         tiered_start: Option<Bytes> { 15.., tag 10450 },
