@@ -67,6 +67,7 @@ mod list_config_resources;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
+mod list_share_starts;
 mod list_transactions;
 mod loss_notices;
 mod manage_cut;

@@ -20,6 +20,7 @@ mod name_refresh;
 pub mod recover;
 mod remote_log_purger;
 mod restored_transactions;
+mod retention_holds;
 mod schemas_uploader;
 mod store_heartbeat;
 mod topics_uploader;

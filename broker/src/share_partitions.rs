@@ -5,6 +5,7 @@
 //! the sessions, one session, the loaded share-partitions, one share-partition.
 
 mod dead_letter_batch;
+mod dead_letter_topic;
 mod dead_letters;
 mod fetch;
 mod handle;
@@ -38,7 +39,7 @@ use sessions::ShareSessions;
 pub(crate) use sessions::{SessionRequest, ShareSession};
 use tokio::time::Instant;
 
-use crate::coordinators::share::{DEAD_LETTERS_FROM, ShareCoordinator, share_version};
+use crate::coordinators::share::ShareCoordinator;
 
 /// A partition, identified by its topic's id.
 pub(crate) type PartitionKey = (TopicId, PartitionIndex);
@@ -52,6 +53,8 @@ pub(crate) struct ShareCounters {
     pub(crate) rejected: Counter,
     pub(crate) renewed: Counter,
     pub(crate) lock_timeouts: Counter,
+    /// The offsets that retention or DeleteRecords removed while they awaited a delivery.
+    pub(crate) deleted_unfinished: Counter,
     pub(crate) dead_letters: Counter,
     /// The attempts to write dead letters that have failed.
     pub(crate) dead_letter_failures: Counter,
@@ -114,8 +117,8 @@ impl SharePartitionManager {
 
     pub(crate) fn settings(&self, group: &GroupId) -> GroupSettings {
         let image = self.cluster.metadata.image();
-        let mut all = ShareDelivery::resolve(&group_layers(&self.config, &image, group.as_str()));
-        all.dead_letter_topic.take_if(|_| share_version(&image) < DEAD_LETTERS_FROM);
+        let layers = group_layers(&self.config, &image, group.as_str());
+        let all = ShareDelivery::resolve(&layers).within_levels(&image);
         let delivery = DeliveryConfig {
             lock_duration: all.lock_duration,
             delivery_count_limit: all.delivery_count_limit,

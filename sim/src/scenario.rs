@@ -450,6 +450,7 @@ scenarios! {
         share_groups::altered_share_offset_replaces_the_loaded_state,
         share_groups::rejected_record_waits_for_its_dead_letter_topic,
         share_groups::dead_letters_resume_without_a_consumer,
+        share_groups::dead_letter_topic_is_created_through_a_failover,
         share_groups::locks_outlast_the_removal_of_a_follower,
     }
     TIERED_STORAGE on (tiered_storage::three_brokers_with_bucket) {

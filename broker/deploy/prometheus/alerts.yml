@@ -491,6 +491,17 @@ groups:
             the line "dead-letter write keeps failing".
           runbook: docs/operate/monitor.md#share-groups
 
+      - alert: OttlaShareGroupMissedRecords
+        expr: increase(ottla_share_deleted_unfinished_records_total{job="ottla"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records on {{ $labels.instance }} were deleted before a share group had finished them"
+          description: >-
+            Retention or DeleteRecords has removed them. The broker's log names the group, the partition and the
+            offset, in the line "records were deleted before a share group had finished them".
+          runbook: docs/operate/monitor.md#share-groups
+
       - alert: OttlaDeadLetterWritesFailing
         expr: rate(ottla_share_dead_letter_failures_total{job="ottla"}[2m]) > 0
         for: 5m

@@ -261,6 +261,8 @@ tests:
         values: 0+1x40
       - series: 'ottla_share_dead_letter_failures_total{job="ottla", cluster="c", instance="n2"}'
         values: 0x15 2x25
+      - series: 'ottla_share_deleted_unfinished_records_total{job="ottla", cluster="c", instance="n1"}'
+        values: 0 0 7x38
       - series: 'ottla_share_group_stopped{job="ottla", cluster="c", instance="n1", consumergroup="old", topic="t", partition="0"}'
         values: 1x40
       - series: 'ottla_share_group_stopped{job="ottla", cluster="c", instance="n1", consumergroup="recent", topic="t", partition="0"}'
@@ -271,6 +273,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="OttlaShareGroupBehind", consumergroup="old"}', value: 1 }
           - { labels: '{alertname="OttlaDeadLetterWritesFailing", instance="n1"}', value: 1 }
+          - { labels: '{alertname="OttlaShareGroupMissedRecords", instance="n1"}', value: 1 }
           - { labels: '{alertname="OttlaShareGroupStopped", consumergroup="old"}', value: 1 }
 
   - name: a failing store hides its partitions' problems, and only a rising copy lag warns

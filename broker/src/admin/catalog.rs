@@ -384,6 +384,9 @@ metrics! {
         SHARE_ACKNOWLEDGED: Counter = "ottla_share_acknowledged_records" { type };
         /// Offsets whose acquisition lock has expired.
         SHARE_LOCK_TIMEOUTS: Counter = "ottla_share_lock_timeouts";
+        /// Offsets that retention or DeleteRecords removed before a share group had finished them. The group's
+        /// next fetch counts them.
+        SHARE_DELETED: Counter = "ottla_share_deleted_unfinished_records";
         /// Records written to dead-letter topics.
         DEAD_LETTERS: Counter = "ottla_share_dead_letters";
         /// Failed attempts to write dead letters. The records stay unfinished, and the write is retried.

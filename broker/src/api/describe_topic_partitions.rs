@@ -13,7 +13,10 @@ use protocol::{
     },
 };
 
-use crate::api::{Broker, RequestContext, metadata::is_internal};
+use crate::api::{
+    Broker, RequestContext,
+    metadata::{is_flagged_internal, is_internal},
+};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -110,7 +113,7 @@ impl Pager<'_> {
             error_code: ErrorCode::None,
             name: Some(topic.name.clone()),
             topic_id: topic.id,
-            is_internal: is_internal(&topic.name),
+            is_internal: is_flagged_internal(self.image, &topic.name),
             partitions: partitions.map(|(index, of)| self.partition(topic, index, of)).collect(),
             topic_authorized_operations: (self.operations)(&topic.name),
         }

@@ -225,6 +225,7 @@ impl ResponseBuilder<'_> {
         } else if let Some(topic) = self.image.topics().get(name.as_str()) {
             return self.topic(topic);
         } else if creates_topics(self.broker, self.request)
+            && auto_creation::is_for_clients(&name)
             && !auto_creation::may_create(self.broker, self.context, &name)
         {
             ErrorCode::TopicAuthorizationFailed
@@ -262,7 +263,7 @@ impl ResponseBuilder<'_> {
             error_code: ErrorCode::None,
             name: Some(topic.name.clone()),
             topic_id: topic.id,
-            is_internal: is_internal(&topic.name),
+            is_internal: is_flagged_internal(self.image, &topic.name),
             partitions: topic
                 .partitions()
                 .map(|(index, p)| self.partition(topic, index, p))
@@ -315,6 +316,11 @@ impl ResponseBuilder<'_> {
     fn may_describe(&self, topic: &TopicName) -> bool {
         self.context.allows(self.broker, Operation::Describe, Resource::Topic(topic))
     }
+}
+
+/// Whether clients see a topic as internal, and so leave it out of their subscriptions by pattern.
+pub(super) fn is_flagged_internal(image: &ClusterImage, topic: &TopicName) -> bool {
+    is_internal(topic) || image.dead_letter_source(topic.as_str()).is_some()
 }
 
 /// Whether a topic is one of Kafka's internal topics.

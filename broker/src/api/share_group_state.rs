@@ -95,6 +95,8 @@ handler!(
         start_offset: value.start_offset,
         state_batches: value.state_batches,
         log_epochs: value.log_epochs,
+        create_timestamp: value.create_timestamp,
+        defaults_to_earliest: value.defaults_to_earliest,
     }
 );
 

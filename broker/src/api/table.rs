@@ -196,6 +196,7 @@ static APIS: &[Api] = &[
     api!(remote_logs::report_manifests, Controllers),
     api!(remote_logs::manage, Both).forwardable(),
     api!(resume_dead_letters::handle, Brokers),
+    api!(list_share_starts::handle, Brokers),
     api!(schemas::call, Brokers),
     api!(schemas::read, Brokers).long_polling(),
     api!(manage_trash::handle, Both).forwardable(),

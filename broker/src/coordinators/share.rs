@@ -4,6 +4,7 @@
 mod dead_letters;
 mod remote;
 mod shard;
+mod starts;
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,9 +28,6 @@ use super::runtime::{CoordinatorRuntime, ShardContext, Work};
 
 /// The topic that holds the state of share-partitions.
 pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
-
-/// The level of `share.version` that enables dead-letter topics (KIP-1191).
-pub(crate) const DEAD_LETTERS_FROM: i16 = 2;
 
 /// A share-partition's value after a request. `None` if it has no state.
 pub(crate) type StateResult = Result<Option<ShareSnapshotValue>, Refusal>;

@@ -75,7 +75,7 @@ async fn added_topics(
 ) -> Result<Option<String>, Problem> {
     let topics = source.metadata(None).await?.topics;
     let names =
-        topics.into_iter().filter(|topic| !topic.is_internal).filter_map(|topic| topic.name);
+        topics.into_iter().filter(super::topics::has_users_records).filter_map(|topic| topic.name);
     let added =
         names.filter(|name| new.selects_topic(name.as_str()) && !old.selects_topic(name.as_str()));
     Ok(listed(added).map(|names| format!("these topics: {names}")))

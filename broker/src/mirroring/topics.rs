@@ -46,6 +46,12 @@ pub(super) struct Copied {
     configs: BTreeMap<TopicName, (usize, Vec<String>)>,
 }
 
+/// Dead letters are users' records, although their topic is flagged as internal.
+pub(super) fn has_users_records(topic: &MetadataResponseTopic) -> bool {
+    let name = topic.name.as_ref().map_or("", TopicName::as_str);
+    !topic.is_internal || protocol::dead_letter_topic::spelled_source(name).is_some()
+}
+
 pub(super) async fn copy(
     mirror: &Mirror,
     in_scope: Scope<'_>,
@@ -57,7 +63,7 @@ pub(super) async fn copy(
     let stopped = mirror.record.stopped_patterns();
     let (mut selected, mut problems) = (Vec::new(), Vec::new());
 
-    for topic in response.topics.iter().filter(|topic| !topic.is_internal) {
+    for topic in response.topics.iter().filter(|topic| has_users_records(topic)) {
         let Some(name) = &topic.name else { continue };
         let local = image.topics().get(name.as_str());
         if let Some(record) = local.and_then(|local| mirror.read_only_topic(&image, local.id)) {
@@ -131,7 +137,7 @@ fn compare_topics(
     }
 
     let (mut excluded, mut less_replicated) = (BTreeSet::new(), BTreeSet::new());
-    for topic in source.iter().filter(|topic| !topic.is_internal) {
+    for topic in source.iter().filter(|topic| has_users_records(topic)) {
         let Some(name) = topic.name.as_ref().filter(|name| in_scope(name.as_str())) else {
             continue;
         };

@@ -15,7 +15,7 @@ use replica_manager::log_dirs::LogDirHandle;
 use tokio::{task::JoinHandle, time::timeout};
 use tracing::error;
 
-use super::{metadata_publisher::BrokerMetadataPublisher, usage_reporter};
+use super::{metadata_publisher::BrokerMetadataPublisher, retention_holds, usage_reporter};
 use crate::{
     admin::hanging_transactions,
     api::{Broker, create_topics_for_mirrors},
@@ -209,11 +209,15 @@ fn blocking(
 }
 
 async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
-    for partition in broker.replicas.partitions.all() {
-        if Arc::ptr_eq(partition.log_dir(), &dir) {
-            let expiry_time = broker.cluster.clock.expiry_time();
-            partition.delete_old_segments(expiry_time, broker.env.clock.now()).await;
-        }
+    let mut partitions = broker.replicas.partitions.all();
+    partitions.retain(|partition| Arc::ptr_eq(partition.log_dir(), &dir));
+    let holds =
+        retention_holds::find(&broker, &partitions, broker.cluster.clock.expiry_time()).await;
+
+    for partition in partitions {
+        let expiry_time = broker.cluster.clock.expiry_time();
+        let hold = holds.get(&partition.key()).copied();
+        partition.delete_old_segments(expiry_time, broker.env.clock.now(), hold).await;
     }
 }
 

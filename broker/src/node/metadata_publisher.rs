@@ -74,6 +74,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
     async fn publish(&self, image: Arc<ClusterImage>, index: i64) {
         let Broker { replicas, groups, cluster, env, .. } = &*self.broker;
         // First, so that a revocation does not wait for the logs of the same image.
+        self.broker.authorizer.publish_topics(&image);
         self.broker.authorizer.publish(image.acls());
         let _changing = self.changing.lock().await;
         replicas.log_dirs.update_cordons(&image);

@@ -8,15 +8,10 @@ use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc};
 use base::{config::topic_config, metrics::count, runtime::blocking};
 use bytes::Bytes;
 use coordinator::share::{DeadLetter, StateRequest};
-use metadata::ConfigResource;
+use metadata::{Topic, config::DeadLetterTopic};
 use protocol::{
-    ErrorCode, Offset, PartitionIndex, TopicName,
-    api::{
-        create_topics::{
-            CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
-        },
-        produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
-    },
+    ErrorCode, Offset, PartitionIndex,
+    api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
     bug, limit,
     records::{Batch, DECOMPRESSED_BYTES_MAX, Record},
     variation::Limit,
@@ -41,11 +36,8 @@ const BYTES_MAX: Limit = limit!(256 << 10, 256..=8192);
 /// A failover of the topic's leader takes fewer attempts.
 const FAILURES_BEFORE_WARNING: u32 = 10;
 
-/// The topic key with which a topic consents to dead letters. The broker produces as itself, so this key
-/// and the name's prefix stand in for an ACL.
-const TOPIC_KEY: &str = "errors.deadletterqueue.group.enable";
-const PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
-const AUTO_CREATE_KEY: &str = "errors.deadletterqueue.auto.create.topics.enable";
+/// The size of a Produce request without its batch, generously.
+const REQUEST_OVERHEAD_BYTES: usize = 1024;
 
 /// Runs until the share-partition closes.
 pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
@@ -67,9 +59,17 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
             continue;
         };
         let (index, settings) = (manager.cluster.metadata.index(), manager.settings(group));
+        let is_dead_letter =
+            manager.cluster.metadata.image().dead_letter_source(partition.topic.as_str()).is_some();
         let result = match &settings.all.dead_letter_topic {
+            // A further copy would add nothing, and one in the same topic would come back for ever.
+            Some(DeadLetterTopic::Automatic) if is_dead_letter => {
+                let (offset, count) = (letters[0].offset, letters.len());
+                warn!(?group, %partition, %offset, count, "dead letters failed again, and stay in their topic");
+                Ok(())
+            }
             Some(topic) => copy(task, topic, &mut letters, settings.all.copies_records).await,
-            // The operator has removed the group's dead-letter topic.
+            // The operator has turned the group's dead letters off.
             None => Ok(()),
         };
         let Some(cause) = result.err().filter(|_| !bug!(FailedDeadLetterDropped)) else {
@@ -77,7 +77,11 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
             failures = 0;
             continue;
         };
-        let (topic, offset) = (settings.all.dead_letter_topic, letters[0].offset);
+        let offset = letters[0].offset;
+        let topic = match settings.all.dead_letter_topic {
+            Some(DeadLetterTopic::Named(name)) => Some(name),
+            _ => None,
+        };
         match failures % ATTEMPTS_PER_WARNING == FAILURES_BEFORE_WARNING {
             true => {
                 warn!(?group, %partition, %offset, topic, cause, "dead-letter write keeps failing")
@@ -95,18 +99,35 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
 /// Produces the first of `letters` as one batch, and removes the others from the list.
 async fn copy(
     task: &Task<'_>,
-    topic: &str,
+    destination: &DeadLetterTopic,
     letters: &mut Vec<DeadLetter>,
     copies_records: bool,
 ) -> Result<(), String> {
-    let manager = task.manager;
-    prepare_topic(task, topic).await?;
+    let (manager, source) = (task.manager, &task.handle.partition.name().topic);
+    let topic_id = match destination {
+        DeadLetterTopic::Automatic => manager.automatic_topic(source).await?,
+        DeadLetterTopic::Named(name) => manager.named_topic(name).await?,
+    };
 
     // The records keep their batch, and with it the turn of a large one, until their copies are written.
     let mut records =
         if copies_records { read_records(task, letters).await? } else { BTreeMap::new() };
-    let config = topic_config::resolve(&manager.config, &manager.cluster.metadata.image(), topic);
-    let limit = config.max_message_bytes as usize;
+
+    // By id, since a user's topic may have taken the name meanwhile.
+    let image = manager.cluster.metadata.owned_image();
+    let topic = image.topics().by_id(topic_id).ok_or("the topic does not exist")?;
+    let config = topic_config::resolve(&manager.config, &image, topic.name.as_str());
+    let request_bytes_max = manager.config.socket_request_bytes_max;
+    let limit = (config.max_message_bytes as usize)
+        .min(request_bytes_max.saturating_sub(REQUEST_OVERHEAD_BYTES));
+
+    // The readers of an automatic topic are prepared for batches of about the source's size.
+    let source_config = topic_config::resolve(&manager.config, &image, source.as_str());
+    let uncompressed_limit = match destination {
+        DeadLetterTopic::Automatic => source_config.max_message_bytes as usize + BYTES_MAX.get(),
+        DeadLetterTopic::Named(_) => limit,
+    };
+
     let mut batch = DeadLetterBatch {
         group: task.handle.key.group_id.clone(),
         partition: task.handle.partition.name().clone(),
@@ -123,7 +144,7 @@ async fn copy(
         let encoded = Arc::clone(&batch);
         let bytes =
             blocking::spawn(move || encoded.encode(form)).await.expect("encoding does not panic");
-        if bytes.len() > limit {
+        if bytes.len() > limit || form == FORMS[0] && bytes.len() > uncompressed_limit {
             continue;
         }
         match produce(task, topic, bytes).await? {
@@ -140,10 +161,8 @@ async fn copy(
     Err("the dead letter is too large for the topic".to_owned())
 }
 
-async fn produce(task: &Task<'_>, topic: &str, batch: Bytes) -> Result<ErrorCode, String> {
+async fn produce(task: &Task<'_>, topic: &Topic, batch: Bytes) -> Result<ErrorCode, String> {
     let manager = task.manager;
-    let image = manager.cluster.metadata.owned_image();
-    let topic = image.topics().get(topic).ok_or("the topic does not exist")?;
     let count_of_topic = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX).max(1);
     let index = PartitionIndex(task.handle.key.partition.0 % count_of_topic);
     let leader =
@@ -176,45 +195,6 @@ async fn check_state_exists(Task { manager, handle }: &Task<'_>) -> Result<(), E
         let _unavailable = write.wait(Instant::now() + manager.config.share.write_timeout).await;
     }
     Ok(())
-}
-
-/// Checks that the topic accepts dead letters, and creates it if the broker may.
-async fn prepare_topic(task: &Task<'_>, name: &str) -> Result<(), String> {
-    let (manager, config) = (task.manager, &task.manager.config);
-    let image = manager.cluster.metadata.owned_image();
-    let dynamic = |key| image.configs().broker_value(config.node_id, key).map(str::trim);
-    let is_true = |text: &str| text.trim().eq_ignore_ascii_case("true");
-    let prefix = dynamic(PREFIX_KEY).unwrap_or(&config.share.dead_letter_prefix);
-    if !name.starts_with(prefix) {
-        return Err(format!("the topic's name does not start with {prefix:?} ({PREFIX_KEY})"));
-    }
-    if image.topics().get(name).is_some() {
-        let consent = image.configs().of(&ConfigResource::topic(name)).get(TOPIC_KEY);
-        let has_consent = consent.is_some_and(|text| is_true(text));
-        return if has_consent { Ok(()) } else { Err(format!("the topic lacks {TOPIC_KEY}=true")) };
-    }
-    if !dynamic(AUTO_CREATE_KEY).map_or(config.share.creates_dead_letter_topics, is_true) {
-        return Err(format!("the topic does not exist, and {AUTO_CREATE_KEY} is false"));
-    }
-    let topic = CreatableTopic {
-        name: TopicName::from(name),
-        num_partitions: config.num_partitions,
-        replication_factor: config.default_replication_factor,
-        configs: vec![CreatableTopicConfig {
-            name: TOPIC_KEY.to_owned(),
-            value: Some("true".to_owned()),
-        }],
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let error_of =
-        |it: &CreateTopicsResponse| it.topics.first().map(|it| it.error_code).unwrap_or_default();
-    let response = manager.forwarder.send_as_node(&request, error_of).await;
-    // The next attempt finds the topic in the metadata, and checks it.
-    Err(match response.map_or_else(|error| error, |response| error_of(&response)) {
-        ErrorCode::None | ErrorCode::TopicAlreadyExists => "the topic is being created".to_owned(),
-        error => format!("the topic cannot be created: {error}"),
-    })
 }
 
 /// Reads the records of the first of `letters`, and removes the others from the list. A record that

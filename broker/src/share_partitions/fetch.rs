@@ -14,6 +14,7 @@ use replica::ServedBy;
 use replica_manager::partition::{FetchIsolation, FetchWaiter, OwnRead, PendingRead};
 use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
+use tracing::warn;
 
 use super::{
     Attachment, GroupSettings, PartitionKey, SharePartitionHandle, SharePartitionManager,
@@ -174,12 +175,17 @@ impl Fetch<'_> {
             return Ok(Readiness::Loading);
         };
         if start_offset < readable.start {
-            // Retention and DeleteRecords do not wait for the group.
-            let skip = |it: &mut SharePartition, _| {
-                it.skip(start_offset..readable.start);
-                next_read(it)
-            };
-            wanted = handle.update(config, skip)?.flatten();
+            // Only the default retention waits for the group, and not for ever.
+            let skip =
+                |it: &mut SharePartition, _| (it.skip_deleted(readable.start), next_read(it));
+            let (count, next) = handle.update(config, skip)?.unwrap_or_default();
+            wanted = next;
+
+            if count > 0 {
+                let (group, partition) = (&handle.key.group_id, handle.partition.name());
+                warn!(?group, %partition, %start_offset, count, "records were deleted before a share group had finished them");
+                self.manager.counters.deleted_unfinished.add(count.unsigned_abs());
+            }
         }
         Ok(match wanted {
             Some(wanted) if wanted.start < readable.end => Readiness::Ready(wanted, readable.end),

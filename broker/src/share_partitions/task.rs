@@ -8,7 +8,7 @@ use client::backoff::Backoff;
 use coordinator::share::{
     SharePartition, StateRequest, StateWrite, changed_batches, truncation_offset,
 };
-use metadata::config::ShareOffsetReset;
+use metadata::config::{ShareDelivery, ShareOffsetReset};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp,
     api::{fetch::EpochEndOffset, read_share_group_state::LogEpoch},
@@ -169,7 +169,7 @@ impl Task<'_> {
         sometimes!("a share-partition loads unfinished records", !stored.state_batches.is_empty());
         let is_new = stored.start_offset < Offset(0);
         let start_offset = match is_new {
-            true => self.first_start_offset(settings.all.offset_reset).await?,
+            true => self.first_start_offset(&stored, &settings.all).await?,
             false => stored.start_offset,
         };
         let mut machine =
@@ -184,10 +184,22 @@ impl Task<'_> {
         Ok(stored)
     }
 
-    async fn first_start_offset(&self, reset: ShareOffsetReset) -> Result<Offset, ErrorCode> {
+    async fn first_start_offset(
+        &self,
+        stored: &ShareSnapshotValue,
+        settings: &ShareDelivery,
+    ) -> Result<Offset, ErrorCode> {
         let SharePartitionHandle { partition, leader_epoch, first_high_watermark, .. } =
             &**self.handle;
-        let spec = match reset {
+
+        // The group subscribed while the default was `latest`. It gets no record from before that, and
+        // misses none since. A coordinator of the last release does not say when it was.
+        let predates_default = settings.is_offset_reset_default && !stored.defaults_to_earliest;
+        let spec = match settings.offset_reset {
+            _ if predates_default && stored.create_timestamp.0 < 0 => {
+                return Ok(*first_high_watermark);
+            }
+            _ if predates_default => OffsetSpec::Time(stored.create_timestamp),
             ShareOffsetReset::Latest => return Ok(*first_high_watermark),
             ShareOffsetReset::Earliest => OffsetSpec::Earliest,
             ShareOffsetReset::ByDuration(age) => {

@@ -36,8 +36,7 @@ fn node_with_jobs() -> Node {
     let mut session = Session::with(&node);
     session
         .run("topic create jobs --partitions 1")
-        .run_with_input("produce jobs", "one\ntwo\nthree\nfour\n")
-        .run("config set group workers share.auto.offset.reset=earliest");
+        .run_with_input("produce jobs", "one\ntwo\nthree\nfour\n");
     assert!(!session.transcript().contains("exit code"), "{}", session.transcript());
     node
 }

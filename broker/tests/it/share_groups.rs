@@ -1,5 +1,7 @@
 //! Share groups over the wire: sessions, durability, dead letters, offsets and bad input.
 
+mod defaults;
+
 use bytes::Bytes;
 use protocol::{
     ErrorCode, MemberEpoch, Offset, PartitionIndex, Timestamp,
@@ -38,12 +40,17 @@ use crate::{
 };
 
 const GROUP: &str = "workers";
-const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
+const NO_BACKOFF: (&str, &str) = ("ottla.share.redelivery.backoff.ms", "0");
+
+const SMALL_TOPICS: [&str; 2] =
+    ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"];
 
 /// A node with the topic `jobs`, for which the group has state and no member.
 async fn queue(settings: &[&str], group: &[(&str, &str)]) -> (TestNode, Client, Topic) {
-    let own = ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"];
-    let node = TestNode::start(&[&own, settings].concat()).await;
+    queue_on(TestNode::start(&[&SMALL_TOPICS, settings].concat()).await, group).await
+}
+
+async fn queue_on(node: TestNode, group: &[(&str, &str)]) -> (TestNode, Client, Topic) {
     let mut client = node.connect().await;
     let topic = client.create_topic("jobs", 1, &[]).await;
     wait_for_coordinator(&mut client, GROUP).await;
@@ -167,7 +174,7 @@ async fn alter(client: &mut Client, topic: &Topic, offset: i64) -> ErrorCode {
 
 #[tokio::test]
 async fn confirmed_acknowledgements_and_delivery_counts_survive_a_crash() {
-    let (node, mut client, topic) = queue(&[], &[EARLIEST]).await;
+    let (node, mut client, topic) = queue(&[], &[NO_BACKOFF]).await;
     client.append(&topic, batch(&["a", "b", "c", "d"])).await;
     let mut session = Session::new(&node, &topic, "one").await;
     assert_eq!(session.fetch(&[]).await, [(0, 3, 1)]);
@@ -184,7 +191,8 @@ async fn confirmed_acknowledgements_and_delivery_counts_survive_a_crash() {
 
 #[tokio::test]
 async fn idle_consumer_that_reconnects_under_latest_skips_no_record() {
-    let (node, mut client, topic) = queue(&[], &[]).await;
+    let (node, mut client, topic) =
+        queue(&["ottla.group.share.auto.offset.reset=latest"], &[]).await;
     client.append(&topic, batch(&["before"])).await;
     assert_eq!(Session::new(&node, &topic, "one").await.fetch(&[]).await, []);
     let node = node.kill().await.start().await;
@@ -196,7 +204,7 @@ async fn idle_consumer_that_reconnects_under_latest_skips_no_record() {
 
 #[tokio::test]
 async fn closed_connection_releases_its_records_to_a_waiting_fetch() {
-    let (node, mut client, topic) = queue(&[], &[EARLIEST]).await;
+    let (node, mut client, topic) = queue(&[], &[]).await;
     client.append(&topic, batch(&["a"])).await;
     let mut first = Session::new(&node, &topic, "one").await;
     assert_eq!(first.fetch(&[]).await, [(0, 0, 1)]);
@@ -209,7 +217,7 @@ async fn closed_connection_releases_its_records_to_a_waiting_fetch() {
 
 #[tokio::test]
 async fn fetch_waits_for_min_bytes() {
-    let (node, mut client, topic) = queue(&[], &[EARLIEST]).await;
+    let (node, mut client, topic) = queue(&[], &[]).await;
     client.append(&topic, batch(&["small"])).await;
     let mut session = Session::new(&node, &topic, "one").await;
     (session.request.min_bytes, session.request.max_wait_ms) = (1000, 600_000);
@@ -221,7 +229,6 @@ async fn fetch_waits_for_min_bytes() {
 #[tokio::test]
 async fn rejected_record_stays_unfinished_until_its_dead_letter_is_written_with_its_headers() {
     let dead_letters = [
-        EARLIEST,
         ("errors.deadletterqueue.topic.name", "dlq.jobs"),
         ("errors.deadletterqueue.copy.record.enable", "true"),
     ];
@@ -265,7 +272,7 @@ async fn rejected_record_stays_unfinished_until_its_dead_letter_is_written_with_
 
 #[tokio::test]
 async fn altered_offsets_reach_a_leader_that_still_has_the_old_state() {
-    let (node, mut client, topic) = queue(&[], &[EARLIEST]).await;
+    let (node, mut client, topic) = queue(&[], &[]).await;
     client.append(&topic, batch(&["a", "b", "c"])).await;
     let mut lingering = Session::new(&node, &topic, "one").await;
     lingering.fetch(&[]).await;
@@ -292,6 +299,7 @@ async fn deleted_records_leave_the_lag_and_are_not_delivered() {
     client.call(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 }).await;
     wait_for_position(&mut client, (2, 1)).await;
     assert_eq!(Session::new(&node, &topic, "one").await.fetch(&[]).await, [(2, 2, 1)]);
+    node.log().wait_for_line(&["deleted before a share group had finished", "count=2"]).await;
 }
 
 #[tokio::test]
@@ -316,7 +324,7 @@ async fn state_is_deleted_when_its_topic_is_purged() {
 
 #[tokio::test]
 async fn throttled_fetch_costs_no_record_an_attempt() {
-    let (node, mut client, topic) = queue(&["quota.window.num=100"], &[EARLIEST]).await;
+    let (node, mut client, topic) = queue(&["quota.window.num=100"], &[]).await;
     for _ in 0..2 {
         client.append(&topic, batch(&[&"x".repeat(100_000)])).await;
     }
@@ -333,7 +341,7 @@ async fn throttled_fetch_costs_no_record_an_attempt() {
 
 #[tokio::test]
 async fn bad_sessions_and_acknowledgements_get_kafkas_errors() {
-    let (node, mut client, topic) = queue(&["group.share.max.share.sessions=2"], &[EARLIEST]).await;
+    let (node, mut client, topic) = queue(&["group.share.max.share.sessions=2"], &[]).await;
     client.append(&topic, batch(&["a", "b", "c"])).await;
     let (mut one, mut two) =
         (Session::new(&node, &topic, "one").await, Session::new(&node, &topic, "two").await);

@@ -63,6 +63,7 @@ use protocol::{
         list_groups::ListGroupsRequest,
         list_offsets::ListOffsetsRequest,
         list_partition_reassignments::ListPartitionReassignmentsRequest,
+        list_share_starts::ListShareStartsRequest,
         manage_cut::ManageCutRequest,
         manage_mirror::ManageMirrorRequest,
         manage_remote_logs::ManageRemoteLogsRequest,
@@ -367,6 +368,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
     call_at_every_version(&mut c, ResumeDeadLettersRequest::default()).await;
+    call_at_every_version(&mut c, ListShareStartsRequest::default()).await;
     call_at_every_version(&mut c, CallRegistryRequest::default()).await;
     call_at_every_version(&mut c, ReadSchemasRequest::default()).await;
     call_at_every_version(&mut c, DescribeHistoryRequest::default()).await;

@@ -74,6 +74,7 @@ pub mod list_config_resources;
 pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
+pub mod list_share_starts;
 pub mod list_transactions;
 pub mod manage_cut;
 pub mod manage_mirror;

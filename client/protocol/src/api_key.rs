@@ -188,6 +188,8 @@ api_keys! {
     CallRegistry = 10_068,
     /// Ottla's extension, between brokers: reads the committed records of `_schemas`.
     ReadSchemas = 10_069,
+    /// Ottla's extension, between brokers: the lowest start offsets of share groups, for retention.
+    ListShareStarts = 10_070,
     /// Ottla's extension: describes, undeletes or purges deleted topics, or restores trash entries.
     ManageTrash = 10_100,
     /// Ottla's extension, from a broker to the controller: the outcomes of transactions in deleted topics.

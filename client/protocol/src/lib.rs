@@ -6,6 +6,7 @@ mod api_key;
 mod bug;
 pub mod consumer_protocol;
 pub mod coverage;
+pub mod dead_letter_topic;
 mod error_code;
 #[doc(hidden)]
 pub mod fetching;

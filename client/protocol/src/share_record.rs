@@ -39,6 +39,9 @@ crate::versioned! {
         sequence: i64 { 0.., tag 10000, default -1 },
         /// Ottla's extension: the latest leader epochs of the log to which the offsets refer.
         log_epochs: Vec<LogEpoch> { 0.., tag 10001 },
+        /// Ottla's extension: whether an unset `share.auto.offset.reset` means `earliest`. It meant
+        /// `latest` when 0.4.0 or an older release created a state.
+        defaults_to_earliest: bool { 0.., tag 10002 },
     }
 }
 

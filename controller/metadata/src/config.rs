@@ -46,7 +46,9 @@ pub use remote::{REMOTE_STORAGE_ENABLE, RemoteConfig};
 pub(crate) use remote::{affects_remote_limits, validate_remote_limits};
 pub use sasl_keys::is_sasl_key;
 pub use schemas::{SCHEMA_KEYS, SubjectStrategy};
-pub use share::{ShareDelivery, ShareOffsetReset, ShareOverrides};
+pub use share::{
+    DeadLetterTopic, ShareDelivery, ShareOffsetReset, ShareOverrides, has_default_retention,
+};
 pub use streams::StreamsOverrides;
 pub(crate) use tls_keys::dynamic_tls_refusal;
 pub use tls_keys::{TLS_STORE_KEYS, listener_tls_key};

@@ -7,6 +7,7 @@ pub mod can_stop;
 pub mod config;
 mod cordon;
 mod damage_event;
+mod dead_letters;
 mod decide;
 mod delta;
 mod disk_usage;

@@ -27,6 +27,7 @@ use super::{
     transaction_fixture::OFFSETS,
 };
 use crate::{
+    entity::{Rng, task_rng},
     property::{DELIVERY_COUNTS, GROUP_PROGRESS, NO_RECORD_SKIPPED, ONE_RECORD_HOLDER},
     trace::now,
     workload::{
@@ -276,6 +277,38 @@ pub(super) async fn dead_letters_resume_without_a_consumer(world: World) -> Resu
         Ok(())
     };
     eventually(GROUP_PROGRESS, STEP_TIME_MAX, are_written).await?;
+    fixture.finish().await
+}
+
+/// The leader dies at some point of the first dead letter, for which the group names no topic.
+pub(super) async fn dead_letter_topic_is_created_through_a_failover(world: World) -> Result<()> {
+    let settings = QueueSettings { names_dead_letter_topic: false, ..DEAD_LETTERS };
+    let fixture = ShareFixture::start(world.clone(), settings).await?;
+    let replicas_of_topic = || {
+        let image = world.view.image();
+        let topic = image.dead_letter_topic(fixture.queue.topic.as_str())?;
+        topic.partition(PartitionIndex(0)).map(|partition| partition.replicas.len())
+    };
+    fixture.write(3).await?;
+    let mut worker = fixture.acquire("worker", 0..3).await?;
+    ensure!(replicas_of_topic().is_none(), "the topic exists before the first dead letter");
+
+    fixture.acknowledge(&mut worker, 0..3, ACKNOWLEDGE_REJECT).await?;
+    sleep(Duration::from_millis(task_rng().gen_range(0..30))).await;
+    fixture.kill_leader(&fixture.partition).await?;
+    drop(worker);
+
+    let are_written = async || {
+        let letters = fixture.queue.dead_letters(&fixture.cluster).await?;
+        ensure!(letters.len() >= 3, "the dead letters are {letters:?}");
+        Ok(())
+    };
+    eventually(GROUP_PROGRESS, STEP_TIME_MAX * 2, are_written).await?;
+    let replicas = replicas_of_topic();
+    ensure!(
+        replicas == Some(3),
+        "the source has three replicas, and its dead letters {replicas:?}"
+    );
     fixture.finish().await
 }
 

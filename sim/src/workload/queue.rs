@@ -59,6 +59,8 @@ pub(crate) struct QueueSettings {
     pub(crate) offset_reset: &'static str,
     pub(crate) isolation: &'static str,
     pub(crate) has_dead_letters: bool,
+    /// Whether they go to a topic that the group names, instead of the automatic one.
+    pub(crate) names_dead_letter_topic: bool,
     /// Whether a dead letter has its record's key, value and headers.
     pub(crate) copies_records: bool,
 }
@@ -72,6 +74,7 @@ impl QueueSettings {
         offset_reset: "earliest",
         isolation: "read_uncommitted",
         has_dead_letters: false,
+        names_dead_letter_topic: true,
         copies_records: true,
     };
 
@@ -113,8 +116,9 @@ impl QueueSettings {
             ("ottla.share.redelivery.backoff.ms", self.backoff.as_millis().to_string()),
             ("errors.deadletterqueue.copy.record.enable", self.copies_records.to_string()),
         ];
-        if self.has_dead_letters {
-            configs.push(("errors.deadletterqueue.topic.name", DEAD_LETTER_TOPIC.to_owned()));
+        if self.names_dead_letter_topic || !self.has_dead_letters {
+            let name = if self.has_dead_letters { DEAD_LETTER_TOPIC } else { "" };
+            configs.push(("errors.deadletterqueue.topic.name", name.to_owned()));
         }
         let config = |(name, value): (&str, String)| AlterableConfig {
             name: name.to_owned(),
@@ -168,11 +172,15 @@ impl Queue {
 
     /// The records of the dead-letter topic, if the group has one.
     pub(crate) async fn dead_letters(&self, cluster: &Cluster) -> Result<Vec<ConsumerRecord>> {
-        let at = TopicPartition { topic: DEAD_LETTER_TOPIC.into(), partition: PartitionIndex(0) };
-        match self.settings.has_dead_letters {
-            true => read_without_history(cluster, &at).await,
-            false => Ok(Vec::new()),
-        }
+        let topic = if self.settings.names_dead_letter_topic {
+            self.settings.has_dead_letters.then(|| DEAD_LETTER_TOPIC.into())
+        } else {
+            let image = self.world.view.image();
+            image.dead_letter_topic(self.topic.as_str()).map(|topic| topic.name.clone())
+        };
+        let Some(topic) = topic else { return Ok(Vec::new()) };
+
+        read_without_history(cluster, &TopicPartition { topic, partition: PartitionIndex(0) }).await
     }
 }
 

@@ -25,7 +25,6 @@ GROUP = "workers"
 TOPIC = "jobs"
 DEAD_LETTERS = "dlq.jobs"
 GROUP_SETTINGS = [
-    "share.auto.offset.reset=earliest",
     # A record loses at most one attempt to its release, and a few to each kill.
     "share.delivery.count.limit=10",
     f"errors.deadletterqueue.topic.name={DEAD_LETTERS}",

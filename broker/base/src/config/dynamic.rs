@@ -358,7 +358,9 @@ mod tests {
         for def in GROUP_KEYS {
             for synonym in def.synonyms {
                 let default = keys::key(synonym.0).unwrap().default;
-                assert_eq!((def.default, synonym.2), (default, default), "{}", def.name);
+                // DescribeConfigs lists no synonym that Kafka lacks, unless it is set.
+                let listed = default.filter(|_| !synonym.0.starts_with("ottla."));
+                assert_eq!((def.default, synonym.2), (default, listed), "{}", def.name);
             }
         }
     }

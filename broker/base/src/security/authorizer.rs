@@ -2,6 +2,8 @@
 //!
 //! As in Kafka, a node has one authorizer for each of its roles, because its broker and its
 //! controller each have their own metadata. Until that metadata is current, only super users pass.
+//!
+//! A dead-letter topic has no ACLs of its own: see [`ClusterImage::dead_letter_access`].
 
 use std::{
     net::IpAddr,
@@ -13,10 +15,14 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use controller::Controller;
-use metadata::acl::{Acls, Client};
+use metadata::{
+    ClusterImage,
+    acl::{Acls, Client},
+};
 use protocol::{
     acl::{Access, Explanation, Operation, Reason, ResourceType},
     bug,
+    dead_letter_topic::spelled_source,
 };
 
 use super::{Audit, Principal, Resource};
@@ -34,6 +40,8 @@ pub struct Authorizer {
     /// `None` without `authorizer.class.name`: everything is allowed.
     settings: Option<AuthorizerSettings>,
     source: Source,
+    /// A broker's image, which says whose dead letters a topic has.
+    topics: ArcSwapOption<ClusterImage>,
     audit: Arc<Audit>,
 }
 
@@ -49,7 +57,12 @@ enum Source {
 impl Authorizer {
     /// An authorizer that gets its ACLs from [`Self::publish`].
     pub fn for_broker(settings: Option<AuthorizerSettings>, audit: Arc<Audit>) -> Self {
-        Self { settings, source: Source::Broker(ArcSwapOption::empty()), audit }
+        Self {
+            settings,
+            source: Source::Broker(ArcSwapOption::empty()),
+            topics: ArcSwapOption::empty(),
+            audit,
+        }
     }
 
     /// An authorizer that reads a controller's ACLs, once [`Self::load`] has finished.
@@ -59,7 +72,12 @@ impl Authorizer {
         controller: Arc<Controller>,
     ) -> Self {
         let is_current = AtomicBool::new(bug!(ControllerServesStoredAcls));
-        Self { settings, source: Source::Controller { controller, is_current }, audit }
+        Self {
+            settings,
+            source: Source::Controller { controller, is_current },
+            topics: ArcSwapOption::empty(),
+            audit,
+        }
     }
 
     /// Puts the ACLs of a broker's new image in force.
@@ -73,6 +91,30 @@ impl Authorizer {
                  is not set"
             );
         }
+    }
+
+    /// Puts the dead-letter topics of a broker's new image under the ACLs of their sources.
+    pub fn publish_topics(&self, image: &Arc<ClusterImage>) {
+        self.topics.store(Some(Arc::clone(image)));
+    }
+
+    /// Calls `decide` with the access whose ACLs apply, which differs only for a dead-letter topic.
+    fn deciding_access<T>(
+        &self,
+        (operation, of, name): (Operation, ResourceType, &str),
+        decide: impl FnOnce(Operation, ResourceType, &str) -> T,
+    ) -> T {
+        if of != ResourceType::Topic || spelled_source(name).is_none() {
+            return decide(operation, of, name);
+        }
+
+        let image = match &self.source {
+            Source::Broker(_) => self.topics.load_full(),
+            Source::Controller { controller, .. } => Some(controller.image()),
+        };
+        let replaced = image.as_ref().and_then(|image| image.dead_letter_access(operation, name));
+        let (operation, of, name) = replaced.unwrap_or((operation, of, name));
+        decide(operation, of, name)
     }
 
     /// Waits until a controller's ACLs are current, and puts them in force.
@@ -137,8 +179,10 @@ impl Authorizer {
     ) -> bool {
         self.decide(principal, |settings, acls| {
             let client = Client { principal: principal.as_str(), host };
-            let reason = acls.decide(client, operation, resource.resource_type(), resource.name());
-            is_allowed(settings, reason)
+            let access = (operation, resource.resource_type(), resource.name());
+            self.deciding_access(access, |operation, of, name| {
+                is_allowed(settings, acls.decide(client, operation, of, name))
+            })
         })
     }
 
@@ -188,7 +232,12 @@ impl Authorizer {
                 Some(Explanation::new(access, true, Reason::SuperUser))
             }
             Some(settings) => self.with_acls(|acls| {
-                Explanation::from_acls(access, acls.iter(), settings.allows_without_acls)
+                let asked = (access.operation, access.resource_type, access.resource_name.as_str());
+                let deciding = self.deciding_access(asked, |operation, of, name| {
+                    Access::new(&access.principal, operation, of, name).with_host(access.host)
+                });
+
+                Explanation::from_acls(deciding, acls.iter(), settings.allows_without_acls)
             }),
         }
     }
@@ -197,8 +246,10 @@ impl Authorizer {
     pub fn may_access(&self, principal: &Principal, host: IpAddr, access: &Access) -> bool {
         self.decide(principal, |settings, acls| {
             let client = Client { principal: principal.as_str(), host };
-            let Access { operation, resource_type, resource_name, .. } = access;
-            is_allowed(settings, acls.decide(client, *operation, *resource_type, resource_name))
+            let asked = (access.operation, access.resource_type, access.resource_name.as_str());
+            self.deciding_access(asked, |operation, of, name| {
+                is_allowed(settings, acls.decide(client, operation, of, name))
+            })
         })
     }
 }

@@ -4,7 +4,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use protocol::{
-    ErrorCode, Timestamp, TopicName, group_record::ConsumerGroupRegularExpressionValue,
+    ErrorCode, Timestamp, TopicName, dead_letter_topic,
+    group_record::ConsumerGroupRegularExpressionValue,
 };
 
 use super::Rejection;
@@ -63,8 +64,13 @@ pub(super) fn resolve(
         let message = format!("SubscribedTopicRegex is not valid: {error}");
         Rejection::new(ErrorCode::InvalidRegularExpression, message)
     })?;
+
+    // An application that predates a dead-letter topic would take its letters for new records.
+    let wants_dead_letters = pattern.contains(dead_letter_topic::SUFFIX);
     let is_match = |name: &&TopicName| {
-        regex.is_match(name.as_str().as_bytes()) && access.is_none_or(|it| it.may_describe(name))
+        regex.is_match(name.as_str().as_bytes())
+            && (wants_dead_letters || dead_letter_topic::spelled_source(name.as_str()).is_none())
+            && access.is_none_or(|it| it.may_describe(name))
     };
     Ok(ConsumerGroupRegularExpressionValue {
         topics: topics.names().filter(is_match).cloned().collect(),

@@ -32,7 +32,7 @@ pub struct DeliveryConfig {
     pub unfinished_max: i64,
     /// `share.renew.acknowledge.enable`.
     pub allows_renewal: bool,
-    /// Whether `errors.deadletterqueue.topic.name` is set.
+    /// Whether rejected and exhausted records become dead letters.
     pub has_dead_letter_topic: bool,
     /// `ottla.share.redelivery.backoff.ms`: the pause after the first failed attempt. It doubles with
     /// each further one.
@@ -271,6 +271,18 @@ impl SharePartition {
             self.records.extend_to(offsets.end, state);
         }
         self.change(offsets, |state| is_available(state).then_some(RecordState::Finished));
+    }
+
+    /// Finishes the offsets below the log start offset. Returns how many of them awaited a delivery.
+    pub fn skip_deleted(&mut self, log_start_offset: Offset) -> i64 {
+        let deleted = self.records.start().min(log_start_offset)..log_start_offset;
+        let known = self.records.within(deleted.clone());
+        let available = known.filter(|(_, state)| matches!(state, RecordState::Available { .. }));
+        let never_delivered = (log_start_offset.0 - self.records.end().0).max(0);
+        let count = available.map(|(range, _)| len(&range)).sum::<i64>() + never_delivered;
+
+        self.skip(deleted);
+        count
     }
 
     /// The records from `from` on that may be copied to the dead-letter topic. A record whose state is

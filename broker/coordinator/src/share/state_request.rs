@@ -116,6 +116,7 @@ impl StateRequest {
                     write_timestamp: now,
                     sequence,
                     log_epochs: log_epochs::up_to(log_epoch),
+                    defaults_to_earliest: true,
                     ..ShareSnapshotValue::default()
                 }))
             }

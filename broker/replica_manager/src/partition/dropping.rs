@@ -51,6 +51,15 @@ pub(crate) enum RemovedLog<Entry = TrashEntry> {
     Deleted(Removal),
 }
 
+/// Records that outlast `retention.ms`, because a share group has not finished them.
+#[derive(Clone, Copy, Debug)]
+pub struct RetentionHold {
+    /// The first of them.
+    pub from: Offset,
+    /// How much longer they stay.
+    pub delay_ms: i64,
+}
+
 impl PartitionState {
     /// Drops the records that the replica decides on. The caller's job removes their bytes, if it has one.
     pub(super) fn drop_records(&mut self, reason: &DropReason) -> Result<DropJob, Refusal> {
@@ -186,7 +195,12 @@ impl Partition {
     /// last stable offset goes: its transaction could still commit, without its first records.
     ///
     /// Segments expire by `expiry_time`. `now` is the creation time of a new active segment.
-    pub async fn delete_old_segments(self: &Arc<Self>, expiry_time: Timestamp, now: Timestamp) {
+    pub async fn delete_old_segments(
+        self: &Arc<Self>,
+        expiry_time: Timestamp,
+        now: Timestamp,
+        hold: Option<RetentionHold>,
+    ) {
         let mut deleted = 0;
         // Records appended meanwhile may be expired too. Leaving them for the next check bounds
         // this one.
@@ -199,16 +213,46 @@ impl Partition {
             state.replica.last_stable_offset()
         };
         // Delete a few segments at a time, so that syncs can run in between.
-        let step = async move |partition: Arc<Self>| {
-            partition.delete_segment_batch(expiry_time, now, end).await
-        };
-        while let Ok(segments @ 1..) = self.locked(Operation::Maintain, step).await {
-            deleted += segments;
+        for (expiry_time, end) in self.retention_passes(expiry_time, end, hold) {
+            let step = async move |partition: Arc<Self>| {
+                partition.delete_segment_batch(expiry_time, now, end).await
+            };
+            while let Ok(segments @ 1..) = self.locked(Operation::Maintain, step).await {
+                deleted += segments;
+            }
         }
         let _logged = self.store_log_start().await;
         if deleted > 0 {
             info!(partition = %self.name, segments = deleted, "deleted old segments");
         }
+    }
+
+    /// The expiry time and the end offset of each pass over the log. The last one also applies
+    /// `retention.bytes` and the log start offset. A disk that fills up cannot wait for a hold.
+    fn retention_passes(
+        &self,
+        expiry_time: Timestamp,
+        end: Offset,
+        hold: Option<RetentionHold>,
+    ) -> Vec<(Timestamp, Offset)> {
+        match hold.filter(|_| self.log_dir.disk_space_state() == DiskSpaceState::Normal) {
+            Some(RetentionHold { from, delay_ms }) => {
+                let delayed = Timestamp(expiry_time.0.saturating_sub(delay_ms));
+                vec![(expiry_time, end.min(from.max(Offset(0)))), (delayed, end)]
+            }
+            None => vec![(expiry_time, end)],
+        }
+    }
+
+    /// Whether this replica leads, and retention would delete a segment by `expiry_time`.
+    pub async fn has_expired_segments(self: &Arc<Self>, expiry_time: Timestamp) -> bool {
+        let is_due = |state: &mut PartitionState| {
+            let end = state.replica.last_stable_offset();
+            Ok(state.log.expired_segments(expiry_time, end)?.count > 0
+                || state.log.is_all_deletable(expiry_time, end)?)
+        };
+        self.is_leader()
+            && self.with_segment_ages(Log::age_lookup_for_retention, is_due).await.unwrap_or(false)
     }
 
     /// Deletes a few of the old segments before `end`. Returns how many it deleted.

@@ -52,7 +52,7 @@ fn every_reader_gets_every_acknowledged_record() {
         let partition = &host.partition;
         let (writers, readers) = (start_producers(partition), start_readers(partition));
         // Retention holds the lock that the sync loop tries.
-        partition.delete_old_segments(NOW, NOW).await;
+        partition.delete_old_segments(NOW, NOW, None).await;
         expect_all_read(writers, readers).await;
         host.stop().await;
     });

@@ -153,7 +153,8 @@ objects! {
     ShareSnapshotKey { group_id, topic_id, partition }
     ShareSnapshotValue {
         snapshot_epoch, state_epoch, leader_epoch, start_offset, delivery_complete_count,
-        create_timestamp, write_timestamp, state_batches, sequence, log_epochs
+        create_timestamp, write_timestamp, state_batches, sequence, log_epochs,
+        defaults_to_earliest
     }
     ShareChangeKey { group_id, topic_id, partition, index }
     ShareChangeValue { create_timestamp, start_offset, state_batches }

@@ -96,6 +96,7 @@ impl ShareMetrics {
         acknowledged.sample(&["reject"], counters.rejected.get());
         acknowledged.sample(&["renew"], counters.renewed.get());
         page.family(&catalog::SHARE_LOCK_TIMEOUTS).value(counters.lock_timeouts.get());
+        page.family(&catalog::SHARE_DELETED).value(counters.deleted_unfinished.get());
         page.family(&catalog::DEAD_LETTERS).value(counters.dead_letters.get());
         page.family(&catalog::DEAD_LETTER_FAILURES).value(counters.dead_letter_failures.get());
     }

@@ -10,7 +10,7 @@ use base::{
     config::group_layers,
     security::{Operation, Resource},
 };
-use metadata::config::ShareDelivery;
+use metadata::config::{DeadLetterTopic, ShareDelivery};
 use protocol::{
     BrokerId, GroupId, TopicPartition,
     api::{list_groups::ListGroupsRequest, list_offsets::LATEST},
@@ -30,10 +30,7 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::coordinators::{
-    group::{OFFSETS_TOPIC, partition_for},
-    share::{DEAD_LETTERS_FROM, share_version},
-};
+use crate::coordinators::group::{OFFSETS_TOPIC, partition_for};
 
 /// The limit on the groups whose members and offsets one request fetches.
 const DESCRIBED_MAX: usize = 5_000;
@@ -222,6 +219,9 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         "topology" => topology_page(&listing, &group),
         _ => offsets_page(&listing, &group, &partitions, &offsets, &ends, &ages),
     };
+    let delivery = group.is_share().then(|| visible_delivery(source, &id)).flatten();
+    let destination = delivery.map(|delivery| delivery.dead_letter_topic);
+    let is_automatic = destination == Some(Some(DeadLetterTopic::Automatic));
     body["group"] = json!({
         "id": id.as_str(),
         "type": group.type_name(),
@@ -234,18 +234,32 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         "lag": offsets.total_lag(offsets.by_partition.keys(), &ends),
         // A partition whose age is unknown may have the oldest record.
         "age_ms": ages.values().max().filter(|_| ages.len() == offsets.by_partition.len()),
-        "dead_letter_topic": group.is_share().then(|| dead_letter_topic(source, &id)).flatten(),
+        "dead_letter_topic": destination.map(|topic| match topic {
+            Some(DeadLetterTopic::Named(name)) => name,
+            _ => String::new(),
+        }),
+        "automatic_dead_letter_topics": is_automatic.then(|| automatic_topics(source, &partitions)),
     });
     Ok(body)
 }
 
-/// Empty if the group has none, and `None` if the viewer may not see the group's configuration.
-fn dead_letter_topic(source: &Source<'_>, id: &GroupId) -> Option<String> {
+/// `None` if the viewer may not see the group's configuration.
+fn visible_delivery(source: &Source<'_>, id: &GroupId) -> Option<ShareDelivery> {
     source.viewer.may_see(Operation::DescribeConfigs, Resource::Group(id.as_str())).then(|| {
         let layers = group_layers(&source.broker.config, &source.image, id.as_str());
-        let topic = ShareDelivery::resolve(&layers).dead_letter_topic;
-        topic.filter(|_| share_version(&source.image) >= DEAD_LETTERS_FROM).unwrap_or_default()
+        ShareDelivery::resolve(&layers).within_levels(&source.image)
     })
+}
+
+/// The dead-letter topics that exist for a group's partitions, and that the viewer may describe.
+fn automatic_topics(source: &Source<'_>, partitions: &BTreeSet<TopicPartition>) -> Vec<String> {
+    let topics: BTreeSet<_> = partitions.iter().map(|at| at.topic.as_str()).collect();
+    topics
+        .into_iter()
+        .filter_map(|topic| source.image.dead_letter_topic(topic))
+        .filter(|topic| source.viewer.may_see(Operation::Describe, Resource::Topic(&topic.name)))
+        .map(|topic| topic.name.to_string())
+        .collect()
 }
 
 fn offsets_page(

@@ -52,6 +52,7 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
                 name.as_str() != TRANSACTIONS_TOPIC || transaction_access::is_enabled(broker)
             })
             .filter(|name| name.as_str() != SHARE_STATE_TOPIC || share_version(&image) > 0)
+            .filter(|name| is_for_clients(name))
             .filter(is_allowed)
             .cloned()
             .collect()
@@ -62,6 +63,12 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
         let topics = missing.iter().map(|name| topic_to_create(name, &broker.config));
         create(broker, Some(context), topics.collect()).await;
     }
+}
+
+/// Whether a client's request may cause a topic's creation. A consumer that waits for the first dead
+/// letter must not take the name of that topic.
+pub(in crate::api) fn is_for_clients(name: &TopicName) -> bool {
+    protocol::dead_letter_topic::spelled_source(name.as_str()).is_none()
 }
 
 /// Creates a coordinator's topic if it is missing. The broker requests it under its own principal:

@@ -41,14 +41,13 @@ pub(super) async fn call(
         StateRequest::Read { leader_epoch } => {
             let data = read::PartitionData { partition, leader_epoch };
             let result = call!(read::{ReadShareGroupStateRequest, ReadStateData}, data);
-            let read::PartitionResult {
-                state_epoch, start_offset, state_batches, log_epochs, ..
-            } = result;
             let value = ShareSnapshotValue {
-                state_epoch,
-                start_offset,
-                state_batches,
-                log_epochs,
+                state_epoch: result.state_epoch,
+                start_offset: result.start_offset,
+                state_batches: result.state_batches,
+                log_epochs: result.log_epochs,
+                create_timestamp: result.create_timestamp,
+                defaults_to_earliest: result.defaults_to_earliest,
                 ..Default::default()
             };
             (result.error_code, Some(value))

@@ -13,13 +13,14 @@ use coordinator::{
     share::{Refusal, StateRequest, StoredState, pending_dead_letters},
 };
 use protocol::{
-    DecodeError, ErrorCode, LeaderEpoch, Offset, Versioned,
+    DecodeError, ErrorCode, LeaderEpoch, Offset, TopicId, Versioned,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
 };
 
 use super::{
     SHARE_STATE_TOPIC,
     dead_letters::{Leaders, RESUME_INTERVAL},
+    starts::{LowestStarts, lower},
 };
 use crate::coordinators::runtime::{
     Effects, Keyspace, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -105,6 +106,24 @@ impl ShareShard {
             decided: Decided { value, needs_sync },
         };
         Ok(Effects { responses: Vec::new(), write: Some(write) })
+    }
+
+    /// Adds the start offsets that this shard's groups have in `topic_ids`.
+    pub(super) fn add_starts(
+        &self,
+        topic_ids: &BTreeSet<TopicId>,
+        starts: &mut LowestStarts,
+    ) -> Result<(), store::Error> {
+        let stored = self.view.scan(&[], None, SCAN_PAGE_SIZE).map(|entry| Ok(entry?.0));
+        for bytes in stored.chain(self.appended.keys().cloned().map(Ok::<_, store::Error>)) {
+            if let Ok(key) = ShareSnapshotKey::from_bytes(bytes?)
+                && topic_ids.contains(&key.topic_id)
+                && let Ok(StoredState { value: Some(value), .. }) = self.read(&key)?
+            {
+                lower(starts, (key.topic_id, key.partition), value.start_offset);
+            }
+        }
+        Ok(())
     }
 
     fn read<'a>(

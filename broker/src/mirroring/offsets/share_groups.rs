@@ -87,7 +87,8 @@ async fn start_offsets(
             }
         }
     }
-    // The configs of groups are not copied, so here such a partition would start at its end.
+    // The configs of groups are not copied, so the source's policy becomes an offset. One beyond the
+    // end is capped at the high watermark.
     if !unstarted.is_empty() {
         match source::config(
             coordinator,
@@ -97,10 +98,10 @@ async fn start_offsets(
         .await
         .as_deref()
         {
-            Some("latest") => {}
-            Some(_) => read
-                .offsets
-                .extend(unstarted.into_iter().map(|at| (at, (Offset(0), String::new())))),
+            Some(policy) => {
+                let start = if policy == "latest" { Offset(i64::MAX) } else { Offset(0) };
+                read.offsets.extend(unstarted.into_iter().map(|at| (at, (start, String::new()))));
+            }
             None => read.unstarted = unstarted.pop(),
         }
     }

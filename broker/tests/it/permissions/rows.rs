@@ -26,10 +26,10 @@ use protocol::{
         assign_replicas_to_dirs::AssignReplicasToDirsRequest,
         broker_heartbeat::BrokerHeartbeatRequest, broker_registration::BrokerRegistrationRequest,
         call_registry::CallRegistryRequest, copy_mirror_offsets::CopyMirrorOffsetsRequest,
-        envelope::EnvelopeRequest, read_schemas::ReadSchemasRequest,
-        record_txn_outcomes::RecordTxnOutcomesRequest, report_disk_usage::ReportDiskUsageRequest,
-        report_manifests::ReportManifestsRequest, resume_dead_letters::ResumeDeadLettersRequest,
-        update_mirror::UpdateMirrorRequest,
+        envelope::EnvelopeRequest, list_share_starts::ListShareStartsRequest,
+        read_schemas::ReadSchemasRequest, record_txn_outcomes::RecordTxnOutcomesRequest,
+        report_disk_usage::ReportDiskUsageRequest, report_manifests::ReportManifestsRequest,
+        resume_dead_letters::ResumeDeadLettersRequest, update_mirror::UpdateMirrorRequest,
     },
 };
 
@@ -173,6 +173,7 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ReportManifests => between_nodes::<ReportManifestsRequest>(),
         ApiKey::ManageRemoteLogs => cluster::manage_remote_logs(),
         ApiKey::ResumeDeadLetters => between_nodes::<ResumeDeadLettersRequest>(),
+        ApiKey::ListShareStarts => between_nodes::<ListShareStartsRequest>(),
         ApiKey::ManageTrash => cluster::manage_trash(),
         ApiKey::DescribeTrash => cluster::describe_trash(),
         ApiKey::PurgeTrash => cluster::purge_trash(),

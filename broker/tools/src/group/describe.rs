@@ -8,7 +8,7 @@ use client::{
     admin::{GroupDescription, MemberDescription, SharePartitionOffset},
 };
 use metadata::health;
-use protocol::{GroupId, MemberId, Offset, TopicPartition};
+use protocol::{GroupId, MemberId, Offset, TopicPartition, dead_letter_topic};
 use serde::Serialize;
 
 use super::{
@@ -22,8 +22,8 @@ use crate::{
     output::{Output, Table, ignore_broken_pipe, optional_cell},
 };
 
-const DEAD_LETTER_TIP: &str = "If they stay, check the group's errors.deadletterqueue.topic.name. The \
-    partition's leader logs the cause as \"dead-letter write keeps failing\".";
+const DEAD_LETTER_TIP: &str =
+    "If they stay, the partition's leader logs the cause as \"dead-letter write keeps failing\".";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -62,6 +62,9 @@ struct GroupView {
     lag: i64,
     partitions: Vec<PartitionView>,
     members: Vec<MemberView>,
+    /// The automatic dead-letter topics of a share group's topics, each with its source.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    dead_letter_topics: BTreeMap<String, String>,
     #[serde(skip)]
     kind: Kind,
 }
@@ -113,7 +116,11 @@ impl Describe {
                 Ok((kind, described)) => {
                     let progress = progress(&admin, &group, &kind).await?;
                     let ends = ends(&admin, &progress, &described).await?;
-                    view.push(GroupView::of(&group, kind, described, &progress, &ends));
+                    let mut group = GroupView::of(&group, kind, described, &progress, &ends);
+                    if matches!(group.kind, Kind::Share) {
+                        group.dead_letter_topics = dead_letter_topics(&admin, &progress).await?;
+                    }
+                    view.push(group);
                 }
                 Err(error) => failures.push(explain(&admin, &group, error).await),
             }
@@ -168,6 +175,24 @@ async fn ends(
     lookup.offsets(wanted.into_iter().filter(has_leader), client::OffsetSpec::End).await
 }
 
+/// The automatic dead-letter topics that exist for a share group's topics. A user's topic with such a
+/// name is not internal.
+async fn dead_letter_topics(
+    admin: &Admin,
+    progress: &Progress,
+) -> Result<BTreeMap<String, String>, Error> {
+    let topics = admin.list_topics().await?;
+    let internal: BTreeSet<_> =
+        topics.iter().filter(|topic| topic.is_internal).map(|topic| &topic.name).collect();
+
+    let mut found = BTreeMap::new();
+    for source in progress.keys().map(|at| at.topic.as_str()).collect::<BTreeSet<_>>() {
+        let existing = dead_letter_topic::names(source).filter(|name| internal.contains(name));
+        found.extend(existing.map(|name| (name.to_string(), source.to_owned())));
+    }
+    Ok(found)
+}
+
 impl GroupView {
     fn of(
         group: &GroupId,
@@ -208,6 +233,7 @@ impl GroupView {
             lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
             partitions,
             members: described.members.iter().map(|it| MemberView::of(it, &kind)).collect(),
+            dead_letter_topics: BTreeMap::new(),
             kind,
         }
     }
@@ -241,10 +267,15 @@ impl GroupView {
                 it.topic, it.partition, it.pending_dead_letters?
             ))
         };
-        match self.partitions.iter().filter_map(note).collect::<String>() {
-            notes if notes.is_empty() => notes,
-            notes => format!("\n{notes}{DEAD_LETTER_TIP}\n"),
+        let mut lines: Vec<_> = self.partitions.iter().filter_map(note).collect();
+        if !lines.is_empty() {
+            lines.push(format!("{DEAD_LETTER_TIP}\n"));
         }
+
+        for (topic, source) in &self.dead_letter_topics {
+            lines.push(format!("The dead letters of {source} are in {topic}.\n"));
+        }
+        if lines.is_empty() { String::new() } else { format!("\n{}", lines.concat()) }
     }
 
     fn share_table(&self) -> Table {

@@ -115,6 +115,7 @@ const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<update_mirror::UpdateMirrorRequest>,
     both::<report_manifests::ReportManifestsRequest>,
     both::<restore_users::RestoreUsersRequest>,
+    both::<list_share_starts::ListShareStartsRequest>,
     both::<resume_dead_letters::ResumeDeadLettersRequest>,
     both::<call_registry::CallRegistryRequest>,
     both::<read_schemas::ReadSchemasRequest>,

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | 0 | initial version |
 
-use crate::{ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::{ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
 /// The record can be acquired.
 pub const DELIVERY_STATE_AVAILABLE: i8 = 0;
@@ -55,6 +55,10 @@ crate::api! {
         state_batches: Vec<StateBatch> { 0.. },
         /// Ottla's extension: the latest leader epochs of the log to which the offsets refer.
         log_epochs: Vec<LogEpoch> { 0.., tag 10000 },
+        /// Ottla's extension: when the state was initialized; -1 = unknown.
+        create_timestamp: Timestamp { 0.., tag 10001 },
+        /// Ottla's extension: whether an unset `share.auto.offset.reset` means `earliest`.
+        defaults_to_earliest: bool { 0.., tag 10002 },
     }
 
     struct LogEpoch {

@@ -191,6 +191,8 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "coordinator_topic_id",
     "coordinator_partition",
     "log_epochs",
+    "create_timestamp",
+    "defaults_to_earliest",
     "truncate_to",
     "archiving_batches",
     "pending_dead_letters",

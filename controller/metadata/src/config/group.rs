@@ -53,21 +53,29 @@ crate::config_keys! {
     ]);
     /// The start offset of a partition for which a share group has none: `latest`, `earliest`, or
     /// `by_duration:` with an ISO 8601 duration such as `PT1H`.
-    "share.auto.offset.reset": String = "latest";
+    "share.auto.offset.reset": String = "earliest", from_broker(&[
+        BrokerSynonym("ottla.group.share.auto.offset.reset", Unit::Same, None),
+    ]);
     /// Whether a share group gets the records of open and aborted transactions.
-    "share.isolation.level": String = "read_uncommitted", one_of(&["read_committed", "read_uncommitted"]);
+    "share.isolation.level": String = "read_committed", one_of(&["read_committed", "read_uncommitted"]), from_broker(&[
+        BrokerSynonym("ottla.group.share.isolation.level", Unit::Same, None),
+    ]);
     /// Whether members may renew the locks of their records.
     "share.renew.acknowledge.enable": Boolean = "true";
     /// Whether Kafka computes a share group's assignments on a background thread.
     "share.assignor.offload.enable": Boolean = "true",
         ignored("Ottla's group coordinator has no such setting"), internal;
-    /// The topic for a share group's rejected and exhausted records. Empty = they are dropped.
-    "errors.deadletterqueue.topic.name": String = "";
-    /// Whether a dead letter has the record's key, value and headers, besides its origin.
-    "errors.deadletterqueue.copy.record.enable": Boolean = "false";
+    /// The topic for a share group's rejected and exhausted records. Empty = they are dropped. Unset =
+    /// the automatic dead-letter topic of the record's topic.
+    "errors.deadletterqueue.topic.name": String = null;
+    /// Whether a dead letter has the record's key, value and headers, besides its origin. Unset = only in
+    /// an automatic dead-letter topic, since a named one may have other readers.
+    "errors.deadletterqueue.copy.record.enable": Boolean = null;
     /// The pause before a share group's record is delivered a second time, in milliseconds. It doubles
     /// with each further delivery.
-    "ottla.share.redelivery.backoff.ms": Int = "0", at_least(0);
+    "ottla.share.redelivery.backoff.ms": Int = "1000", at_least(0), from_broker(&[
+        BrokerSynonym("ottla.group.share.redelivery.backoff.ms", Unit::Same, None),
+    ]);
     /// The longest pause before a record is delivered again, in milliseconds.
     "ottla.share.redelivery.backoff.max.ms": Int = "300000", at_least(0);
     /// The session timeout of a Streams group's members, in milliseconds.
@@ -259,7 +267,9 @@ pub fn validate_group(layers: &Layers<'_>, changed: &[&str]) -> Result<(), Inval
 /// Describes a group's configuration for DescribeConfigs, sorted by key.
 #[must_use]
 pub fn describe_group(layers: &Layers<'_>) -> Vec<ConfigEntry> {
-    layers.describe(GROUP_KEYS, ConfigSource::Group)
+    let mut entries = layers.describe(GROUP_KEYS, ConfigSource::Group);
+    super::share::describe_derived(layers, &mut entries);
+    entries
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use protocol::dead_letter_topic::spelled_source;
+
 use super::{ConfigDef, Effect, NamePattern, Overrides, topic_key};
 use crate::{generation::reports::INTERNAL_TOPICS, record::MirrorConfigEntry};
 
@@ -91,6 +93,13 @@ pub(crate) fn is_public_mirror_key(key: &str) -> bool {
         || mirror_key(key).is_some()
 }
 
+/// The alternatives of `mirror.topics.exclude`, apart from its default.
+fn without_default(exclusion: &str) -> NamePattern {
+    let default = mirror_key(TOPICS_EXCLUDE).and_then(|def| def.default);
+    let own: Vec<_> = exclusion.split('|').filter(|part| Some(*part) != default).collect();
+    NamePattern::new(&own.join("|")).unwrap_or_default()
+}
+
 fn mirror_key(name: &str) -> Option<&'static ConfigDef> {
     MIRROR_KEYS.iter().find(|def| def.name == name)
 }
@@ -121,6 +130,8 @@ pub struct MirrorConfig {
     groups: [NamePattern; 2],
     /// The text of the pattern for the excluded topics.
     exclusion: String,
+    /// That pattern without its default, which is not meant for dead letters.
+    own_exclusion: NamePattern,
     includes_groups: bool,
     excluded_configs: NamePattern,
 }
@@ -183,17 +194,21 @@ impl MirrorConfig {
             quiet_period: time("mirror.promote.quiet.ms"),
             topics: ["mirror.topics.include", TOPICS_EXCLUDE].map(pattern),
             exclusion: value(TOPICS_EXCLUDE).text().to_owned(),
+            own_exclusion: without_default(value(TOPICS_EXCLUDE).text()),
             groups: ["mirror.groups.include", "mirror.groups.exclude"].map(pattern),
             includes_groups: !value("mirror.groups.include").text().is_empty(),
             excluded_configs: pattern("mirror.topic.properties.exclude"),
         }
     }
 
-    /// Whether a topic of the source is copied, unless the mirror has stopped it.
+    /// Whether a topic of the source is copied, unless the mirror has stopped it. Dead letters go with
+    /// the topic that they come from.
     #[must_use]
     pub fn selects_topic(&self, name: &str) -> bool {
-        let [included, excluded] = &self.topics;
-        included.matches(name) && !excluded.matches(name) && !INTERNAL_TOPICS.contains(&name)
+        let included = &self.topics[0];
+        let is_included = included.matches(name)
+            || spelled_source(name).is_some_and(|source| included.matches(source));
+        is_included && !self.excludes_topic(name) && !INTERNAL_TOPICS.contains(&name)
     }
 
     /// Whether the offsets of a group are copied.
@@ -212,7 +227,11 @@ impl MirrorConfig {
     /// Whether `mirror.topics.exclude` leaves a topic out.
     #[must_use]
     pub fn excludes_topic(&self, name: &str) -> bool {
-        self.topics[1].matches(name)
+        let excluded = &self.topics[1];
+        match spelled_source(name) {
+            Some(source) => excluded.matches(source) || self.own_exclusion.matches(name),
+            None => excluded.matches(name),
+        }
     }
 
     /// The value of `mirror.topics.exclude` that also leaves out the topics that match `pattern`.

@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use protocol::Timestamp;
 
 use super::{
-    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, SCHEMA_KEYS,
-    SubjectStrategy, TOPIC_KEYS, remote, schemas, topic_key,
+    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, SubjectStrategy,
+    TOPIC_KEYS, remote, schemas, topic_key,
 };
 use crate::record::{MirrorTopicRecord, RemoteLogRecord};
 
@@ -230,6 +230,6 @@ fn unless_max(number: i64) -> Option<u64> {
 /// Describes a topic's configuration for DescribeConfigs, sorted by key.
 #[must_use]
 pub fn describe_topic(layers: &Layers<'_>) -> Vec<ConfigEntry> {
-    let set = SCHEMA_KEYS.iter().filter(|def| layers.topic.contains_key(def.name));
+    let set = super::topic_keys::added_keys().filter(|def| layers.topic.contains_key(def.name));
     layers.describe(&Vec::from_iter(TOPIC_KEYS.iter().chain(set).copied()), ConfigSource::Topic)
 }

@@ -152,5 +152,10 @@ crate::config_keys! {
 /// Looks up a topic key by name.
 #[must_use]
 pub fn topic_key(name: &str) -> Option<&'static ConfigDef> {
-    TOPIC_KEYS.iter().chain(super::SCHEMA_KEYS).find(|def| def.name == name)
+    TOPIC_KEYS.iter().chain(added_keys()).find(|def| def.name == name)
+}
+
+/// The topic keys that Kafka lacks.
+pub(super) fn added_keys() -> impl Iterator<Item = &'static ConfigDef> {
+    super::SCHEMA_KEYS.iter().chain(crate::dead_letters::DEAD_LETTER_KEYS)
 }

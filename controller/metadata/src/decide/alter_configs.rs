@@ -215,6 +215,7 @@ impl ClusterImage {
                 let topic = self.topics().get(&resource.name).expect("the resource was resolved");
                 if !is_mirror {
                     self.check_unmirrored_configs(topic, current, &desired)?;
+                    crate::dead_letters::check_source_unchanged(&resource.name, current, &desired)?;
                 }
                 self.check_schema_configs(&topic.name, &desired)?;
                 remote_log =

@@ -20,12 +20,28 @@ fn configs() -> [(&'static str, String); 3] {
     ]
 }
 
+/// Kafka's behaviour, for which Ottla needs keys. The final read would take a record in a long back-off
+/// for lost, and a dead-letter topic would outlast the run.
+const OTTLA_CONFIGS: [(&str, &str); 2] =
+    [("ottla.share.redelivery.backoff.ms", "0"), ("errors.deadletterqueue.topic.name", "")];
+
 pub(super) async fn configure(admin: &Admin, group: &str) -> Result<(), Error> {
+    // First, so that a broker with the other keys has these too.
+    let changes = OTTLA_CONFIGS.map(|(key, value)| ConfigChange::set(key, value));
+    alter_if_known(admin, group, &changes).await?;
     alter(admin, group, &configs().map(|(key, value)| ConfigChange::set(key, value))).await
 }
 
 pub(super) async fn remove_configs(admin: &Admin, group: &str) -> Result<(), Error> {
+    alter_if_known(admin, group, &OTTLA_CONFIGS.map(|(key, _)| ConfigChange::delete(key))).await?;
     alter(admin, group, &configs().map(|(key, _)| ConfigChange::delete(key))).await
+}
+
+async fn alter_if_known(admin: &Admin, group: &str, changes: &[ConfigChange]) -> Result<(), Error> {
+    match alter(admin, group, changes).await {
+        Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => Ok(()),
+        result => result,
+    }
 }
 
 async fn alter(admin: &Admin, group: &str, changes: &[ConfigChange]) -> Result<(), Error> {

@@ -82,7 +82,10 @@ pub(super) async fn share(part: &Part<'_>) -> Result<()> {
             None => (&part.partitions, "read_uncommitted"),
         };
     Queue::create_dead_letter_topic(cluster, part.faults.flush).await?;
-    let settings = QueueSettings { isolation, ..QueueSettings::random() };
+    let has_automatic_topics =
+        world.view.image().metadata_version() == metadata::MetadataVersion::CURRENT;
+    let names_dead_letter_topic = !has_automatic_topics || task_rng().gen_bool(0.5);
+    let settings = QueueSettings { isolation, names_dead_letter_topic, ..QueueSettings::random() };
     let queue = Queue::new(world, cluster, &partitions[0].topic, settings).await?;
     let count = task_rng().gen_range(2..=5);
     let consumers = queue::consumer::start(&queue, count);

@@ -98,7 +98,18 @@ metadata::config_keys! {
     /// The largest write buffer that Kafka's share coordinator reuses, in bytes.
     "share.coordinator.cached.buffer.max.bytes": Int = "1048588",
         at_least(524_288), cluster_wide, ignored(NO_SUCH_SETTING);
-    /// Whether a missing dead-letter topic is created (KIP-1191).
+    /// Where a share group starts in a topic that is new to it.
+    "ottla.group.share.auto.offset.reset": String = "earliest",
+        one_of(&["earliest", "latest"]), cluster_wide;
+    /// Whether share groups get the records of open and aborted transactions.
+    "ottla.group.share.isolation.level": String = "read_committed",
+        one_of(&["read_committed", "read_uncommitted"]), cluster_wide;
+    /// The pause before a share group's record is delivered a second time, in milliseconds.
+    "ottla.group.share.redelivery.backoff.ms": Int = "1000", at_least(0), cluster_wide;
+    /// Whether a share group that names no dead-letter topic gets an automatic one for each of its
+    /// topics. Otherwise its rejected and exhausted records are dropped.
+    "ottla.group.share.dead.letters.enable": Boolean = "true", cluster_wide;
+    /// Whether a missing dead-letter topic that a group names is created (KIP-1191).
     "errors.deadletterqueue.auto.create.topics.enable": Boolean = "false",
         cluster_wide;
     /// The prefix that a dead-letter topic's name must have.

@@ -288,8 +288,10 @@ export interface GroupDetail<Row> extends Paged<Row> {
     lag: Long | null
     /** The age of a share group's oldest unfinished record. */
     age_ms: number | null
-    /** Empty if a share group has none. Null without DescribeConfigs on the group. */
+    /** Empty if a share group names none. Null without DescribeConfigs on the group. */
     dead_letter_topic: string | null
+    /** Those that exist so far. Null unless the group uses them. */
+    automatic_dead_letter_topics: string[] | null
   }
 }
 

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use client::Admin;
-use protocol::ErrorCode;
+use protocol::{ErrorCode, dead_letter_topic::spelled_source};
 
 use super::Topics;
 use crate::{Error, config::change::describe_topics, mirror, printable};
 
 /// Fails before any record is deleted. A check that the user lacks the permission for is left to the brokers.
 pub(super) async fn check(admin: &Admin, topics: &Topics, limit: Duration) -> Result<(), Error> {
-    if let Some(name) = topics.values().find(|topic| topic.is_internal).map(|topic| &topic.name) {
+    let mut internal = topics.values().filter(|topic| topic.is_internal).map(|topic| &topic.name);
+    if let Some(name) = internal.find(|name| spelled_source(name.as_str()).is_none()) {
         return Err(Error::Cluster(format!("topic {name} is internal, so its records stay"))
             .with_tip("`ottla group delete` and `ottla group delete-offsets` delete offsets"));
     }

@@ -210,11 +210,13 @@ function groupTab(id, view, layout, filterLabel, whenEmpty) {
 }
 
 /** @param {GroupDetail<unknown>['group']} group @returns {[string, Child, Child?][]} */
-function shareFigures({ age_ms, dead_letter_topic: topic }) {
+function shareFigures({ age_ms, dead_letter_topic: topic, automatic_dead_letter_topics: automatic }) {
   const hidden = topic === null && 'needs DescribeConfigs'
+  const links = (topic ? [topic] : (automatic ?? [])).map((name) => [topicLink(name), ' '])
+  const without = hidden ? NONE : automatic ? 'none yet' : 'none'
   return [
     ['Oldest unfinished', age(age_ms)],
-    ['Dead-letter topic', topic ? topicLink(topic) : hidden ? NONE : 'none', hidden],
+    ['Dead-letter topic', links.length > 0 ? links : without, hidden],
   ]
 }
 

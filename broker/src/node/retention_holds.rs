@@ -1,0 +1,71 @@
+//! The default retention waits for share groups, so that a queue whose consumers are down loses no job.
+//!
+//! A retention that someone has set never waits. Only a leader decides, since its followers keep what
+//! it keeps, and it asks the share coordinators only when it has records to remove.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use base::config::topic_config;
+use metadata::{MetadataVersion, config::has_default_retention};
+use protocol::{Offset, PartitionIndex, Timestamp, TopicId};
+use replica_manager::partition::{Partition, RetentionHold};
+use tracing::warn;
+
+use crate::{api::Broker, coordinators::share::SHARE_STATE_TOPIC};
+
+/// Four weeks. A share group never expires, so one that nobody uses must not keep records for ever.
+const DELAY_MS_MAX: i64 = 28 * 24 * 3_600_000;
+
+/// The holds for one retention check of `partitions`, by the time `expiry_time`.
+pub(super) async fn find(
+    broker: &Broker,
+    partitions: &[Arc<Partition>],
+    expiry_time: Timestamp,
+) -> BTreeMap<(TopicId, PartitionIndex), RetentionHold> {
+    // A share coordinator of the last release cannot be asked.
+    let image = broker.cluster.metadata.owned_image();
+    if image.metadata_version() < MetadataVersion::CURRENT
+        || image.topics().get(SHARE_STATE_TOPIC).is_none()
+    {
+        return BTreeMap::new();
+    }
+
+    let (mut due, mut holds) = (Vec::new(), BTreeMap::new());
+    for partition in partitions {
+        let topic = partition.topic().as_str();
+        if !topic_config::with_layers(&broker.config, &image, topic, has_default_retention) {
+            continue;
+        }
+
+        // Without a response nothing counts as finished, also if this broker is elected meanwhile.
+        let everything = RetentionHold { from: Offset(0), delay_ms: DELAY_MS_MAX };
+        holds.insert(partition.key(), everything);
+        if partition.has_expired_segments(expiry_time).await {
+            due.push(partition.key());
+        }
+    }
+    if due.is_empty() {
+        return holds;
+    }
+
+    let topic_ids: BTreeSet<_> = due.iter().map(|(topic_id, _)| *topic_id).collect();
+    match broker.share_coordinator.lowest_starts(&Vec::from_iter(topic_ids)).await {
+        Ok(starts) => {
+            for key in due {
+                match starts.get(&key) {
+                    Some(&from) => {
+                        holds.insert(key, RetentionHold { from, delay_ms: DELAY_MS_MAX })
+                    }
+                    None => holds.remove(&key),
+                };
+            }
+        }
+        Err(error) => {
+            warn!(partitions = due.len(), %error, "retention waits for the share coordinators");
+        }
+    }
+    holds
+}
