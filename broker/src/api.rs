@@ -35,7 +35,7 @@ mod describe_acls;
 mod describe_balancer;
 mod describe_client_quotas;
 mod describe_cluster;
-mod describe_configs;
+pub(crate) mod describe_configs;
 mod describe_delegation_token;
 mod describe_groups;
 mod describe_history;

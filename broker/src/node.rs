@@ -31,7 +31,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use base::{
     cluster::{KnownVoters, MetadataFollower, PeerNets, STALE_CONTROLLER},
-    config::{BrokerConfig, topic_config},
+    config::BrokerConfig,
     error::Error,
     metrics::Metrics,
     network::Acceptor,
@@ -393,12 +393,6 @@ impl Node {
         // reflect it.
         let node_id = broker.id();
         broker.cluster.metadata.wait_until(|image| image.brokers().is_active(node_id)).await;
-
-        if let Some(warning) =
-            topic_config::min_isr_mismatch_warning(&broker.config, &broker.image())
-        {
-            warn!("{warning}");
-        }
 
         // No client may be served with a key store or trust store that the dynamic configuration
         // has replaced.

@@ -64,6 +64,7 @@ use crate::{
     disaster_recovery::generation::guard::GenerationGuard,
     events::EventLog,
     failure_detection::{connection_probe::BrokerIncarnation, sessions::Sessions},
+    member_settings::MemberSettings,
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
         snapshot::{RaftSnapshotRequest, RaftSnapshotResponse},
@@ -350,6 +351,12 @@ impl Controller {
         }
 
         let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
+
+        // The first topic must already count the voters that have yet to register as brokers.
+        if self.image().brokers().last_epoch().0 < 0 {
+            Box::pin(self.member_settings().record()).await?;
+        }
+
         let (sessions, own_id) = (self.sessions.clone(), self.key.node_id);
         self.decide(move |image, context| {
             let (id, now) = (request.broker_id, Instant::now());
@@ -366,6 +373,15 @@ impl Controller {
             image.register_broker(&request, is_alive, context)
         })
         .await
+    }
+
+    fn member_settings(&self) -> MemberSettings {
+        MemberSettings {
+            survey: self.survey.clone(),
+            published: self.published.clone(),
+            proposer: self.proposer.clone(),
+            settings: self.settings.clone(),
+        }
     }
 
     /// Reports that a broker's heartbeat connection broke, which triggers a probe.
@@ -531,6 +547,7 @@ impl Controller {
             endpoint: self.voter_changes.endpoint.clone(),
             metadata_version: self.image().features().level(MetadataVersion::FEATURE),
             holds_upgrade: auto_upgrade::is_held_by(&self.settings.static_config),
+            settings: Some(self.settings.controller_record(self.key.node_id)),
             ..VoterIdentityResponse::default()
         })
     }

@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use metadata::{ClusterImage, ELECTIONS_PER_ROUND_MAX, FullLogDirs};
+use metadata::{ClusterImage, Decision, ELECTIONS_PER_ROUND_MAX, FullLogDirs};
 use protocol::sync::Mutex;
 use tokio::time::sleep;
 
@@ -14,6 +14,8 @@ use crate::{failure_detection::sessions::Sessions, quorum_loop::Proposer, raft::
 /// The delay before the next round if one hit the election limit. It lets brokers apply the changes
 /// and other requests be decided.
 const NEXT_ROUND_DELAY: Duration = Duration::from_secs(1);
+
+const ENABLE_KEY: &str = "auto.leader.rebalance.enable";
 
 /// The task that balances leaders while this node is the active controller.
 pub(crate) struct PreferredElection {
@@ -35,6 +37,10 @@ impl PreferredElection {
             }
             let sessions = Arc::clone(&self.sessions);
             let balanced = self.proposer.submit(move |image, context| {
+                if image.configs().is_turned_off(ENABLE_KEY, &context.settings.static_config) {
+                    return Decision::unchanged(0);
+                }
+
                 let candidates = candidates(&sessions.lock(), image);
                 image.balance_leaders(context.settings, &candidates)
             });

@@ -84,6 +84,8 @@ protocol::api! {
         metadata_version: i16 { 0.., tag 10143 },
         /// Whether its static configuration holds the automatic upgrade back.
         holds_upgrade: bool { 0.., tag 10144 },
+        /// The part of that configuration that concerns the whole cluster.
+        settings: Option<metadata::record::ControllerRecord> { 0.., tag 10145 },
     }
 }
 

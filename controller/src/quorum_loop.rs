@@ -262,8 +262,6 @@ impl QuorumLoop {
     fn decide(&self, requests: &mut Requests, term: u64) -> DecidedBatch {
         let applied = self.published.current();
         let mut draft = Draft::new(ClusterImage::clone(&applied.image));
-        self.add_initial_records(&mut draft);
-
         let mut context = DecideContext {
             applied: applied.index(),
             now: self.cluster_clock.stamp_time(),
@@ -271,6 +269,8 @@ impl QuorumLoop {
             settings: &self.settings,
             new_id: &mut || self.entropy.uuid(),
         };
+        self.add_initial_records(&mut draft, &context);
+
         let mut decided = Requests::new();
         while draft.has_capacity()
             && let Some(mut request) = requests.pop_front()
@@ -279,6 +279,10 @@ impl QuorumLoop {
             match draft.add(&records) {
                 Ok(()) => {
                     draft.add_loss_notices(&records, &context);
+                    // A higher level or an unregistration may call for them again.
+                    if !records.is_empty() {
+                        self.add_own_settings(&mut draft, &context);
+                    }
                     decided.push_back(request);
                 }
                 Err(error) => request.respond(Err(error)),
@@ -302,7 +306,7 @@ impl QuorumLoop {
     }
 
     /// Adds the records that must precede every decision, if the image lacks them.
-    fn add_initial_records(&self, draft: &mut Draft) {
+    fn add_initial_records(&self, draft: &mut Draft, context: &DecideContext<'_>) {
         let is_new_cluster = draft.scratch.features().level(MetadataVersion::FEATURE) == 0;
         if is_new_cluster {
             draft.add(&self.bootstrap).expect("the bootstrap records are below the size limit");
@@ -317,9 +321,15 @@ impl QuorumLoop {
             draft.add(&[life.into()]).expect("a life is below the size limit");
         }
 
-        // The ELR is safe only if leaders use the controller's `min.insync.replicas` (KIP-966).
-        let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
-        draft.add(minimum.as_slice()).expect("one config record is below the size limit");
+        self.add_own_settings(draft, context);
+    }
+
+    /// Adds the records that keep this node's settings in the metadata, if the image lacks them.
+    fn add_own_settings(&self, draft: &mut Draft, context: &DecideContext<'_>) {
+        let records = draft.scratch.record_own_settings(self.node, &self.settings);
+        if draft.add(&records).is_ok() {
+            draft.add_loss_notices(&records, context);
+        }
     }
 
     /// Commits and applies a proposal. For one without records, it only confirms leadership.

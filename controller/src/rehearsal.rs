@@ -11,6 +11,7 @@ use client::{Cluster, Connection};
 use metadata::{
     MetadataRecord,
     can_stop::VoterWatch,
+    config::MIN_INSYNC_REPLICAS,
     config::Overrides,
     rehearsal::{InputError, Inputs},
 };
@@ -106,9 +107,9 @@ pub async fn gather_metadata(cluster: &Cluster) -> Result<Inputs, GatherError> {
         _ => GatherError::Unreadable(error.to_string()),
     })?;
 
-    // A user who may not read these values has been refused above: `min.insync.replicas` always has
-    // a cluster default.
-    let defaults = quorum.election_defaults.ok_or(GatherError::TooOld("the active controller"))?;
+    // Without DescribeConfigs on the cluster, the brokers' static values are left out too.
+    let hidden = InputError::HiddenValue(format!("{MIN_INSYNC_REPLICAS} of the cluster"));
+    let defaults = quorum.election_defaults.ok_or(GatherError::Hidden(hidden.to_string()))?;
     inputs.set_quorum(quorum.voters.into_voters(), quorum.observers, defaults);
     for (controller, directory) in quorum.stores {
         inputs.add_store(controller, directory);

@@ -52,12 +52,19 @@ const SETTINGS: &[&str] = &[
 
 /// The additional settings of a node in a multi-node cluster.
 const CLUSTER_SETTINGS: &[&str] = &[
-    "default.replication.factor=3",
-    "min.insync.replicas=2",
     "log.cleaner.backoff.ms=1000",
     "leader.imbalance.check.interval.seconds=10",
     // A silent connection must time out well within the 20 s that clients wait.
     "replica.socket.timeout.ms=5000",
+];
+
+/// The values that a multi-node cluster sets, unless it [leaves them unset](ClusterSpec::with_unset_replication).
+const REPLICATION_SETTINGS: [&str; 5] = [
+    "default.replication.factor=3",
+    "min.insync.replicas=2",
+    "offsets.topic.replication.factor=3",
+    "share.coordinator.state.topic.replication.factor=3",
+    "transaction.state.log.replication.factor=3",
 ];
 
 /// The nodes and settings of a cluster to simulate.
@@ -71,6 +78,8 @@ pub struct ClusterSpec {
     pub(crate) has_initial_controllers: bool,
     /// The level at which the cluster is formatted.
     pub(crate) metadata_version: MetadataVersion,
+    /// Whether the nodes have [`REPLICATION_SETTINGS`].
+    pub(crate) sets_replication: bool,
 }
 
 /// The id, roles and rack of a node.
@@ -148,6 +157,7 @@ impl ClusterSpec {
             settings: Vec::new(),
             has_initial_controllers: false,
             metadata_version: MetadataVersion::CURRENT,
+            sets_replication: true,
         }
     }
 
@@ -174,7 +184,14 @@ impl ClusterSpec {
             .with(format!("broker.session.timeout.ms={session}"))
             .with_snapshots(rng.gen_range(5..200), rng.gen_range(0..50));
         let spec = if rng.gen_bool(0.25) { spec.with_two_log_dirs() } else { spec };
-        if rng.gen_bool(0.5) { spec.in_racks() } else { spec }
+        let spec = if rng.gen_bool(0.5) { spec.in_racks() } else { spec };
+        if rng.gen_bool(0.5) { spec.with_unset_replication() } else { spec }
+    }
+
+    /// Leaves the replication factor and the minimum ISR to the cluster.
+    #[must_use]
+    pub(crate) fn with_unset_replication(self) -> Self {
+        Self { sets_replication: false, ..self }
     }
 
     /// Gives every node two log directories, which can fail independently.
@@ -306,6 +323,10 @@ impl ClusterSpec {
             format!("metadata.log.dir={METADATA_DIR}"),
         ];
         settings.extend(CLUSTER_SETTINGS.iter().map(|set| (*set).to_owned()));
+        // At the previous level, an unset minimum ISR is 1.
+        if self.sets_replication || self.metadata_version < MetadataVersion::CURRENT {
+            settings.extend(REPLICATION_SETTINGS.map(str::to_owned));
+        }
         settings.extend(node.rack.map(|rack| format!("broker.rack={rack}")));
         settings
     }

@@ -28,6 +28,7 @@ mod freeing_space;
 mod full_disk;
 mod group_fixture;
 mod group_members;
+mod growth;
 mod idle_followers;
 mod interim_leader;
 mod journal;
@@ -314,6 +315,10 @@ scenarios! {
         reassignment::removed_replica_is_deleted_and_can_return,
         reassignment::single_replica_stays_writable_while_it_moves,
         reassignment::moved_records_survive_power_loss_at_completion,
+    }
+    UNSET_REPLICATION on (growth::unset_replication) {
+        growth::topic_grows_with_the_cluster_under_writes,
+        growth::unset_min_isr_refuses_one_of_three_copies,
     }
     FIVE_CONTROLLERS on (quorum::five_controllers) {
         quorum::minority_controller_yields_to_quorum,

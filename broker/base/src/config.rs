@@ -250,8 +250,6 @@ pub struct BrokerConfig {
     pub trash_volume_percent_max: u64,
     /// `ottla.lost.log.dirs`.
     pub lost_log_dirs: Vec<String>,
-    /// The replication factor of each internal topic once there are enough brokers.
-    pub internal_replication_factors: Vec<(&'static str, i16)>,
     /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
     /// The windows of client quotas.
@@ -267,11 +265,9 @@ pub struct BrokerConfig {
 
     /// Whether a Metadata request may create a missing topic.
     pub auto_create_topics_enable: bool,
-    /// Whether topics can be deleted.
-    pub delete_topic_enable: bool,
-    /// The default partition count of a new topic.
+    /// `num.partitions`, as CreateTopics takes it: -1 if this node leaves it to the cluster.
     pub num_partitions: i32,
-    /// The default replication factor of a new topic.
+    /// `default.replication.factor`, likewise.
     pub default_replication_factor: i16,
 
     /// The group coordinator's settings.
@@ -421,9 +417,6 @@ impl BrokerConfig {
             true => quorum.own_voters(settings, &sources.environment, node_id, &endpoints)?,
             false => (Vec::new(), false),
         };
-        if is_quorum_of_one && settings.is_single_node {
-            defaults::apply_single_replicas(settings)?;
-        }
         let node = security::Node { roles, is_quorum_of_one, environment: &sources.environment };
         let Security { tls, sasl, peers, authorizer } =
             Security::from_settings(settings, &endpoints, node, logins)?;
@@ -522,7 +515,6 @@ impl BrokerConfig {
                 .iter()
                 .map(ToString::to_string)
                 .collect(),
-            internal_replication_factors: defaults::internal_replication_factors(settings),
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
             quotas: QuotaSettings::from_settings(settings),
             described_partitions_max: settings.count("max.request.partition.size.limit")?,
@@ -531,11 +523,10 @@ impl BrokerConfig {
             connection_setup_timeout: settings.millis("socket.connection.setup.timeout.ms")?,
 
             auto_create_topics_enable: settings.boolean("auto.create.topics.enable"),
-            delete_topic_enable: settings.boolean("delete.topic.enable"),
-            num_partitions: i32::try_from(settings.number("num.partitions"))
+            num_partitions: i32::try_from(settings.set_number("num.partitions").unwrap_or(-1))
                 .expect("the key's type is int"),
             default_replication_factor: i16::try_from(
-                settings.number("default.replication.factor"),
+                settings.set_number("default.replication.factor").unwrap_or(-1),
             )
             .expect("rules::check validated the range"),
 

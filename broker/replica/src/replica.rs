@@ -73,8 +73,8 @@ impl LogOffsets {
 /// The topic configuration that affects a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaConfig {
-    /// `min.insync.replicas`.
-    pub min_insync_replicas: usize,
+    /// `min.insync.replicas`; `None` if it is unset.
+    pub min_insync_replicas: Option<usize>,
     /// Whether only synced records are acknowledged (`flush.messages=1`).
     pub acknowledge_synced: bool,
     /// See [`ProducerStates::set_first_local_epoch`].
@@ -98,7 +98,7 @@ impl From<&TopicConfig> for ReplicaConfig {
 impl Default for ReplicaConfig {
     fn default() -> Self {
         Self {
-            min_insync_replicas: 1,
+            min_insync_replicas: Some(1),
             acknowledge_synced: false,
             first_local_epoch: LeaderEpoch(-1),
         }
@@ -201,7 +201,17 @@ impl Replica {
     #[must_use]
     pub fn effective_min_insync_replicas(&self) -> usize {
         let replicas = self.leader().map_or(1, Leader::replication_factor);
-        effective_min_insync_replicas(self.config.min_insync_replicas, replicas)
+        effective_min_insync_replicas(self.min_insync_replicas(), replicas)
+    }
+
+    /// `min.insync.replicas`, or else the default for the leader's replication factor.
+    fn min_insync_replicas(&self) -> usize {
+        let replicas = self.leader().map_or(1, Leader::replication_factor);
+        match self.config.min_insync_replicas {
+            Some(configured) => configured,
+            None if bug!(UnsetMinIsrIsOne) => 1,
+            None => metadata::replication::default_min_insync_replicas(replicas),
+        }
     }
 
     /// The current role.
@@ -428,7 +438,7 @@ impl Replica {
             Acks::All if self.high_watermark < wait.end && !bug!(AckBeforeReplication) => None,
             // The ISR may have shrunk since the append.
             Acks::All
-                if !leader.has_min_isr(self.config.min_insync_replicas)
+                if !leader.has_min_isr(self.min_insync_replicas())
                     && !bug!(MinIsrCheckedOnlyOnAppend) =>
             {
                 sometimes!("a produce gets NOT_ENOUGH_REPLICAS_AFTER_APPEND");

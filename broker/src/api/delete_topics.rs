@@ -28,13 +28,13 @@ pub(super) async fn handle(
 ) -> DeleteTopicsResponse {
     let requested = requested_topics(&request, context.api_version);
     let decide = async |controller: &Controller, mut request: DeleteTopicsRequest| {
-        if !broker.config.delete_topic_enable {
+        let image = controller.image();
+        if image.configs().is_turned_off("delete.topic.enable", &broker.config.static_overrides) {
             return Err(match context.api_version {
                 DISABLED_FROM.. => ErrorCode::TopicDeletionDisabled,
                 _ => ErrorCode::InvalidRequest,
             });
         }
-        let image = controller.image();
         let (mut allowed, mut refused) = (Vec::new(), Vec::new());
         for topic in &requested {
             match refusal(&broker, &context, &image, topic) {

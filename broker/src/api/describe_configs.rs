@@ -10,9 +10,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{
     ClusterImage, ConfigResource, ResourceType,
-    config::{
-        ConfigEntry, Layers, Overrides, describe_group, describe_subscription, describe_topic,
-    },
+    config::{ConfigEntry, Layers, Overrides, describe_group, describe_subscription},
+    replication,
 };
 use base::{
     config::{describe_broker, describe_cluster_default, group_layers, to_wire, topic_config},
@@ -143,7 +142,7 @@ fn describe_topic_resource(
         let message = "This server does not host this topic-partition.".to_owned();
         return Err((ErrorCode::UnknownTopicOrPartition, message));
     }
-    Ok(topic_config::with_layers(&broker.config, image, name, describe_topic))
+    Ok(topic_config::describe(&broker.config, image, name))
 }
 
 /// A group without a configuration has the broker's values, whether or not the group exists.
@@ -170,6 +169,19 @@ fn describe_subscription_resource(
     Ok(describe_subscription(image.configs().of(&resource)))
 }
 
+/// This broker's configuration, with the defaults that follow from the size of the cluster.
+pub(crate) fn describe_own_broker(broker: &Broker, image: &ClusterImage) -> Vec<ConfigEntry> {
+    let mut entries = describe_broker(&Layers {
+        topic: &Overrides::new(),
+        dynamic_broker: image.configs().of(&ConfigResource::broker(broker.id())),
+        ..image.configs().layers("", &broker.config.static_overrides)
+    });
+
+    let factor = replication::default_replication_factor(image.usable_brokers());
+    replication::describe_defaults(&mut entries, factor);
+    entries
+}
+
 fn describe_broker_resource(
     broker: &Broker,
     image: &ClusterImage,
@@ -184,18 +196,14 @@ fn describe_broker_resource(
             topic: &empty,
             dynamic_broker: &empty,
             dynamic_cluster,
+            static_cluster: &empty,
             static_broker: &empty,
         }));
     }
 
     let node_id = broker.id();
     match name.parse().map(BrokerId) {
-        Ok(id) if id == node_id => Ok(describe_broker(&Layers {
-            topic: &Overrides::new(),
-            dynamic_broker: dynamic(&ConfigResource::broker(node_id)),
-            dynamic_cluster,
-            static_broker: &broker.config.static_overrides,
-        })),
+        Ok(id) if id == node_id => Ok(describe_own_broker(broker, image)),
         Ok(_) => {
             let message = format!(
                 "Unexpected broker id, expected {node_id} or empty string, but received {name}"

@@ -45,6 +45,7 @@ pub(super) async fn handle(
         let mut records = image.redacted_cluster_records(broker_key);
         if !context.may_see(&broker, Operation::DescribeConfigs, Resource::Cluster) {
             records.retain(|record| !matches!(record, MetadataRecord::ClientQuota(_)));
+            hide_static_values(&mut records);
         }
         if !request.include_life {
             records.retain(|record| !matches!(record, MetadataRecord::Life(_)));
@@ -99,6 +100,22 @@ async fn topic_visibility(broker: &Broker, context: &RequestContext, image: &Clu
         }
     }
     TOPICS_ALL_VISIBLE
+}
+
+/// Removes the values of the nodes' static configurations.
+fn hide_static_values(records: &mut [MetadataRecord]) {
+    for record in records {
+        match record {
+            MetadataRecord::Controller(controller) => controller.values.clear(),
+            MetadataRecord::RegisterBroker(registration) => {
+                let features = &mut registration.features;
+                features.retain(|feature| {
+                    ::metadata::config::parse_shared_feature(&feature.name).is_none()
+                });
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Removes the values that DescribeConfigs would refuse.

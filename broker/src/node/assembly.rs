@@ -255,9 +255,6 @@ fn controller_config(config: &BrokerConfig, cluster_id: &str) -> ControllerConfi
         auto_join: config.quorum_auto_join,
         bootstrap_brokers: identity::bootstrap_brokers(config),
         settings: Settings {
-            num_partitions: config.num_partitions,
-            default_replication_factor: config.default_replication_factor,
-            delete_topic_enable: config.delete_topic_enable,
             static_config: config.public_overrides(),
             broker_key: config::broker_key,
         },

@@ -447,18 +447,24 @@ impl Lifecycle {
         let RegistrationInfo { incarnation_id, previous_epoch, listeners, log_dirs } =
             self.registration_info.clone();
 
-        // The metadata keeps a registration's features, so two of the broker's settings travel as such.
-        let mut features = Feature::offered();
+        // The metadata keeps a registration's features, so some of the broker's settings travel as such.
+        let static_config = self.config.public_overrides();
+        let mut settings = metadata::config::shared_value_features(&static_config);
         for (name, is_set) in [
             (metadata::REGISTRY_FEATURE, self.config.registry_listener.is_some()),
-            (auto_upgrade::HOLD_FEATURE, auto_upgrade::is_held_by(&self.config.public_overrides())),
+            (auto_upgrade::HOLD_FEATURE, auto_upgrade::is_held_by(&static_config)),
         ] {
-            features.extend(is_set.then(|| protocol::api::broker_registration::Feature {
-                name: name.to_owned(),
+            settings.extend(is_set.then(|| name.to_owned()));
+        }
+
+        let mut features = Feature::offered();
+        features.extend(settings.into_iter().map(|name| {
+            protocol::api::broker_registration::Feature {
+                name,
                 min_supported_version: 0,
                 max_supported_version: 1,
-            }));
-        }
+            }
+        }));
 
         BrokerRegistrationRequest {
             broker_id: self.cluster.node_id,

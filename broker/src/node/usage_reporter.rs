@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use base::runtime::blocking;
 use protocol::{
     TopicId,
-    api::report_disk_usage::{PartitionUsage, ReportDiskUsageRequest, TopicUsage, WantedFactor},
+    api::report_disk_usage::{PartitionUsage, ReportDiskUsageRequest, TopicUsage},
     limit,
     variation::Limit,
 };
@@ -72,18 +72,11 @@ fn measure(broker: &Broker, has_sizes: bool) -> Option<ReportDiskUsageRequest> {
     }
     let topics =
         topics.into_iter().map(|(topic_id, partitions)| TopicUsage { topic_id, partitions });
-    let factors = broker.config.internal_replication_factors.iter();
     Some(ReportDiskUsageRequest {
         broker_id,
         broker_epoch,
         free_bytes: i64::try_from(free_bytes(broker)?).unwrap_or(i64::MAX),
         topics: topics.collect(),
-        internal_topics: factors
-            .map(|&(topic, replication_factor)| WantedFactor {
-                topic: topic.into(),
-                replication_factor,
-            })
-            .collect(),
     })
 }
 

@@ -88,17 +88,18 @@ fn rollback_file_of_kafkas_tool_is_read_in_the_encodings_of_windows() {
 }
 
 #[test]
-fn rebalance_adds_replicas_to_an_internal_topic_of_a_cluster_that_has_grown() {
+fn topic_that_is_created_during_a_cordon_grows_afterwards() {
     let cluster = Cluster::start();
-    cluster.run("topic create __consumer_offsets chosen --replica-assignment 1", "");
-    cluster.wait("cluster status", |it| {
-        it["problems"].to_string().contains("__consumer_offsets has only one replica")
-    });
-    cluster.run("cluster rebalance --yes", "");
-    cluster.wait("cluster status", |it| it["problems"] == serde_json::json!([]));
-    for (topic, count) in [("__consumer_offsets", 3), ("chosen", 1)] {
-        let replicas =
-            cluster.json(&format!("cluster metadata /topics/{topic}/partitions/0/replicas"));
-        assert_eq!(replicas.as_array().unwrap().len(), count);
+    for id in [3, 4] {
+        cluster.run(&format!("config set broker {id} 'cordoned.log.dirs=*'"), "");
     }
+    cluster
+        .wait("cluster status", |status| status["balancer"]["cordoned_brokers"] == json!([3, 4]));
+    assert_eq!(cluster.run("topic create orders", ""), "topic orders created with 2 replicas\n");
+    cluster.run("topic create chosen --replication-factor 2", "");
+
+    cluster.run("config unset broker 3 cordoned.log.dirs", "");
+    let replicas = |topic: &str| format!("cluster metadata /topics/{topic}/partitions/0/replicas");
+    cluster.wait(&replicas("orders"), |ids| ids.as_array().is_some_and(|ids| ids.len() == 3));
+    assert_eq!(cluster.json(&replicas("chosen")).as_array().unwrap().len(), 2);
 }

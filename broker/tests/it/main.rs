@@ -76,6 +76,7 @@ mod quotas;
 mod reassignment;
 mod released_data;
 mod replaced_directories;
+mod replication_defaults;
 mod replication_factors;
 mod restored_disks;
 mod retention;

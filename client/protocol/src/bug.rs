@@ -392,6 +392,8 @@ bugs! {
     RehearsalIgnoresMinIsr,
     /// A rehearsal predicts that every partition that loses a replica refuses `acks=all`.
     RehearsalOnlyWarns,
+    /// A leader takes an unset `min.insync.replicas` for 1, whatever the replication factor.
+    UnsetMinIsrIsOne,
     /// A backup reads offsets and ends while commits go on, and calls itself consistent.
     BackupSkipsCut,
     /// A backup accepts a tail from which the cleaner or a purge has removed records.

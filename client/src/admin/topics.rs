@@ -148,6 +148,20 @@ impl Admin {
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Result<TopicResults, Error> {
+        let results = self.create_topics_with_factors(topics, validate_only).await?;
+        Ok(results.into_iter().map(|(name, result)| (name, result.map(drop))).collect())
+    }
+
+    /// Like [`Self::create_topics`], and returns each topic's replication factor. That is -1 without
+    /// DescribeConfigs on the topic, and from a broker before Kafka 2.4.
+    ///
+    /// # Errors
+    /// If no broker responds. Errors of single topics are in the result.
+    pub async fn create_topics_with_factors(
+        &self,
+        topics: &[NewTopic],
+        validate_only: bool,
+    ) -> Result<BTreeMap<TopicName, Result<i16, Error>>, Error> {
         self.create(topics.iter().map(NewTopic::creatable).collect(), validate_only).await
     }
 
@@ -163,21 +177,27 @@ impl Admin {
     ) -> Result<(), Error> {
         let creatable = CreatableTopic { restore: source, ..topic.creatable() };
         let mut results = self.create(vec![creatable], false).await?;
-        results.remove(&topic.name).expect("every topic has a result")
+        results.remove(&topic.name).expect("every topic has a result").map(drop)
     }
 
     async fn create(
         &self,
         topics: Vec<CreatableTopic>,
         validate_only: bool,
-    ) -> Result<TopicResults, Error> {
+    ) -> Result<BTreeMap<TopicName, Result<i16, Error>>, Error> {
         let all =
             &CreateTopicsRequest { topics, timeout_ms: operation_timeout_ms(), validate_only };
         let send = |remaining: Vec<TopicName>| async move {
             let mut request = all.clone();
             request.topics.retain(|topic| remaining.contains(&topic.name));
-            let results = self.call(&request).await?.topics.into_iter();
-            Ok(results.map(|r| resource_result(r.name, r.error_code, r.error_message)).collect())
+            let results =
+                self.call(&request).await?.topics.into_iter().map(|created| ResourceResult {
+                    resource: created.name,
+                    code: created.error_code,
+                    message: created.error_message,
+                    value: created.replication_factor,
+                });
+            Ok(results.collect())
         };
         let names: Vec<_> = all.topics.iter().map(|topic| topic.name.clone()).collect();
         self.call_per_resource(names, subject, send).await

@@ -205,7 +205,7 @@ fn build_of(broker: &BrokerRegistration) -> NodeBuild {
     }
 }
 
-fn supports_current(features: &[BrokerFeature]) -> bool {
+pub(crate) fn supports_current(features: &[BrokerFeature]) -> bool {
     features.iter().any(|feature| {
         feature.name == MetadataVersion::FEATURE
             && feature.max_level >= MetadataVersion::CURRENT.level()

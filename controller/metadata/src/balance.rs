@@ -5,6 +5,7 @@
 //! them through [`Balancer`], which decides when it is safe to act.
 
 mod config;
+mod growth;
 mod health;
 mod layout;
 mod moves;
@@ -15,6 +16,7 @@ mod start;
 mod status;
 
 pub use config::{BALANCER_KEYS, BalancerConfig};
+pub use growth::Growth;
 pub use layout::{BrokerLayout, BrokerState, Layout, PartitionLayout};
 pub use moves::{Blocked, BrokerLoad, Move, MoveReason, Obstacle, Plan};
 pub use planner::{Goals, plan};

@@ -18,6 +18,7 @@ mod remote;
 mod sasl_keys;
 mod schemas;
 mod share;
+mod shared;
 mod streams;
 mod tls_keys;
 mod topic;
@@ -49,6 +50,8 @@ pub use schemas::{SCHEMA_KEYS, SubjectStrategy};
 pub use share::{
     DeadLetterTopic, ShareDelivery, ShareOffsetReset, ShareOverrides, has_default_retention,
 };
+pub use shared::{MIN_INSYNC_REPLICAS, SHARED_KEYS, parse_shared_feature, shared_value_features};
+pub(crate) use shared::{caution, shared_values};
 pub use streams::StreamsOverrides;
 pub(crate) use tls_keys::dynamic_tls_refusal;
 pub use tls_keys::{TLS_STORE_KEYS, listener_tls_key};

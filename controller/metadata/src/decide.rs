@@ -20,6 +20,7 @@ mod alter_configs;
 mod alter_partition;
 mod assign_directories;
 mod broker_lag;
+mod controllers;
 mod create_partitions;
 mod create_topics;
 mod damage;
@@ -47,6 +48,7 @@ mod unresponsive;
 pub(crate) use acls::ACL_TEXT_BYTES_MAX;
 pub use acls::{ACLS_MAX, ACLS_PER_REQUEST_MAX};
 pub use alter_configs::ELECTION_KEYS;
+pub use controllers::FoundController;
 pub use damage::{DAMAGED_RANGES_MAX, DamagedLog};
 pub use delegation_tokens::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange, TokenLifetimes};
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;
@@ -101,15 +103,9 @@ impl std::fmt::Debug for DecideContext<'_> {
     }
 }
 
-/// The controller's settings that affect decisions. They should be the same on all voters.
+/// The controller's settings that affect decisions.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// `num.partitions`.
-    pub num_partitions: i32,
-    /// `default.replication.factor`.
-    pub default_replication_factor: i16,
-    /// `delete.topic.enable`.
-    pub delete_topic_enable: bool,
     /// The node's static configuration (file, environment and command line), which supplies topic
     /// defaults.
     pub static_config: Overrides,
@@ -118,15 +114,9 @@ pub struct Settings {
 }
 
 impl Default for Settings {
-    /// Kafka's defaults, and no broker keys.
+    /// No static configuration, and no broker keys.
     fn default() -> Self {
-        Self {
-            num_partitions: 1,
-            default_replication_factor: 1,
-            delete_topic_enable: true,
-            static_config: Overrides::new(),
-            broker_key: |_| None,
-        }
+        Self { static_config: Overrides::new(), broker_key: |_| None }
     }
 }
 

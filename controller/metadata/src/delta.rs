@@ -183,7 +183,10 @@ impl ClusterImage {
             }
         }
         // An open recovery suspends retention, so it changes the configuration of every log.
-        if self.recovery().is_open != newer.recovery().is_open {
+        // So does a change of the cluster's static values.
+        if self.recovery().is_open != newer.recovery().is_open
+            || self.configs().static_cluster() != newer.configs().static_cluster()
+        {
             let all = ConfigResource::every_broker();
             delta.configs.insert(all.clone(), newer.configs().of(&all).clone());
         }

@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName,
-    api::report_disk_usage::ReportDiskUsageRequest,
+    BrokerId, ErrorCode, PartitionIndex, TopicId, api::report_disk_usage::ReportDiskUsageRequest,
 };
 
-use crate::{ClusterImage, generation::reports::INTERNAL_TOPICS};
+use crate::ClusterImage;
 
 /// The latest reports. A broker or partition without one has no entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,8 +18,6 @@ pub struct DiskUsage {
     pub free_bytes: BTreeMap<BrokerId, u64>,
     /// The size of each partition's log on its leader.
     pub partition_bytes: BTreeMap<(TopicId, PartitionIndex), u64>,
-    /// The replication factor that each broker asks for, by internal topic.
-    pub wanted_factors: BTreeMap<(BrokerId, &'static str), usize>,
 }
 
 impl DiskUsage {
@@ -39,13 +36,6 @@ impl DiskUsage {
             return Err(ErrorCode::StaleBrokerEpoch);
         }
         self.free_bytes.insert(id, u64::try_from(report.free_bytes).unwrap_or(0));
-        for topic in INTERNAL_TOPICS {
-            let wanted = report.internal_topics.iter().find(|it| it.topic.as_str() == topic);
-            self.wanted_factors.insert(
-                (id, topic),
-                wanted.and_then(|it| it.replication_factor.try_into().ok()).unwrap_or(0),
-            );
-        }
         for reported in &report.topics {
             let Some(topic) = image.topics().by_id(reported.topic_id) else { continue };
             for size in &reported.partitions {
@@ -59,26 +49,8 @@ impl DiskUsage {
         Ok(())
     }
 
-    /// The internal topics that have fewer replicas than all active brokers ask for and could hold, with that number.
-    /// They were created while the cluster was smaller.
-    #[must_use]
-    pub fn topics_to_grow(&self, image: &ClusterImage) -> BTreeMap<TopicName, usize> {
-        let active = || image.brokers().iter().filter(|it| it.is_active());
-        let open = active().filter(|it| !image.is_cordoned(it.id)).count();
-        let to_grow = |name| {
-            let wanted = active().map(|it| self.wanted_factors.get(&(it.id, name))).min()??;
-            let (topic, factor) = (image.topics().get(name)?, open.min(*wanted));
-            topic
-                .partitions()
-                .any(|(_, it)| it.target_replicas().count() < factor)
-                .then(|| (topic.name.clone(), factor))
-        };
-        INTERNAL_TOPICS.into_iter().filter_map(to_grow).collect()
-    }
-
     /// Drops the entries of deleted topics and of unregistered brokers.
     pub fn prune(&mut self, image: &ClusterImage) {
-        self.wanted_factors.retain(|(id, _), _| image.brokers().get(*id).is_some());
         self.free_bytes.retain(|id, _| image.brokers().get(*id).is_some());
         let topics: BTreeSet<TopicId> = image.topics().iter().map(|topic| topic.id).collect();
         self.partition_bytes.retain(|(topic, _), _| topics.contains(topic));
@@ -101,7 +73,6 @@ mod tests {
         let topic_id = cluster.create_on("t", &[&[1, 2], &[2, 1]]);
         let size = |index| PartitionUsage { partition_index: PartitionIndex(index), bytes: 7 };
         let mut report = ReportDiskUsageRequest {
-            internal_topics: Vec::new(),
             broker_id: BrokerId(1),
             broker_epoch: cluster.epoch(1),
             free_bytes: 100,

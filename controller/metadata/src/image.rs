@@ -6,19 +6,20 @@
 //! ACLs, it copies only one chunk of the map. This is cheap enough to publish a new image after every
 //! log entry.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use protocol::{ProducerId, TopicId, acl::Acl};
+use protocol::{BrokerId, ProducerId, TopicId, acl::Acl};
 
 use crate::{
     MetadataRecord, MetadataVersion, RecordBatch,
     acl::Acls,
     quota::ClientQuotas,
     record::{
-        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, LifeRecord, PartitionRecord,
-        ProducerIdsRecord, RecoveryRecord, RemoteLogRecord, RemoteLogState, RemoveTopicRecord,
-        TopicRecord, TrashTopicRecord,
+        AclRecord, ControllerRecord, FeatureLevelRecord, LastBrokerEpochRecord, LifeRecord,
+        PartitionRecord, ProducerIdsRecord, RecoveryRecord, RemoteLogRecord, RemoteLogState,
+        RemoveTopicRecord, TopicGrowthRecord, TopicRecord, TrashTopicRecord,
     },
+    shared_map::SharedMap,
 };
 
 mod broker;
@@ -32,6 +33,7 @@ mod partition;
 mod partition_counts;
 mod remote_log;
 mod restoration;
+mod static_config;
 mod topic;
 
 pub use broker::{BrokerRegistration, Brokers};
@@ -52,7 +54,10 @@ use crate::{history::History, loss_notice::LossNotices};
 pub struct ClusterImage {
     features: Arc<Features>,
     brokers: Arc<Brokers>,
+    controllers: Arc<BTreeMap<BrokerId, ControllerRecord>>,
     topics: Arc<Topics>,
+    /// The values of the [`TopicGrowthRecord`]s.
+    pub(crate) growth: Arc<SharedMap<TopicId, bool>>,
     deleted_topics: Arc<DeletedTopics>,
     restorations: Restorations,
     remote_logs: Arc<RemoteLogs>,
@@ -171,11 +176,19 @@ impl ClusterImage {
         self.history.count_record();
         self.notice_rollback(record);
         match record {
-            MetadataRecord::RegisterBroker(record) => self.brokers_mut().register(record),
-            MetadataRecord::UnregisterBroker(record) => self.brokers_mut().unregister(record),
+            MetadataRecord::RegisterBroker(record) => {
+                self.brokers_mut().register(record);
+                self.forget_controller(record.broker_id);
+            }
+            MetadataRecord::UnregisterBroker(record) => {
+                self.brokers_mut().unregister(record);
+                self.forget_controller(record.broker_id);
+            }
             MetadataRecord::BrokerRegistrationChange(record) => self.brokers_mut().change(record),
             MetadataRecord::LastBrokerEpoch(record) => self.brokers_mut().restore_epoch(record),
+            MetadataRecord::Controller(record) => self.set_controller(record),
             MetadataRecord::Topic(record) => self.add_topic(record),
+            MetadataRecord::TopicGrowth(record) => self.set_growth(record),
             MetadataRecord::Partition(record) => self.add_partition(record),
             MetadataRecord::PartitionChange(record) => self.topics_mut().change_partition(record),
             MetadataRecord::RemoveTopic(record) => self.remove_topic(record),
@@ -242,11 +255,15 @@ impl ClusterImage {
         records.extend(self.credentials.to_records());
         records.extend(self.brokers.iter().map(|broker| broker.to_record().into()));
         records.push(LastBrokerEpochRecord { broker_epoch: self.brokers.last_epoch() }.into());
+        records.extend(self.controller_records().cloned().map(MetadataRecord::from));
         for topic in self.topics.iter() {
             records.push(topic.to_record().into());
             records.extend(topic.partition_records().map(MetadataRecord::from));
         }
         records.extend(self.deleted_topics.to_records());
+        for (&topic_id, &grows) in self.growth.iter() {
+            records.push(TopicGrowthRecord { topic_id, grows }.into());
+        }
         records.extend(self.restorations.to_records());
         records.extend(self.loss_notices.iter().cloned().map(MetadataRecord::from));
         records.extend(self.remote_logs.to_records());
@@ -280,8 +297,15 @@ impl ClusterImage {
     }
 
     fn replay_feature_level(&mut self, record: &FeatureLevelRecord) {
+        let before = self.metadata_version();
         Arc::make_mut(&mut self.features).set(record);
         self.conform_to_level();
+
+        if before < MetadataVersion::CURRENT && self.metadata_version() == MetadataVersion::CURRENT
+        {
+            self.drop_implied_min_insync_replicas();
+        }
+        self.merge_static_values();
     }
 
     fn add_partition(&mut self, record: &PartitionRecord) {
@@ -305,6 +329,12 @@ impl ClusterImage {
             Arc::make_mut(&mut self.deleted_topics).remove(record.topic_id);
         }
         self.topics_mut().add(record);
+    }
+
+    fn set_growth(&mut self, record: &TopicGrowthRecord) {
+        let id = record.topic_id;
+        assert!(self.exists_or_is_restorable(id), "growth of unknown topic {id}");
+        Arc::make_mut(&mut self.growth).insert(id, record.grows);
     }
 
     fn trash_topic(&mut self, record: &TrashTopicRecord) {
@@ -353,6 +383,9 @@ impl ClusterImage {
     /// Drops the state that was kept for an undelete, which is no longer possible.
     fn drop_state_of_lost_topic(&mut self, id: TopicId) {
         self.restorations.remove_outcomes(id);
+        if self.growth.get(&id).is_some() {
+            Arc::make_mut(&mut self.growth).remove(&id);
+        }
         if self.remote_logs.last(id).is_some() {
             Arc::make_mut(&mut self.remote_logs).drop_deleted(id, false);
         }

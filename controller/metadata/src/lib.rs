@@ -32,6 +32,7 @@ mod reassignment_event;
 pub mod record;
 mod redaction;
 pub mod rehearsal;
+pub mod replication;
 mod shared_map;
 mod summary;
 mod topic_name;
@@ -48,9 +49,9 @@ pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTION_KEYS, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX,
-    EarlyFencing, ExpiredTrash, FeatureUpdate, FullLogDirs, MirrorAclPlan, MissedPartition,
-    NewToken, Purge, REGISTRY_FEATURE, Refusal, SCHEMAS_TOPIC, ScramKeys, Settings, TokenChange,
-    TokenLifetimes, UpgradeType, scram_credential_record,
+    EarlyFencing, ExpiredTrash, FeatureUpdate, FoundController, FullLogDirs, MirrorAclPlan,
+    MissedPartition, NewToken, Purge, REGISTRY_FEATURE, Refusal, SCHEMAS_TOPIC, ScramKeys,
+    Settings, TokenChange, TokenLifetimes, UpgradeType, scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use disk_usage::DiskUsage;

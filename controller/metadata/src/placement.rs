@@ -11,7 +11,8 @@
 //! Racks without a replica are chosen first. As in Kafka, that includes racks whose brokers are all
 //! unavailable, because a placement is permanent. Otherwise unavailable brokers are chosen last,
 //! and never as leader. Brokers that completed a controlled shutdown come last of all, since some
-//! never return. A broker whose log directories are all cordoned is never chosen.
+//! never return. A voter that has yet to register as a broker is chosen only if the registered ones are
+//! too few, because its rack is unknown. A broker whose log directories are all cordoned is never chosen.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +28,8 @@ pub struct ReplicaPlacer {
     unavailable: Vec<Candidate>,
     /// Brokers that completed a controlled shutdown.
     shut_down: Vec<Candidate>,
+    /// Voters with the broker role that have yet to register.
+    starting: Vec<BrokerId>,
     /// Brokers that take no new replicas. They are in none of the other lists.
     cordoned: Vec<BrokerId>,
 }
@@ -67,6 +70,7 @@ impl ReplicaPlacer {
             active: interleave_racks(active),
             unavailable: interleave_racks(unavailable),
             shut_down: interleave_racks(shut_down),
+            starting: image.starting_brokers().collect(),
             cordoned,
         }
     }
@@ -103,7 +107,8 @@ impl ReplicaPlacer {
     /// # Errors
     /// `INVALID_REPLICATION_FACTOR` if too few brokers take new replicas, or none of them is active.
     pub fn check(&self, replication_factor: usize) -> Result<(), Refusal> {
-        let brokers = self.active.len() + self.unavailable.len() + self.shut_down.len();
+        let registered = self.active.len() + self.unavailable.len() + self.shut_down.len();
+        let brokers = registered + self.starting.len();
         if !self.active.is_empty() && replication_factor <= brokers {
             return Ok(());
         }
@@ -148,7 +153,7 @@ impl ReplicaPlacer {
 
         let mut chosen = vec![&self.active[leader]];
         let mut candidates: Vec<_> = active.chain(unavailable).chain(shut_down).collect();
-        while chosen.len() < replication_factor {
+        while chosen.len() < replication_factor && !candidates.is_empty() {
             let in_rack = |candidate: &&Candidate| {
                 chosen.iter().filter(|other| other.rack == candidate.rack).count()
             };
@@ -157,10 +162,12 @@ impl ReplicaPlacer {
                 .iter()
                 .enumerate()
                 .min_by_key(|(_, candidate)| in_rack(candidate))
-                .expect("there are enough brokers");
+                .expect("a candidate is left");
             chosen.push(candidates.remove(best));
         }
-        chosen.into_iter().map(|candidate| candidate.broker).collect()
+
+        let registered = chosen.into_iter().map(|candidate| candidate.broker);
+        registered.chain(self.starting.iter().copied()).take(replication_factor).collect()
     }
 }
 

@@ -7,11 +7,9 @@
 //! again, and rejoin the ISR, before it has seen its removal, and no fetch from before it deleted its
 //! log counts afterwards.
 
-use protocol::{
-    BrokerId, DirectoryId, PartitionIndex, TopicId, bug, effective_min_insync_replicas,
-};
+use protocol::{BrokerId, DirectoryId, PartitionIndex, TopicId, bug};
 
-use crate::{Partition, config::TopicConfig, record::PartitionChangeRecord};
+use crate::{Partition, config::TopicConfig, record::PartitionChangeRecord, replication};
 
 /// A partition with the inputs of its reassignment steps.
 pub(crate) struct Reassignment<'a> {
@@ -76,7 +74,8 @@ impl Reassignment<'_> {
         let original: Vec<_> = before.original_replicas().collect();
         let in_sync = |ids: &[BrokerId]| count(ids, |id| before.isr.contains(id));
         let complete = |ids: &[BrokerId]| count(ids, |id| self.partition.is_electable(*id));
-        let min_isr = effective_min_insync_replicas(self.config.min_insync_replicas, target.len());
+        let min_isr =
+            replication::min_insync_replicas(self.config.min_insync_replicas, target.len());
         let has_min_isr = before.isr.len() >= before.effective_min_insync_replicas(self.config);
         let adds_replica = target.iter().any(|id| !original.contains(id));
         let is_safe = target.iter().all(|id| original.contains(id) || before.isr.contains(id))

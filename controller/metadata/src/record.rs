@@ -15,6 +15,7 @@ mod acl;
 mod broker;
 mod client_quota;
 mod config;
+mod controller;
 mod credentials;
 mod damage;
 mod feature;
@@ -36,6 +37,7 @@ pub use broker::{
 };
 pub use client_quota::ClientQuotaRecord;
 pub use config::ConfigRecord;
+pub use controller::{ControllerRecord, StaticValue};
 pub use credentials::{
     DelegationTokenRecord, RemoveDelegationTokenRecord, RemoveScramCredentialRecord,
     ScramCredentialRecord,
@@ -53,7 +55,7 @@ pub use mirror::{
 pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
 pub use remote_log::{RecordedManifest, RemoteLogRecord, RemoteLogState};
-pub use topic::{RemoveTopicRecord, TopicRecord};
+pub use topic::{RemoveTopicRecord, TopicGrowthRecord, TopicRecord};
 pub use trash::{
     DeletedTopicRecord, ForgetTrashRecord, PurgeReason, PurgedTopicRecord, RestoredPartition,
     RestoredTopicRecord, TrashTopicRecord, TxnOutcome, TxnOutcomesRecord,
@@ -124,8 +126,12 @@ family! {
     BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 7 => 3 }
     /// The highest broker epoch assigned so far. Only in snapshots.
     LastBrokerEpoch(LastBrokerEpochRecord) { 7 => 0 }
+    /// The static configuration of a controller.
+    Controller(ControllerRecord) { 8 => 0 }
     /// A new topic; its partitions follow.
     Topic(TopicRecord) { 7 => 0 }
+    /// Whether a topic grows with the cluster.
+    TopicGrowth(TopicGrowthRecord) { 8 => 0 }
     /// A new partition.
     Partition(PartitionRecord) { 7 => 2 }
     /// A change to a partition.

@@ -20,6 +20,7 @@ impl ClusterImage {
         }
         records.extend(self.life().cloned().map(MetadataRecord::from));
         records.extend(self.brokers().iter().map(|broker| broker.to_record().into()));
+        records.extend(self.controller_records().cloned().map(MetadataRecord::from));
 
         let own_key =
             |name: &str| GROUP_KEYS.iter().chain(CLIENT_METRICS_KEYS).find(|def| def.name == name);

@@ -63,16 +63,21 @@ struct Row<'a> {
     topic: &'a Topic,
     index: PartitionIndex,
     partition: &'a Partition,
-    /// The topic's value, before the cap at the replication factor.
-    min_insync_replicas: usize,
+    /// The topic's value; `None` if it is unset.
+    min_insync_replicas: Option<usize>,
     allows_unclean_election: bool,
 }
 
 impl Row<'_> {
+    /// The minimum ISR that the partition has with this replication factor.
+    fn min_isr(&self, factor: usize) -> usize {
+        crate::replication::min_insync_replicas(self.min_insync_replicas, factor)
+    }
+
     /// The requests that the partition serves in the given state.
     fn service(&self, state: &Partition) -> Service {
         let (has_leader, factor) = (state.leader.is_some(), state.replication_factor());
-        let min_isr = if bug!(RehearsalIgnoresMinIsr) { 1 } else { self.min_insync_replicas };
+        let min_isr = if bug!(RehearsalIgnoresMinIsr) { 1 } else { self.min_isr(factor) };
         Service::of(has_leader, state.isr.len(), factor, min_isr)
     }
 }

@@ -134,6 +134,25 @@ impl TestCluster {
         self.unfence(id);
     }
 
+    /// Starts or cleanly restarts a broker whose file has these values.
+    pub(crate) fn join_with(&mut self, id: i32, file: &[(&str, &str)]) {
+        let file = file.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let mut request = self.registration(id);
+        for name in crate::config::shared_value_features(&file) {
+            let feature =
+                protocol::api::broker_registration::Feature { name, ..Default::default() };
+            request.features.push(feature);
+        }
+        if let Some(broker) = self.image.brokers().get(BrokerId(id)) {
+            request.previous_broker_epoch = broker.epoch;
+        }
+
+        let response =
+            self.decide(|image, context| image.register_broker(&request, false, context));
+        assert_eq!(response.error_code, ErrorCode::None);
+        self.unfence(id);
+    }
+
     /// Registers a new incarnation. `previous` is the epoch in its clean-shutdown marker.
     pub(crate) fn register(&mut self, id: i32, previous: BrokerEpoch) -> Result<(), ErrorCode> {
         let request =

@@ -6,8 +6,10 @@ use metadata::{DiskUsage, balance::BalancerStatus};
 use protocol::{
     ErrorCode,
     api::{
-        describe_balancer::{BalancerBroker, DescribeBalancerRequest, DescribeBalancerResponse},
-        report_disk_usage::{ReportDiskUsageRequest, WantedFactor},
+        describe_balancer::{
+            BalancerBroker, DescribeBalancerRequest, DescribeBalancerResponse, WantedFactor,
+        },
+        report_disk_usage::ReportDiskUsageRequest,
     },
 };
 
@@ -73,7 +75,7 @@ impl Controller {
             moves_in_progress: count(status.moves_in_progress),
             moves_queued: count(status.moves_queued),
             brokers: brokers.collect(),
-            topics_to_grow: usage.topics_to_grow(&image).into_iter().map(wanted).collect(),
+            topics_to_grow: image.topics_to_grow().into_iter().map(wanted).collect(),
         })
     }
 }

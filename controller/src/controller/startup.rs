@@ -29,6 +29,7 @@ use crate::{
     raft::{Quorum, QuorumConfig, QuorumParts},
     store_repair,
     token_expiry::TokenExpiry,
+    topic_growth::TopicGrowth,
     trash_expiry::TrashExpiry,
     upgrade::{automatic::AutoUpgrade, migration::Migration, survey::Survey},
     voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
@@ -264,6 +265,18 @@ impl Controller {
             shared: self.balancing.clone(),
         };
         self.spawn(auto_balancer.run());
+
+        let topic_growth = TopicGrowth {
+            node: config.node_id,
+            settings: self.settings.clone(),
+            quorum: quorum.clone(),
+            published: published.clone(),
+            proposer: proposer.clone(),
+            sessions: sessions.clone(),
+            balancing: self.balancing.clone(),
+        };
+        self.spawn(topic_growth.run());
+        self.spawn(self.member_settings().run());
 
         if let Some(interval) = config.leader_balance_interval {
             let (quorum, proposer, sessions) = (quorum.clone(), proposer.clone(), sessions.clone());

@@ -1,10 +1,10 @@
 //! Asks the other controllers which feature levels they support. Unlike brokers, they do not
 //! register them.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use client::{connection::api_versions_request, net::Net};
-use metadata::MetadataVersion;
+use metadata::{MetadataVersion, record::ControllerRecord};
 use protocol::{BrokerId, api::api_versions::SupportedFeatureKey};
 use tokio::time::timeout;
 
@@ -32,6 +32,8 @@ pub(crate) struct PeerBuild {
     pub finalized: i16,
     /// Whether its static configuration holds the automatic upgrade back.
     pub holds_upgrade: bool,
+    /// The part of that configuration that concerns the whole cluster; `None` from release 0.4.0.
+    pub settings: Option<ControllerRecord>,
 }
 
 impl PeerBuild {
@@ -58,10 +60,19 @@ pub(crate) struct Survey {
 impl Survey {
     /// Asks all other voters and observers, for at most `limit`.
     pub(crate) async fn peers(&self, limit: Duration) -> Vec<Peer> {
+        self.peers_except(&BTreeSet::new(), limit).await
+    }
+
+    /// Like [`Self::peers`], without the nodes in `skipped`.
+    pub(crate) async fn peers_except(
+        &self,
+        skipped: &BTreeSet<BrokerId>,
+        limit: Duration,
+    ) -> Vec<Peer> {
         let info = self.quorum.info();
         let mut requests = Vec::new();
         for (key, member) in info.voters.iter().chain(&info.observers) {
-            if *key == self.key {
+            if *key == self.key || skipped.contains(&key.node_id) {
                 continue;
             }
 
@@ -121,6 +132,7 @@ impl Survey {
             supported: versions.supported_features,
             finalized: identity.metadata_version.max(listed),
             holds_upgrade: identity.holds_upgrade,
+            settings: identity.settings,
         })
     }
 }

@@ -113,7 +113,7 @@ impl Broker {
     /// A broker that has not started yet.
     pub(crate) fn new(id: BrokerId, acknowledge_synced: bool) -> Self {
         let config = ReplicaConfig {
-            min_insync_replicas: MIN_INSYNC_REPLICAS,
+            min_insync_replicas: Some(MIN_INSYNC_REPLICAS),
             acknowledge_synced,
             ..ReplicaConfig::default()
         };

@@ -102,6 +102,8 @@ pub(crate) struct Topic {
     /// Its present name, or its last.
     pub(super) name: TopicName,
     pub(crate) min_insync_replicas: usize,
+    /// Whether that key was ever unset.
+    was_min_isr_unset: bool,
     /// Whether the topic has always had `flush.messages=1`.
     pub(crate) is_synced: bool,
     /// Whether the topic has ever been compacted.
@@ -147,10 +149,13 @@ impl Model {
 
     /// The lowest effective `min.insync.replicas` that the partition ever had.
     pub(crate) fn min_insync_replicas(&self, id: PartitionId) -> usize {
-        let configured = self.topics.get(&id.topic).map_or(1, |topic| topic.min_insync_replicas);
+        let Some(topic) = self.topics.get(&id.topic) else { return 1 };
         let existing = self.partitions.get(&id).filter(|partition| partition.decided.is_some());
-        let factor = existing.and_then(|partition| partition.replication_factor_min);
-        protocol::effective_min_insync_replicas(configured, factor.unwrap_or(1))
+        let factor = existing.and_then(|partition| partition.replication_factor_min).unwrap_or(1);
+
+        let lowest = protocol::effective_min_insync_replicas(topic.min_insync_replicas, factor);
+        let default = if factor >= 3 { 2 } else { 1 };
+        if topic.was_min_isr_unset { lowest.min(default) } else { lowest }
     }
 
     /// Whether the leader of this epoch may lack committed records.
@@ -614,6 +619,7 @@ impl Model {
             let known = self.topics.entry(topic.id).or_insert_with(|| Topic {
                 name: topic.name.clone(),
                 min_insync_replicas: usize::MAX,
+                was_min_isr_unset: false,
                 is_synced: true,
                 is_compacted: false,
                 was_untiered: false,
@@ -628,7 +634,10 @@ impl Model {
 
             known.name.clone_from(&topic.name);
             known.mirror = mirror;
-            known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
+            match config.min_insync_replicas {
+                Some(count) => known.min_insync_replicas = known.min_insync_replicas.min(count),
+                None => known.was_min_isr_unset = true,
+            }
             let is_overridden = |it: &ConfigResource| {
                 image.configs().of(it).get("log.flush.interval.messages").is_some()
             };

@@ -144,6 +144,14 @@ pub(super) const BUGS: &[PlantedBug] = &[
         scenario: CLUSTER_SWARM,
         properties: &[HIGH_WATERMARK_BOUNDS, MIN_ISR],
     },
+    // The controller keeps a follower in the ELR, while the leader commits records without it.
+    PlantedBug {
+        bug: Bug::UnsetMinIsrIsOne,
+        title: "A leader takes an unset min.insync.replicas for 1",
+        tier: Tier::A,
+        scenario: "unset_min_isr_refuses_one_of_three_copies",
+        properties: &[HIGH_WATERMARK_BOUNDS, MIN_ISR],
+    },
     // All ISR members of a partition are down, and an out-of-sync replica is up. The controller elects
     // it, which loses everything committed since it fell behind. With
     // `unclean.leader.election.enable=false`, the partition must stay offline.

@@ -69,6 +69,9 @@ def output_of(command, directory, broker, controller):
         text = re.sub(rf"\b{address.split(':')[1]}\b", "PORT#", text)
     text = re.sub(r"(TopicId: |Cluster ID: |ClusterId: +|CreateTime:)\S+", r"\1ID", text)
     text = re.sub(r"(?<=console-consumer-)[\w-]{22}", "ID".ljust(22, "#"), text)
+    # Kafka stores its default of this key as a dynamic one, and Ottla leaves it unset.
+    text = text.replace("Configs: min.insync.replicas=1,", "Configs: ")
+    text = re.sub(r"  min.insync.replicas=1 .*DYNAMIC_DEFAULT.*\n", "", text)
     lines = [line.rstrip() for line in text.splitlines()]
     return lines + [f"[exit code {done.returncode}]"] * bool(done.returncode), done.stderr
 

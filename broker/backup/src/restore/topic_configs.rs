@@ -54,6 +54,7 @@ fn inherited_from(broker_configs: &[DescribeConfigsResourceResult]) -> Overrides
         dynamic_broker: &layer(SOURCE_DYNAMIC_BROKER),
         dynamic_cluster: &layer(SOURCE_DYNAMIC_DEFAULT_BROKER),
         static_broker: &layer(SOURCE_STATIC_BROKER),
+        ..Layers::default()
     });
     entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect()
 }

@@ -18,18 +18,6 @@ pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
-/// The keys that default to several replicas of an internal topic.
-pub(super) const REPLICA_COUNTS: [&str; 5] = [
-    "offsets.topic.replication.factor",
-    "transaction.state.log.replication.factor",
-    "transaction.state.log.min.isr",
-    "share.coordinator.state.topic.replication.factor",
-    "share.coordinator.state.topic.min.isr",
-];
-
-/// Kafka's default for each internal topic.
-const KAFKA_REPLICATION_FACTOR: i16 = 3;
-
 /// Sets the node's id, roles, listeners and log directory where the user didn't.
 pub(super) fn apply(settings: &mut Settings, is_container: bool) -> Result<(), ConfigError> {
     // Not `log.dirs`, which would take precedence over the user's `log.dir`.
@@ -49,24 +37,6 @@ pub(super) fn apply(settings: &mut Settings, is_container: bool) -> Result<(), C
 pub(super) fn apply_admin_listener(settings: &mut Settings) -> Result<(), ConfigError> {
     let origin = Origin::Environment(IN_CONTAINER.to_owned());
     settings.set_default_from("ottla.admin.listener", &format!("0.0.0.0:{ADMIN_PORT}"), origin)
-}
-
-/// Gives internal topics one replica, on a node that is the whole quorum.
-pub(super) fn apply_single_replicas(settings: &mut Settings) -> Result<(), ConfigError> {
-    REPLICA_COUNTS.into_iter().try_for_each(|key| settings.set_default(key, "1"))
-}
-
-/// The internal topics, with the replication factors that they have without [`apply_single_replicas`].
-pub(super) fn internal_replication_factors(settings: &Settings) -> Vec<(&'static str, i16)> {
-    let keys = REPLICA_COUNTS.into_iter().filter(|key| key.ends_with("replication.factor"));
-    let factors = keys.map(|key| match settings.origin(key) {
-        Some(Origin::SingleNode) => KAFKA_REPLICATION_FACTOR,
-        _ => settings.number(key).try_into().unwrap_or(i16::MAX),
-    });
-    ["__consumer_offsets", "__transaction_state", "__share_group_state"]
-        .into_iter()
-        .zip(factors)
-        .collect()
 }
 
 /// Both roles, unless the listeners or the quorum rule one out.

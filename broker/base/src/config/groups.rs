@@ -12,8 +12,6 @@ use super::{BrokerConfig, ConfigError, sources::Settings};
 pub struct OffsetsTopic {
     /// `offsets.topic.num.partitions`.
     pub partitions: i32,
-    /// `offsets.topic.replication.factor`. The topic is never created with fewer replicas.
-    pub replication_factor: i16,
     /// `offsets.topic.segment.bytes`.
     pub segment_bytes: i64,
 }
@@ -23,8 +21,6 @@ impl OffsetsTopic {
         Self {
             partitions: i32::try_from(settings.number("offsets.topic.num.partitions"))
                 .expect("the key's type is int"),
-            replication_factor: i16::try_from(settings.number("offsets.topic.replication.factor"))
-                .expect("the key's type is short"),
             segment_bytes: settings.number("offsets.topic.segment.bytes"),
         }
     }
@@ -77,6 +73,7 @@ pub fn group_layers<'a>(
         topic: image.configs().of(&ConfigResource::group(group)),
         dynamic_broker: image.configs().of(&ConfigResource::broker(config.node_id)),
         dynamic_cluster: image.configs().of(&ConfigResource::every_broker()),
+        static_cluster: image.configs().static_cluster(),
         static_broker: &config.static_overrides,
     }
 }

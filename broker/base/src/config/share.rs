@@ -16,10 +16,8 @@ pub struct ShareSettings {
     pub write_timeout: Duration,
     /// `share.coordinator.state.topic.num.partitions`.
     pub topic_partitions: i32,
-    /// `share.coordinator.state.topic.replication.factor`. The topic never gets fewer replicas.
-    pub topic_replication_factor: i16,
-    /// `share.coordinator.state.topic.min.isr`.
-    pub topic_min_insync_replicas: i64,
+    /// `share.coordinator.state.topic.min.isr`, if it is set.
+    pub topic_min_insync_replicas: Option<i64>,
     /// `share.coordinator.state.topic.segment.bytes`.
     pub topic_segment_bytes: i64,
     /// The static value of `errors.deadletterqueue.topic.name.prefix`.
@@ -35,10 +33,7 @@ impl ShareSettings {
             sessions_max: settings.count("group.share.max.share.sessions")?,
             write_timeout: settings.millis("share.coordinator.write.timeout.ms")?,
             topic_partitions: topic("num.partitions").try_into().expect("the key's type is int"),
-            topic_replication_factor: topic("replication.factor")
-                .try_into()
-                .expect("the key's type is short"),
-            topic_min_insync_replicas: topic("min.isr"),
+            topic_min_insync_replicas: settings.set_number("share.coordinator.state.topic.min.isr"),
             topic_segment_bytes: topic("segment.bytes"),
             dead_letter_prefix: settings
                 .text("errors.deadletterqueue.topic.name.prefix")

@@ -441,6 +441,11 @@ impl Settings {
             .collect()
     }
 
+    /// The value of a numeric key, if it is set.
+    pub(crate) fn set_number(&self, name: &str) -> Option<i64> {
+        self.is_set(name).then(|| self.number(name))
+    }
+
     /// Whether a source, or a single-node default, set the key.
     pub(crate) fn is_set(&self, name: &str) -> bool {
         self.settings.contains_key(name)

@@ -84,16 +84,6 @@ fn kafkas_server_properties_start_unchanged() {
 }
 
 #[test]
-fn offsets_topic_defaults_to_one_replica_only_on_a_single_node() {
-    let replication_factor =
-        |sets: &[&str]| from_sets(sets).unwrap().config.offsets_topic.replication_factor;
-    assert_eq!(replication_factor(&[]), 1);
-    let voters = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093";
-    assert_eq!(replication_factor(&[voters]), 3);
-    assert_eq!(replication_factor(&[voters, "offsets.topic.replication.factor=1"]), 1);
-}
-
-#[test]
 fn controller_listener_is_added_to_custom_listeners_without_a_file() {
     let listeners = |sets: &[&str]| {
         let config = from_sets(sets).unwrap().config;
@@ -166,7 +156,7 @@ fn node_without_a_file_is_a_single_node_cluster() {
     );
     assert_eq!(names(&config.advertised_listeners), ["PLAINTEXT://127.0.0.1:9092"]);
     assert_eq!(config.log_dirs, [Path::new("data")]);
-    assert_eq!(config.default_replication_factor, 1);
+    assert_eq!(config.default_replication_factor, -1);
     assert!(warnings.is_empty(), "{warnings:#?}");
 
     let moved = from_sets(&[
@@ -199,17 +189,14 @@ fn command_line_overrides_environment_overrides_file() {
     sources.environment.push(("OTTLA_NUM_PARTITIONS".to_owned(), "5".to_owned()));
     assert_eq!(partitions(&sources), 5);
     sources.environment.clear();
-    assert_eq!(partitions(&sources), 1);
+    assert_eq!(partitions(&sources), -1);
 }
 
 #[test]
 fn transactions_default_to_kafkas_settings_and_reserve_the_last_epoch() {
     let single_node = from_sets(&[]).unwrap().config.transactions;
     assert_eq!(single_node.coordinator, coordinator::transaction::TransactionConfig::default());
-    assert_eq!(
-        (single_node.topic.replication_factor, single_node.topic.min_insync_replicas),
-        (1, 1)
-    );
+    assert_eq!(single_node.topic.min_insync_replicas, None);
     let error = load_error(&["ottla.transaction.producer.epoch.max=32767"]);
     assert!(error.contains("32766"), "{error}");
 }

@@ -2,27 +2,14 @@
 //! broker defaults, and those over the static configuration.
 
 use metadata::{
-    ClusterImage, ConfigResource,
-    config::{Layers, TopicConfig},
+    ClusterImage, ConfigResource, Topic,
+    config::{ConfigEntry, Layers, TopicConfig, describe_topic},
+    replication,
 };
 
 use crate::config::BrokerConfig;
 
 const FLUSH_MESSAGES: &str = "flush.messages";
-
-/// A warning if this node's static `min.insync.replicas` differs from the cluster's, which applies
-/// on every broker.
-pub fn min_isr_mismatch_warning(config: &BrokerConfig, image: &ClusterImage) -> Option<String> {
-    const KEY: &str = "min.insync.replicas";
-    let own = config.static_overrides.get(KEY)?;
-    let cluster_value = image.configs().of(&ConfigResource::every_broker()).get(KEY)?;
-    (own != cluster_value).then(|| {
-        format!(
-            "{KEY}={own} on this node has no effect, because the cluster's value is {cluster_value}; \
-             change that with `ottla config set cluster {KEY}={own}`"
-        )
-    })
-}
 
 /// The topic's effective configuration. While a disaster recovery is open it deletes nothing,
 /// because the recovered settings may be older than the ones that the records were kept under.
@@ -55,6 +42,14 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     resolved
 }
 
+/// The topic's configuration for DescribeConfigs, sorted by key.
+pub fn describe(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Vec<ConfigEntry> {
+    let mut entries = with_layers(config, image, topic, describe_topic);
+    let factor = image.topics().get(topic).map_or(1, Topic::replication_factor_max);
+    replication::describe_defaults(&mut entries, factor);
+    entries
+}
+
 /// The one topic whose configuration depends on that of others.
 pub const DEPENDENT_TOPIC: &str = "__transaction_state";
 
@@ -80,6 +75,7 @@ pub fn with_layers<T>(
         topic: image.configs().of(&ConfigResource::topic(topic)),
         dynamic_broker: image.configs().of(&ConfigResource::broker(config.node_id)),
         dynamic_cluster: image.configs().of(&ConfigResource::every_broker()),
+        static_cluster: image.configs().static_cluster(),
         static_broker: &config.static_overrides,
     })
 }

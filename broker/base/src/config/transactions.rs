@@ -27,10 +27,8 @@ pub struct TransactionSettings {
 pub struct TransactionsTopic {
     /// `transaction.state.log.num.partitions`.
     pub partitions: i32,
-    /// `transaction.state.log.replication.factor`. The topic is never created with fewer replicas.
-    pub replication_factor: i16,
-    /// `transaction.state.log.min.isr`.
-    pub min_insync_replicas: i32,
+    /// `transaction.state.log.min.isr`, if it is set.
+    pub min_insync_replicas: Option<i64>,
     /// `transaction.state.log.segment.bytes`.
     pub segment_bytes: i64,
 }
@@ -53,8 +51,7 @@ impl TransactionSettings {
             },
             topic: TransactionsTopic {
                 partitions: int("transaction.state.log.num.partitions"),
-                replication_factor: short("transaction.state.log.replication.factor"),
-                min_insync_replicas: int("transaction.state.log.min.isr"),
+                min_insync_replicas: settings.set_number("transaction.state.log.min.isr"),
                 segment_bytes: settings.number("transaction.state.log.segment.bytes"),
             },
             hanging_check_interval: settings

@@ -5,6 +5,16 @@ use super::{Address, ConfigError, defaults, image::Image, quorum::is_loopback, s
 
 pub(super) const CONNECT: &str = "zookeeper.connect";
 
+/// The keys that show, with a value above 1, that the cluster has other brokers.
+const REPLICA_COUNTS: [&str; 6] = [
+    "default.replication.factor",
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "transaction.state.log.min.isr",
+    "share.coordinator.state.topic.replication.factor",
+    "share.coordinator.state.topic.min.isr",
+];
+
 /// Lets at most one broker of a ZooKeeper start. It runs before the single-node defaults.
 pub(super) fn check(settings: &Settings, connect: &str) -> Result<(), ConfigError> {
     if connect.trim().is_empty()
@@ -12,7 +22,7 @@ pub(super) fn check(settings: &Settings, connect: &str) -> Result<(), ConfigErro
     {
         return Ok(());
     }
-    let number = |key: &str| settings.is_set(key).then(|| settings.number(key));
+    let number = |key: &str| settings.set_number(key);
     // Only one broker can have the id 1, or the host's port 9092.
     let is_first = match number("node.id").or_else(|| number("broker.id")).filter(|id| *id >= 0) {
         Some(id) => id == 1,
@@ -25,8 +35,8 @@ pub(super) fn check(settings: &Settings, connect: &str) -> Result<(), ConfigErro
                     && Address::parse(connect.trim()).is_some_and(|it| is_loopback(&it.host))
         }
     };
-    let mut factors = defaults::REPLICA_COUNTS.into_iter().chain(["default.replication.factor"]);
-    if is_first && factors.all(|key| number(key).is_none_or(|count| count <= 1)) {
+    if is_first && REPLICA_COUNTS.into_iter().all(|key| number(key).is_none_or(|count| count <= 1))
+    {
         return Ok(());
     }
     // A node that an earlier version has started keeps serving its data.

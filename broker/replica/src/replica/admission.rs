@@ -75,7 +75,7 @@ impl Replica {
         let leader = self.leader()?;
 
         // The high watermark stands still below the minimum ISR, so the batch could not commit.
-        if acks == Acks::All && !leader.has_min_isr(self.config.min_insync_replicas) {
+        if acks == Acks::All && !leader.has_min_isr(self.min_insync_replicas()) {
             sometimes!("a produce gets NOT_ENOUGH_REPLICAS");
             return Err(ErrorCode::NotEnoughReplicas);
         }

@@ -9,7 +9,7 @@ impl Replica {
         if let Role::Leader(leader) = &self.role {
             // With `flush.messages=1`, the leader's own copy counts only as far as it is synced.
             let local_end = self.acknowledged_end();
-            let min_insync_replicas = self.config.min_insync_replicas;
+            let min_insync_replicas = self.min_insync_replicas();
             if let Some(candidate) = leader.high_watermark_candidate(local_end, min_insync_replicas)
             {
                 self.raise_high_watermark(candidate);

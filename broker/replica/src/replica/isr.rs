@@ -127,7 +127,7 @@ impl Replica {
     /// Updates the set of active brokers. A broker with a damaged replica counts as inactive,
     /// unless writes need it in the ISR.
     pub fn update_active_brokers(&mut self, mut active: Arc<ActiveBrokers>) -> Option<Advance> {
-        for broker in self.damage.kept_out_of_isr(self.config.min_insync_replicas) {
+        for broker in self.damage.kept_out_of_isr(self.min_insync_replicas()) {
             Arc::make_mut(&mut active).remove(broker);
         }
 

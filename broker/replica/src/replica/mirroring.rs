@@ -117,7 +117,7 @@ impl Replica {
             last_epoch: log.last_epoch.unwrap_or(LeaderEpoch(0)),
             tombstone_retention_ms: log.tombstone_retention_ms,
             open_transactions: self.producers.mirrored_transactions().count(),
-            has_min_isr: leader.has_min_isr(self.config.min_insync_replicas),
+            has_min_isr: leader.has_min_isr(self.min_insync_replicas()),
         })
     }
 }

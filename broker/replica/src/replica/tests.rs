@@ -62,7 +62,10 @@ fn replica(config: ReplicaConfig) -> Replica {
 }
 
 fn leader(min_insync_replicas: usize, isr: &[i32]) -> Replica {
-    let mut replica = replica(ReplicaConfig { min_insync_replicas, ..Default::default() });
+    let mut replica = replica(ReplicaConfig {
+        min_insync_replicas: Some(min_insync_replicas),
+        ..Default::default()
+    });
     let assigned = replica.assign(&assignment(1, LOCAL, isr), NOW);
     let (leader_epoch, start_offset) = (LeaderEpoch(1), Offset(0));
     assert_eq!(assigned.transition, Transition::LeaderEpochStarted { leader_epoch, start_offset });
@@ -197,7 +200,7 @@ fn high_watermark_is_frozen_below_min_isr() {
 
 #[test]
 fn min_isr_is_capped_at_the_replication_factor() {
-    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, ..Default::default() });
+    let mut replica = replica(ReplicaConfig { min_insync_replicas: Some(2), ..Default::default() });
     let alone = Assignment { replicas: vec![LOCAL], ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&alone, NOW);
     assert!(produce(&mut replica, plain(1), Acks::All).is_ok());
@@ -206,7 +209,7 @@ fn min_isr_is_capped_at_the_replication_factor() {
 
 #[test]
 fn adding_replicas_count_for_min_isr_only_after_the_reassignment() {
-    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, ..Default::default() });
+    let mut replica = replica(ReplicaConfig { min_insync_replicas: Some(2), ..Default::default() });
     let moving = Assignment { adding_replicas: FOLLOWERS.to_vec(), ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&moving, NOW);
     assert!(produce(&mut replica, plain(1), Acks::All).is_ok());
@@ -729,7 +732,7 @@ proptest! {
                     replica.assign(&assignment(epoch, LOCAL, &isr_with(&followers)), NOW).advance
                 }
                 Step::Configure(min_insync_replicas, acknowledge_synced) => {
-                    replica.update_config(ReplicaConfig { min_insync_replicas, acknowledge_synced, ..Default::default() })
+                    replica.update_config(ReplicaConfig { min_insync_replicas: Some(min_insync_replicas), acknowledge_synced, ..Default::default() })
                 }
             };
             let after = (replica.high_watermark(), replica.last_stable_offset());
@@ -737,7 +740,7 @@ proptest! {
             prop_assert_eq!(advance.is_some(), after != before);
             if after.0 > before.0 {
                 let leader = replica.leader().unwrap();
-                prop_assert!(leader.has_min_isr(replica.config.min_insync_replicas));
+                prop_assert!(leader.has_min_isr(replica.min_insync_replicas()));
                 let in_sync = leader.isr().iter().map(|broker| broker.0);
                 for broker in in_sync.chain(proposed.iter().flatten().copied()) {
                     if broker != LOCAL.0 {

@@ -68,7 +68,7 @@ fn protective_configs(config: &TopicConfig) -> [(&'static str, String); 12] {
         ("message.timestamp.after.max.ms", config.message_timestamp_after_max_ms.to_string()),
         ("message.timestamp.before.max.ms", config.message_timestamp_before_max_ms.to_string()),
         ("message.timestamp.type", timestamp_type.to_owned()),
-        ("min.insync.replicas", config.min_insync_replicas.to_string()),
+        ("min.insync.replicas", config.min_insync_replicas.unwrap_or(1).to_string()),
         ("retention.bytes", config.retention_bytes.map_or_else(unlimited, |size| size.to_string())),
         ("retention.ms", config.retention_ms.map_or_else(unlimited, |ms| ms.to_string())),
         ("segment.ms", config.segment_ms.to_string()),

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use base::{
-    config::{self, broker_key, describe_broker, describe_cluster_default, effect, topic_config},
+    config::{self, broker_key, describe_cluster_default, effect, topic_config},
     security::{Operation, Resource},
 };
 use metadata::{
     ConfigResource,
     config::{
-        ConfigDef, ConfigEntry, ConfigSource, Layers, Overrides, Update, describe_topic,
-        listener_tls_key, topic_key,
+        ConfigDef, ConfigEntry, ConfigSource, Layers, Overrides, Update, listener_tls_key,
+        topic_key,
     },
 };
 use protocol::{
@@ -23,6 +23,8 @@ use protocol::{
     },
 };
 use serde::Serialize;
+
+use crate::api::describe_configs::describe_own_broker;
 use serde_json::{Value, json};
 
 use super::{error::ApiError, listing::Listing, query::Query, source::Source};
@@ -75,8 +77,7 @@ impl ConfigRow {
 
 pub(super) fn of_topic(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let name = source.topic(query.required("name")?, Operation::DescribeConfigs)?.name.as_str();
-    let entries =
-        topic_config::with_layers(&source.broker.config, &source.image, name, describe_topic);
+    let entries = topic_config::describe(&source.broker.config, &source.image, name);
     let row = |entry: ConfigEntry| {
         let def = topic_key(&entry.name);
         let no_effect = def.and_then(effect::of_key).map(str::to_owned);
@@ -100,7 +101,7 @@ pub(super) async fn of_broker(source: &Source<'_>, query: &Query) -> Result<Valu
         topic: &unset,
         dynamic_broker: chosen.map_or(&unset, |id| dynamic(&ConfigResource::broker(id))),
         dynamic_cluster: dynamic(&ConfigResource::every_broker()),
-        static_broker: if chosen == own { &config.static_overrides } else { &unset },
+        ..Layers::default()
     };
     let mut is_partial = false;
     let entries = match chosen {
@@ -108,13 +109,15 @@ pub(super) async fn of_broker(source: &Source<'_>, query: &Query) -> Result<Valu
         Some(id) if !brokers.contains(&id) => {
             return Err(ApiError::not_found(format!("broker {id} is not registered")));
         }
-        Some(_) if chosen == own => describe_broker(&layers).into_iter().map(to_wire).collect(),
+        Some(_) if chosen == own => {
+            describe_own_broker(source.broker, &source.image).into_iter().map(to_wire).collect()
+        }
         Some(id) => match fetch(source, &[id], None).await.pop() {
             Some((_, entries)) => entries,
             None => {
                 // Only the broker knows its file, which may override any default.
                 is_partial = true;
-                let known = describe_broker(&layers).into_iter();
+                let known = describe_own_broker(source.broker, &source.image).into_iter();
                 known.filter(|it| it.source != ConfigSource::Default).map(to_wire).collect()
             }
         },

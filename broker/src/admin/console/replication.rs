@@ -15,7 +15,7 @@ pub(super) fn state_of(
     source: &Source<'_>,
     topic: &Topic,
     partition: &Partition,
-    min_isr: usize,
+    min_isr: Option<usize>,
 ) -> State {
     let unreachable = source.unreachable();
     let isr = partition.isr.iter().filter(|id| !unreachable.contains(id)).count();
@@ -23,14 +23,15 @@ pub(super) fn state_of(
         .image
         .serving_leader(topic.id, partition)
         .is_some_and(|leader| !unreachable.contains(&leader));
-    State::of(has_leader, isr, partition.replication_factor(), min_isr)
+    let factor = partition.replication_factor();
+    State::of(has_leader, isr, factor, metadata::replication::min_insync_replicas(min_isr, factor))
 }
 
 /// Looks up topics' `min.insync.replicas`. Resolving the configuration of thousands of topics is
 /// slow, so it resolves one topic for each distinct override of that key.
 pub(super) struct MinIsr<'a> {
     source: &'a Source<'a>,
-    by_override: BTreeMap<Option<&'a str>, usize>,
+    by_override: BTreeMap<Option<&'a str>, Option<usize>>,
 }
 
 impl<'a> MinIsr<'a> {
@@ -38,7 +39,7 @@ impl<'a> MinIsr<'a> {
         Self { source, by_override: BTreeMap::new() }
     }
 
-    pub(super) fn of(&mut self, topic: &Topic) -> usize {
+    pub(super) fn of(&mut self, topic: &Topic) -> Option<usize> {
         let (source, name) = (self.source, topic.name.as_str());
         let set = source.image.configs().get(&ConfigResource::topic(name), "min.insync.replicas");
         *self.by_override.entry(set).or_insert_with(|| {
@@ -52,7 +53,7 @@ impl<'a> MinIsr<'a> {
 pub(super) struct PartitionCounts {
     pub(super) total: usize,
     pub(super) offline: usize,
-    pub(super) under_min_isr: usize,
+    pub(super) under_min_isr: Option<usize>,
     pub(super) under_replicated: usize,
     /// Partitions with records that no replica can read, whatever their state.
     #[serde(skip)]
@@ -71,7 +72,7 @@ impl PartitionCounts {
         counts
     }
 
-    pub(super) fn add(&mut self, topic: &Topic, min_isr: usize, source: &Source<'_>) {
+    pub(super) fn add(&mut self, topic: &Topic, min_isr: Option<usize>, source: &Source<'_>) {
         for (_, partition) in topic.partitions() {
             self.total += 1;
             let kinds = || partition.damage.iter().map(|it| it.kind);

@@ -13,7 +13,6 @@ use protocol::{
         describe_replicas::DescribedReplica,
         list_offsets::{EARLIEST, LATEST},
     },
-    effective_min_insync_replicas,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -49,7 +48,7 @@ struct TopicRow<'a> {
 }
 
 impl<'a> TopicRow<'a> {
-    fn new(topic: &'a Topic, min_isr: usize, source: &Source<'_>) -> Self {
+    fn new(topic: &'a Topic, min_isr: Option<usize>, source: &Source<'_>) -> Self {
         let mut partitions = PartitionCounts::default();
         partitions.add(topic, min_isr, source);
         let replication_factor =
@@ -78,7 +77,7 @@ impl<'a> TopicRow<'a> {
             return;
         }
         let config = topic_config::resolve(&source.broker.config, &source.image, self.name);
-        self.min_isr = Some(effective_min_insync_replicas(
+        self.min_isr = Some(metadata::replication::min_insync_replicas(
             config.min_insync_replicas,
             self.replication_factor,
         ));

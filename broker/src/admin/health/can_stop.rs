@@ -76,12 +76,14 @@ async fn check(broker: &Arc<Broker>, quorum: &ActiveQuorum) -> Result<Report, &'
 fn check_partitions(broker: &Broker, image: &ClusterImage, check: &mut StopCheck) {
     for topic in image.topics().iter() {
         let name = topic.name.as_str();
-        let mut min_isr = None;
+        let mut configured = None;
         let own = topic.partitions().filter(|(_, it)| it.replicas.contains(&broker.id()));
         for (index, partition) in own {
-            let min_isr = *min_isr.get_or_insert_with(|| {
+            let configured = *configured.get_or_insert_with(|| {
                 topic_config::resolve(&broker.config, image, name).min_insync_replicas
             });
+            let factor = partition.replication_factor();
+            let min_isr = metadata::replication::min_insync_replicas(configured, factor);
             let replicas = Replicas::new(&partition.replicas, &partition.isr, min_isr)
                 .adding(&partition.adding_replicas)
                 .offline_on_node(!is_online(broker, image, topic.id, index));

@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use base::{
-    config::BrokerConfig,
-    security::{Operation, Resource},
+use base::security::{Operation, Resource};
+use metadata::{
+    MetadataVersion, SCHEMAS_TOPIC,
+    config::MIN_INSYNC_REPLICAS,
+    replication::{FULL_REPLICATION_FACTOR, default_min_insync_replicas},
 };
-use metadata::SCHEMAS_TOPIC;
 use protocol::{
     ErrorCode, Message, TopicName,
     api::create_topics::{
@@ -60,7 +61,7 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
     let reserved = Box::pin(broker.mirrors.reserved(&missing)).await;
     missing.retain(|name| !reserved.contains(name));
     if !missing.is_empty() {
-        let topics = missing.iter().map(|name| topic_to_create(name, &broker.config));
+        let topics = missing.iter().map(|name| topic_to_create(name, broker));
         create(broker, Some(context), topics.collect()).await;
     }
 }
@@ -75,7 +76,7 @@ pub(in crate::api) fn is_for_clients(name: &TopicName) -> bool {
 /// a member of a group needs no right to create topics.
 pub(in crate::api) async fn create_internal(broker: &Broker, name: &str) {
     if broker.image().topics().get(name).is_none() {
-        create(broker, None, vec![topic_to_create(&name.into(), &broker.config)]).await;
+        create(broker, None, vec![topic_to_create(&name.into(), broker)]).await;
     }
 }
 
@@ -96,40 +97,60 @@ pub(in crate::api) async fn await_internal(broker: &Broker, name: &str) {
     }
 }
 
-/// A topic with this broker's defaults, as in Kafka: the controller's configuration may not set
-/// them. An internal topic has its own settings, whichever request triggers its creation.
-pub(in crate::api) fn topic_to_create(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
-    let (num_partitions, replication_factor, configs) = match name.as_str() {
+/// A topic with this broker's defaults, as in Kafka, or else with the cluster's. An internal topic has
+/// its own settings, whichever request triggers its creation.
+fn topic_to_create(name: &TopicName, broker: &Broker) -> CreatableTopic {
+    let (config, image) = (&broker.config, broker.image());
+    let factor = image.new_replication_factor(name.as_str(), &config.static_overrides);
+
+    // The state of a coordinator needs two copies, even if the cluster's default for topics is 1. With
+    // fewer than three replicas, an override would keep the minimum from rising as the topic grows.
+    let is_full = factor >= FULL_REPLICATION_FACTOR;
+    let min_isr = |configured: Option<i64>| match configured {
+        Some(count) => Some(entry(MIN_INSYNC_REPLICAS, count)),
+        None => is_full.then(|| entry(MIN_INSYNC_REPLICAS, default_min_insync_replicas(factor))),
+    };
+
+    let factor = i16::try_from(factor).unwrap_or(i16::MAX);
+    let (num_partitions, configs) = match name.as_str() {
         OFFSETS_TOPIC => {
             let topic = &config.offsets_topic;
-            (topic.partitions, topic.replication_factor, coordinator_configs(topic.segment_bytes))
+            (topic.partitions, coordinator_configs(topic.segment_bytes))
         }
         TRANSACTIONS_TOPIC => {
             let topic = &config.transactions.topic;
             let mut configs = coordinator_configs(topic.segment_bytes);
-            configs.push(entry("min.insync.replicas", topic.min_insync_replicas));
+            configs.extend(min_isr(topic.min_insync_replicas));
             // An unclean election could reverse an outcome whose markers are already written.
             configs.push(entry("unclean.leader.election.enable", false));
-            (topic.partitions, topic.replication_factor, configs)
+            (topic.partitions, configs)
         }
         SHARE_STATE_TOPIC => {
             let share = &config.share;
             let mut configs = coordinator_configs(share.topic_segment_bytes);
-            configs.push(entry("min.insync.replicas", share.topic_min_insync_replicas));
+            configs.extend(min_isr(share.topic_min_insync_replicas));
             // Kafka's default, which the largest state fits, even if the broker's own is lower.
             configs.push(entry("max.message.bytes", 1_048_588));
-            (share.topic_partitions, share.topic_replication_factor, configs)
+            (share.topic_partitions, configs)
         }
         SCHEMAS_TOPIC => {
-            let factor = config.offsets_topic.replication_factor;
-            (
-                1,
-                factor,
-                registry::topic_configs(factor).map(|(key, value)| entry(key, value)).into(),
-            )
+            let configs = registry::topic_configs(factor).into_iter();
+            let configs = configs.filter(|(key, _)| is_full || *key != MIN_INSYNC_REPLICAS);
+            (1, configs.map(|(key, value)| entry(key, value)).collect())
         }
-        _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
+        _ => {
+            return CreatableTopic {
+                name: name.clone(),
+                num_partitions: config.num_partitions,
+                replication_factor: config.default_replication_factor,
+                ..Default::default()
+            };
+        }
     };
+
+    // A controller of release 0.4.0 would take `default.replication.factor` for an internal topic.
+    let is_left_to_controller = image.metadata_version() >= MetadataVersion::CURRENT;
+    let replication_factor = if is_left_to_controller { -1 } else { factor };
     let name = name.clone();
     CreatableTopic { name, num_partitions, replication_factor, configs, ..Default::default() }
 }
@@ -137,9 +158,10 @@ pub(in crate::api) fn topic_to_create(name: &TopicName, config: &BrokerConfig) -
 /// Names the cause if the cluster has too few brokers for a coordinator's topic, since clients would
 /// otherwise retry forever without a clue. `key` sets the topic's replication factor.
 pub(in crate::api) fn lack_of_brokers(broker: &Broker, topic: &str, key: &str) -> Option<String> {
-    let needed = topic_to_create(&topic.into(), &broker.config).replication_factor;
-    let unfenced = broker.image().brokers().unfenced().count();
-    (unfenced < usize::from(needed.unsigned_abs())).then(|| {
+    let image = broker.image();
+    let needed = image.configured_replication_factor(topic, &broker.config.static_overrides)?;
+    let unfenced = image.brokers().unfenced().count();
+    (unfenced < needed).then(|| {
         format!("{topic} needs {needed} brokers ({key}), but the number of unfenced brokers is {unfenced}")
     })
 }

@@ -314,7 +314,13 @@ struct Sources {
 impl Sources {
     fn resolve(&self) -> TopicConfig {
         let Self { topic, dynamic_broker, dynamic_cluster, static_broker } = self;
-        TopicConfig::resolve(&Layers { topic, dynamic_broker, dynamic_cluster, static_broker })
+        TopicConfig::resolve(&Layers {
+            topic,
+            dynamic_broker,
+            dynamic_cluster,
+            static_broker,
+            ..Layers::default()
+        })
     }
 }
 

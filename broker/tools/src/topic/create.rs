@@ -30,7 +30,8 @@ pub(super) struct Create {
     /// Number of partitions [default: the cluster's num.partitions].
     #[arg(long, short, value_name = "N")]
     partitions: Option<i32>,
-    /// Replicas per partition [default: the cluster's default.replication.factor].
+    /// Replicas per partition [default: default.replication.factor, or else 3; a smaller cluster puts
+    /// one on each broker, and adds more as it grows].
     #[arg(long, short, value_name = "N")]
     replication_factor: Option<i16>,
     /// The broker ids of each partition's replicas, preferred leader first: 1:2,2:3 is two
@@ -59,18 +60,22 @@ pub(super) struct Create {
 
 impl Create {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let admin = Admin::new(self.connect.cluster(false).await?);
+        let cluster = self.connect.cluster(false).await?;
+        let admin = Admin::new(cluster.clone());
         for warning in Keys::Topic.no_effect_warnings(self.config.iter().map(Setting::as_pair)) {
             context.warn(warning);
         }
         let topics: Vec<_> = self.topics.names().into_iter().map(|name| self.topic(name)).collect();
         let mut outcomes = Outcomes::new("topic");
-        for (name, result) in admin.create_topics(&topics, self.validate_only).await? {
+        for (name, result) in admin.create_topics_with_factors(&topics, self.validate_only).await? {
             match result {
-                Ok(()) if self.validate_only => {
+                Ok(_) if self.validate_only => {
                     outcomes.success(&name, format!("topic {name} could be created"), "valid");
                 }
-                Ok(()) => outcomes.success(&name, format!("topic {name} created"), "created"),
+                Ok(factor) => {
+                    let replicas = self.chosen_replicas(factor, cluster.brokers().len());
+                    outcomes.success(&name, format!("topic {name} created{replicas}"), "created");
+                }
                 Err(error) if self.may_exist(&error) => {
                     outcomes.success(&name, format!("topic {name} already exists"), "exists");
                 }
@@ -92,6 +97,16 @@ impl Create {
             .cloned()
             .map(Setting::into_pair)
             .fold(topic, |topic, (key, value)| topic.config(key, value))
+    }
+
+    /// The clause that names the replication factor, if the cluster chose it and had a choice.
+    fn chosen_replicas(&self, factor: i16, brokers: usize) -> String {
+        let is_stated = self.replication_factor.is_some() || !self.replica_assignment.is_empty();
+        match factor {
+            1 if !is_stated && brokers > 1 => " with 1 replica".to_owned(),
+            2.. if !is_stated => format!(" with {factor} replicas"),
+            _ => String::new(),
+        }
     }
 
     fn may_exist(&self, error: &client::Error) -> bool {

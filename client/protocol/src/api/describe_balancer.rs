@@ -23,8 +23,13 @@ crate::api! {
         moves_in_progress: i32 { 0.. },
         moves_queued: i32 { 0.. },
         brokers: Vec<BalancerBroker> { 0.. },
-        /// The internal topics that have fewer replicas than the brokers ask for, and could hold.
-        topics_to_grow: Vec<super::report_disk_usage::WantedFactor> { 0.., tag 0 },
+        /// The topics that grow with the cluster, and have fewer replicas than it could hold.
+        topics_to_grow: Vec<WantedFactor> { 0.., tag 0 },
+    }
+
+    struct WantedFactor {
+        topic: crate::TopicName { 0.. },
+        replication_factor: i16 { 0.. },
     }
 
     /// A registered broker.

@@ -13,13 +13,7 @@ crate::api! {
         /// The bytes that the directories that take new replicas can store before they are full.
         free_bytes: i64 { 0.. },
         topics: Vec<TopicUsage> { 0.. },
-        /// The internal topics, with the replication factors that this broker's configuration asks for.
-        internal_topics: Vec<WantedFactor> { 0.., tag 0 },
-    }
-
-    struct WantedFactor {
-        topic: crate::TopicName { 0.. },
-        replication_factor: i16 { 0.. },
+        // Tag 0 is taken: release 0.4.0 sends the replication factors of internal topics in it.
     }
 
     struct TopicUsage {

@@ -43,7 +43,7 @@ impl BalancerConfig {
     pub fn resolve(image: &ClusterImage, node: BrokerId, static_config: &Overrides) -> Self {
         let values = |key: &str| {
             let default = BALANCER_KEYS.iter().find(|def| def.name == key);
-            let given = static_config.get(key).map(String::as_str);
+            let given = image.configs().static_value(key, static_config);
             [image.configs().broker_value(node, key), given, default.and_then(|def| def.default)]
         };
         let gone_ms: i64 = first_valid(values("ottla.balancer.broker.gone.ms"));

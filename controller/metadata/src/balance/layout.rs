@@ -14,7 +14,7 @@ pub struct Layout {
     pub brokers: BTreeMap<BrokerId, BrokerLayout>,
     /// The partitions of each topic.
     pub topics: BTreeMap<TopicName, Vec<PartitionLayout>>,
-    /// See [`DiskUsage::topics_to_grow`].
+    /// See [`ClusterImage::topics_to_grow`].
     pub topics_to_grow: BTreeMap<TopicName, usize>,
 }
 
@@ -80,7 +80,7 @@ impl Layout {
         }
         let topics = image.topics().iter();
         let topics = topics.map(|topic| (topic.name.clone(), partitions(topic, usage))).collect();
-        Self { brokers, topics, topics_to_grow: usage.topics_to_grow(image) }
+        Self { brokers, topics, topics_to_grow: image.topics_to_grow() }
     }
 }
 

@@ -54,7 +54,7 @@ impl Move {
 pub enum MoveReason {
     /// A replica is on a leaving broker.
     Evacuation,
-    /// An internal topic has too few replicas.
+    /// A topic that grows with the cluster has too few replicas.
     Replication,
     /// The replicas use fewer racks than they could.
     Racks,

@@ -2,7 +2,7 @@
 //!
 //! Its goals have an order, and no step harms an earlier goal:
 //!
-//! 1. Leaving brokers have no replicas, and internal topics have enough.
+//! 1. Leaving brokers have no replicas, and the topics to grow have enough.
 //! 2. A partition's replicas are spread over the racks.
 //! 3. Each topic's replicas are even, so that a new broker takes its share of a busy topic.
 //! 4. The replicas of all topics together are even.
@@ -22,7 +22,7 @@ use self::{
     counts::{Cost, Item},
     model::Model,
 };
-use super::{Layout, Plan};
+use super::{Layout, Move, Plan};
 
 /// The scope of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +88,13 @@ pub fn plan(layout: &Layout, goals: &Goals) -> Plan {
         evens_bytes,
         is_partial: [replica_work, bytes_work, leader_work].contains(&0),
     }
+}
+
+/// Plans only the further replicas of the layout's topics to grow.
+pub(super) fn plan_growth(layout: &Layout) -> Vec<Move> {
+    let mut model = Model::new(layout);
+    model.grow(layout);
+    model.moves()
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ impl ClusterImage {
         let request =
             AlterPartitionReassignmentsRequest { topics: topics.collect(), ..Default::default() };
         let Decision { records, response } =
-            self.alter_partition_reassignments(&request, usage, full, settings);
+            self.reassign_partitions(&request, usage, full, settings);
         let mut started = Started { count: 0, refusal: response.error_message };
         for topic in response.responses {
             for result in topic.partitions {

@@ -16,6 +16,9 @@ pub struct Layers<'a> {
     pub dynamic_broker: &'a Overrides,
     /// The dynamic cluster defaults, by broker key.
     pub dynamic_cluster: &'a Overrides,
+    /// The cluster's values of the [shared keys](super::SHARED_KEYS), from all nodes' static
+    /// configurations.
+    pub static_cluster: &'a Overrides,
     /// This broker's static configuration (file, environment and command line), by broker key.
     pub static_broker: &'a Overrides,
 }
@@ -104,15 +107,22 @@ const EMPTY: &Overrides = &Overrides::new();
 impl Default for Layers<'_> {
     /// Returns layers with no overrides.
     fn default() -> Self {
-        Self { topic: EMPTY, dynamic_broker: EMPTY, dynamic_cluster: EMPTY, static_broker: EMPTY }
+        Self {
+            topic: EMPTY,
+            dynamic_broker: EMPTY,
+            dynamic_cluster: EMPTY,
+            static_cluster: EMPTY,
+            static_broker: EMPTY,
+        }
     }
 }
 
 impl Layers<'_> {
-    fn broker_layers(&self) -> [(&Overrides, ConfigSource); 3] {
+    fn broker_layers(&self) -> [(&Overrides, ConfigSource); 4] {
         [
             (self.dynamic_broker, ConfigSource::DynamicBroker),
             (self.dynamic_cluster, ConfigSource::DynamicDefaultBroker),
+            (self.static_cluster, ConfigSource::StaticBroker),
             (self.static_broker, ConfigSource::StaticBroker),
         ]
     }
@@ -123,6 +133,11 @@ impl Layers<'_> {
     /// Values are validated when they are set. A value that still fails to parse was written by a
     /// newer version, and is skipped in favour of the next source.
     pub(super) fn topic_value(&self, def: &ConfigDef) -> Option<ConfigValue> {
+        self.set_topic_value(def).or_else(|| def.default_value())
+    }
+
+    /// Like [`Self::topic_value`], but `None` if no source sets the key.
+    pub(super) fn set_topic_value(&self, def: &ConfigDef) -> Option<ConfigValue> {
         if let Some(value) = self.topic.get(def.name).and_then(|text| def.parse(text).ok()) {
             return Some(value);
         }
@@ -134,7 +149,7 @@ impl Layers<'_> {
                 }
             }
         }
-        def.default_value()
+        None
     }
 
     /// Describes a key of a topic, a group or a subscription. `own` is the source of a value that
@@ -197,6 +212,8 @@ impl Layers<'_> {
                 add(name, value, ConfigSource::Default);
             }
         }
+        // The cluster's static value stands for this broker's.
+        found.dedup_by(|own, shared| (&own.name, own.source) == (&shared.name, shared.source));
         found.into_iter().skip_while(|synonym| synonym.name != key).collect()
     }
 }

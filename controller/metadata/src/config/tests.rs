@@ -164,7 +164,7 @@ fn source_with_highest_precedence_wins() {
     let dynamic_broker = &map([("log.retention.ms", "2")]);
     let dynamic_cluster = &map([("log.retention.ms", "3")]);
     let static_broker = &map([("log.retention.ms", "4")]);
-    let all = Layers { topic, dynamic_broker, dynamic_cluster, static_broker };
+    let all = Layers { topic, dynamic_broker, dynamic_cluster, static_broker, ..Layers::default() };
     let none = Layers::default();
     let by_precedence = [
         all,
@@ -224,7 +224,7 @@ fn resolves_typed_values() {
     assert_eq!(config.flush_messages, Some(1));
     assert_eq!(config.flush_interval, Some(std::time::Duration::from_millis(250)));
     assert_eq!(config.message_timestamp_type, TimestampType::LogAppendTime);
-    assert_eq!(config.min_insync_replicas, 2);
+    assert_eq!(config.min_insync_replicas, Some(2));
     assert_eq!(config.retention_bytes, Some(5_000_000_000));
     assert_eq!(config.segment_bytes, 1_048_576);
 

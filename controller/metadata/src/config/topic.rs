@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use protocol::Timestamp;
 
 use super::{
-    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, SubjectStrategy,
-    TOPIC_KEYS, remote, schemas, topic_key,
+    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, MIN_INSYNC_REPLICAS,
+    RemoteConfig, SubjectStrategy, TOPIC_KEYS, remote, schemas, topic_key,
 };
 use crate::record::{MirrorTopicRecord, RemoteLogRecord};
 
@@ -43,8 +43,9 @@ pub struct TopicConfig {
     pub min_cleanable_dirty_ratio: f64,
     /// The minimum time that a record stays uncompacted.
     pub min_compaction_lag_ms: i64,
-    /// The minimum ISR size for acks=all, before it is capped at the replication factor.
-    pub min_insync_replicas: usize,
+    /// `min.insync.replicas`; `None` if it is unset. A partition's minimum also depends on its
+    /// replication factor: see [`crate::replication::min_insync_replicas`].
+    pub min_insync_replicas: Option<usize>,
     /// The topic's state if a mirror has created it. The image has it, so [`TopicConfig::resolve`]
     /// leaves it to the caller.
     pub mirror: Option<Arc<MirrorTopicRecord>>,
@@ -136,8 +137,8 @@ impl TopicConfig {
     /// Resolves the effective values from all configuration sources.
     #[must_use]
     pub fn resolve(layers: &Layers<'_>) -> Self {
-        let optional =
-            |name: &str| layers.topic_value(topic_key(name).expect("the key is in TOPIC_KEYS"));
+        let key = |name: &str| topic_key(name).expect("the key is in TOPIC_KEYS");
+        let optional = |name: &str| layers.topic_value(key(name));
         let value = |name: &str| optional(name).expect("these keys have a default");
         let long = |name: &str| value(name).number();
         let bytes = |name: &str| to_u32(&value(name));
@@ -157,8 +158,9 @@ impl TopicConfig {
             message_timestamp_type: TimestampType::from_value(&value("message.timestamp.type")),
             min_cleanable_dirty_ratio: value("min.cleanable.dirty.ratio").double(),
             min_compaction_lag_ms: long("min.compaction.lag.ms"),
-            min_insync_replicas: usize::try_from(long("min.insync.replicas"))
-                .expect("min.insync.replicas is a positive int"),
+            min_insync_replicas: layers
+                .set_topic_value(key(MIN_INSYNC_REPLICAS))
+                .map(|value| value.number().try_into().expect("the key is a positive int")),
             mirror: None,
             remote: RemoteConfig::resolve(&value),
             remote_log: None,

@@ -90,9 +90,10 @@ crate::config_keys! {
     /// The minimum time that a record stays uncompacted, in milliseconds.
     "min.compaction.lag.ms": Long = "0", at_least(0),
         from_broker(&[BrokerSynonym("log.cleaner.min.compaction.lag.ms", Same, Some("0"))]);
-    /// The minimum number of in-sync replicas for a write with acks=all to be accepted.
-    "min.insync.replicas": Int = "1", at_least(1),
-        from_broker(&[BrokerSynonym("min.insync.replicas", Same, Some("1"))]);
+    /// The minimum number of in-sync replicas for a write with acks=all to be accepted. If it is
+    /// unset, a partition with fewer than three replicas needs only 1.
+    "min.insync.replicas": Int = "2", at_least(1),
+        from_broker(&[BrokerSynonym("min.insync.replicas", Same, Some("2"))]);
     /// Whether the file of a new segment is preallocated to its full size.
     "preallocate": Boolean = "false", ignored("segment files are never preallocated"),
         from_broker(&[BrokerSynonym("log.preallocate", Same, Some("false"))]);

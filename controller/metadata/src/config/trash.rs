@@ -20,12 +20,12 @@ crate::config_keys! {
 
 impl ClusterImage {
     /// How long a deleted topic can be undeleted, in milliseconds: the cluster's dynamic value, or
-    /// else the node's static one.
+    /// else its static one.
     #[must_use]
     pub fn deleted_topic_retention_ms(&self, static_config: &Overrides) -> i64 {
         let values = [
             self.configs().get(&ConfigResource::every_broker(), DELETED_TOPIC_RETENTION_MS),
-            static_config.get(DELETED_TOPIC_RETENTION_MS).map(String::as_str),
+            self.configs().static_value(DELETED_TOPIC_RETENTION_MS, static_config),
             TRASH_KEYS[0].default,
         ];
         // A build that did not know the key may have stored any text for it.

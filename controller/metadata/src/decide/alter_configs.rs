@@ -19,16 +19,15 @@ use protocol::{
 
 use super::{Decision, Refusal, Settings};
 use crate::{
-    ClusterImage, ConfigResource, MetadataRecord, ResourceType,
+    ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, ResourceType,
     config::{
-        BrokerSynonym, CLIENT_METRICS_KEYS, ConfigDef, ConfigType, GROUP_KEYS, Layers, Overrides,
-        TopicConfig, Update, is_sasl_key, listener_limit_key, topic_key, validate_topic,
+        BrokerSynonym, CLIENT_METRICS_KEYS, ConfigDef, ConfigType, GROUP_KEYS, Layers,
+        MIN_INSYNC_REPLICAS, Overrides, TopicConfig, Update, is_sasl_key, listener_limit_key,
+        topic_key, validate_topic,
     },
     election::ElectionTrigger,
     record::ConfigRecord,
 };
-
-const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The maximum length of a value: the limit of a protocol string. A longer value would be truncated
 /// when encoded.
@@ -157,10 +156,11 @@ impl ClusterImage {
     }
 
     /// Returns a record that makes this node's static `min.insync.replicas` the cluster default,
-    /// unless one is already set. A leader that used another value than the controller could
-    /// acknowledge records that an ELR member lacks (KIP-966).
-    #[must_use]
-    pub fn init_cluster_min_insync_replicas(&self, settings: &Settings) -> Option<MetadataRecord> {
+    /// unless one is already set. Below level 8, leaders know the controller's value only from it.
+    pub(super) fn init_cluster_min_insync_replicas(
+        &self,
+        settings: &Settings,
+    ) -> Option<MetadataRecord> {
         let cluster_default = ConfigResource::every_broker();
         if self.configs().of(&cluster_default).contains_key(MIN_INSYNC_REPLICAS) {
             return None;
@@ -171,7 +171,7 @@ impl ClusterImage {
             resource_type: cluster_default.kind.code(),
             resource_name: cluster_default.name,
             name: MIN_INSYNC_REPLICAS.to_owned(),
-            value: Some(config.min_insync_replicas.to_string()),
+            value: Some(config.min_insync_replicas.unwrap_or(1).to_string()),
         };
         Some(record.into())
     }
@@ -222,7 +222,8 @@ impl ClusterImage {
                     after.remote_log_change((&topic.name, topic.id), &desired, settings)?;
             }
             ResourceType::Broker => {
-                if current.contains_key(MIN_INSYNC_REPLICAS)
+                if self.metadata_version() < MetadataVersion::CURRENT
+                    && current.contains_key(MIN_INSYNC_REPLICAS)
                     && !desired.contains_key(MIN_INSYNC_REPLICAS)
                 {
                     let message = format!(

@@ -141,7 +141,11 @@ impl ClusterImage {
         placer: &ReplicaPlacer,
         indexes: impl Iterator<Item = PartitionIndex>,
     ) -> Result<Vec<PartitionRecord>, Refusal> {
-        let replication_factor = replication_factor(topic).expect("a topic has a partition");
+        let current = replication_factor(topic).expect("a topic has a partition");
+        let replication_factor = match self.growth_target(topic) {
+            Some(target) => current.max(target).min(self.usable_brokers()).max(1),
+            None => current,
+        };
         placer.check(replication_factor)?;
         let first = topic.partition(PartitionIndex(0)).map(|first| first.replicas[0]);
         let start = first.and_then(|leader| placer.position(leader));

@@ -18,8 +18,10 @@ use super::{
 use crate::{
     ClusterImage, ConfigResource, MetadataRecord,
     config::{ConfigEntry, Layers, Overrides, describe_topic, validate_topic},
+    generation::reports::INTERNAL_TOPICS,
     placement::ReplicaPlacer,
     record::{ConfigRecord, PartitionRecord, TopicRecord},
+    replication::describe_defaults,
     topic_name::{collision_key, validate_topic_name},
 };
 
@@ -120,7 +122,7 @@ impl TopicCreator<'_> {
                 .expect("bounded by PARTITIONS_PER_REQUEST_MAX"),
             replication_factor: i16::try_from(partitions[0].replicas.len())
                 .map_err(|_| replication_factor_invalid())?,
-            configs: Some(self.effective_configs(&configs, context)),
+            configs: Some(self.effective_configs(&configs, partitions[0].replicas.len(), context)),
             ..CreatableTopicResult::default()
         };
         let mut records = vec![TopicRecord { name: topic.name.clone(), topic_id }.into()];
@@ -135,8 +137,26 @@ impl TopicCreator<'_> {
         }));
         records.extend(remote_log.map(MetadataRecord::from));
         records.extend(partitions.into_iter().map(MetadataRecord::from));
+        records.extend(self.growth_record(topic, topic_id, context));
         records.extend(producer_ids);
         Ok((records, result))
+    }
+
+    /// A topic grows with the cluster unless its factor is stated, by the request or by a key. A
+    /// coordinator's topic follows its key, even if that changes later.
+    fn growth_record(
+        &self,
+        topic: &CreatableTopic,
+        topic_id: TopicId,
+        context: &DecideContext<'_>,
+    ) -> Option<MetadataRecord> {
+        let name = topic.name.as_str();
+        let is_requested = topic.replication_factor != -1 || !topic.assignments.is_empty();
+        let configured =
+            self.image.configured_replication_factor(name, &context.settings.static_config);
+
+        let grows = !is_requested && (configured.is_none() || INTERNAL_TOPICS.contains(&name));
+        self.image.growth_record(name, topic_id, grows).map(MetadataRecord::from)
     }
 
     fn check_name(&self, name: &TopicName) -> Result<(), Refusal> {
@@ -193,6 +213,7 @@ impl TopicCreator<'_> {
     fn effective_configs(
         &self,
         configs: &Overrides,
+        replication_factor: usize,
         context: &DecideContext<'_>,
     ) -> Vec<CreatableTopicConfigs> {
         let layers = self.image.configs().layers("", &context.settings.static_config);
@@ -203,7 +224,10 @@ impl TopicCreator<'_> {
             config_source: entry.source.id(),
             is_sensitive: entry.is_sensitive,
         };
-        describe_topic(&Layers { topic: configs, ..layers }).into_iter().map(to_result).collect()
+
+        let mut entries = describe_topic(&Layers { topic: configs, ..layers });
+        describe_defaults(&mut entries, replication_factor);
+        entries.into_iter().map(to_result).collect()
     }
 
     /// Generates a non-zero topic id that is not in use. A random collision is unlikely, but is
@@ -227,16 +251,19 @@ impl TopicCreator<'_> {
         topic_id: TopicId,
         context: &mut DecideContext<'_>,
     ) -> Result<Vec<PartitionRecord>, Refusal> {
+        let own = &context.settings.static_config;
         let replication_factor = match topic.replication_factor {
-            -1 => context.settings.default_replication_factor,
-            given => given,
+            -1 => Some(self.image.new_replication_factor(topic.name.as_str(), own)),
+            given => usize::try_from(given).ok(),
         };
-        let replication_factor = usize::try_from(replication_factor)
-            .ok()
+        let replication_factor = replication_factor
             .filter(|factor| *factor > 0)
             .ok_or_else(replication_factor_invalid)?;
         let count = match topic.num_partitions {
-            -1 => context.settings.num_partitions,
+            -1 => {
+                let configured = self.image.configs().static_value("num.partitions", own);
+                configured.and_then(|text| text.parse().ok()).unwrap_or(1)
+            }
             given => given,
         };
         let partitions =

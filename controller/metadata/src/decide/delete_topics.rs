@@ -11,6 +11,11 @@ use super::{DecideContext, Decision, Refusal, Settings};
 use crate::{ClusterImage, Topic};
 
 impl ClusterImage {
+    /// `delete.topic.enable`.
+    pub(super) fn allows_topic_deletion(&self, settings: &Settings) -> bool {
+        !self.configs().is_turned_off("delete.topic.enable", &settings.static_config)
+    }
+
     /// Decides a DeleteTopics request. Each topic succeeds or fails on its own.
     pub fn delete_topics(
         &self,
@@ -78,7 +83,7 @@ impl ClusterImage {
         id: TopicId,
         settings: &Settings,
     ) -> Result<&Topic, Refusal> {
-        if !settings.delete_topic_enable {
+        if !self.allows_topic_deletion(settings) {
             return Err(Refusal::new(
                 ErrorCode::TopicDeletionDisabled,
                 "Topic deletion is disabled.",

@@ -30,7 +30,35 @@ use targets::TargetCheck;
 impl ClusterImage {
     /// Decides an AlterPartitionReassignments request. Each partition succeeds or fails on its own,
     /// unless the request is atomic. A target that needs no copying takes effect at once.
+    ///
+    /// A topic whose replication factor the request lowers stops growing with the cluster.
     pub fn alter_partition_reassignments(
+        &self,
+        request: &AlterPartitionReassignmentsRequest,
+        usage: &DiskUsage,
+        full: &FullLogDirs,
+        settings: &Settings,
+    ) -> Decision<AlterPartitionReassignmentsResponse> {
+        let mut decision = self.reassign_partitions(request, usage, full, settings);
+
+        let mut lowered = BTreeMap::new();
+        for (requested, results) in request.topics.iter().zip(&decision.response.responses) {
+            let Some(topic) = self.topics().get(requested.name.as_str()) else { continue };
+            let mut targets = requested.partitions.iter().zip(&results.partitions);
+            if targets.any(|(target, result)| result.error_code.is_none() && lowers(topic, target))
+            {
+                lowered.insert(topic.id, topic.name.as_str());
+            }
+        }
+
+        let fixed =
+            lowered.into_iter().filter_map(|(id, name)| self.growth_record(name, id, false));
+        decision.records.extend(fixed.map(MetadataRecord::from));
+        decision
+    }
+
+    /// The reassignments of an operator, or of the controller itself.
+    pub(crate) fn reassign_partitions(
         &self,
         request: &AlterPartitionReassignmentsRequest,
         usage: &DiskUsage,
@@ -159,6 +187,12 @@ impl ClusterImage {
             .map(|(name, partitions)| OngoingTopicReassignment { name: name.clone(), partitions });
         ListPartitionReassignmentsResponse { topics: topics.collect(), ..Default::default() }
     }
+}
+
+/// Whether the target has fewer replicas than the partition, or than its current target.
+fn lowers(topic: &Topic, target: &ReassignablePartition) -> bool {
+    let both = topic.partition(target.partition_index).zip(target.replicas.as_ref());
+    both.is_some_and(|(partition, replicas)| replicas.len() < partition.target_replicas().count())
 }
 
 fn cancel(reassignment: &Reassignment<'_>) -> Result<PartitionChangeRecord, Refusal> {

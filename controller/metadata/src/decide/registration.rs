@@ -84,6 +84,7 @@ impl ClusterImage {
             records.extend(self.partition_changes_in_order(&triggers, context.settings));
         }
         records.push(record.into());
+        let records = self.with_elections(records, context.settings);
         let response =
             BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() };
         Decision { records, response }
@@ -152,7 +153,7 @@ impl ClusterImage {
         records.extend(image.partition_changes(&ElectionTrigger::UncleanShutdown(id), settings));
         records.extend(self.recovery_expecting(id).map(MetadataRecord::from));
         records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch }.into());
-        Decision { records, response: Ok(()) }
+        Decision { records: self.with_elections(records, settings), response: Ok(()) }
     }
 
     /// The records that make broker `id` the last known leader of the offline partitions whose only

@@ -4,7 +4,7 @@
 use protocol::BrokerId;
 
 use crate::{
-    config::{Layers, Overrides},
+    config::{Layers, Overrides, caution},
     record::ConfigRecord,
     shared_map::SharedMap,
 };
@@ -92,10 +92,12 @@ impl ConfigResource {
     }
 }
 
-/// Dynamic values, by resource and key.
+/// Dynamic values, by resource and key, and the cluster's static ones.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Configs {
     by_resource: SharedMap<ConfigResource, Overrides>,
+    /// Follows from the brokers' registrations and the controllers' records.
+    pub(super) static_cluster: Overrides,
 }
 
 /// Shows only the keys of a broker, which accepts any key, and so any password.
@@ -134,6 +136,27 @@ impl Configs {
         own.or_else(|| self.get(&ConfigResource::every_broker(), key))
     }
 
+    /// The values of the [shared keys](crate::config::SHARED_KEYS) that the nodes' static
+    /// configurations set, each the most cautious one.
+    #[must_use]
+    pub fn static_cluster(&self) -> &Overrides {
+        &self.static_cluster
+    }
+
+    /// The cluster's static value of a shared key. `own` is this node's static configuration, which
+    /// the metadata lacks if the node is a controller below level 8.
+    #[must_use]
+    pub fn static_value<'a>(&'a self, key: &str, own: &'a Overrides) -> Option<&'a str> {
+        let values = [own.get(key), self.static_cluster.get(key)].into_iter().flatten();
+        values.map(|text| text.trim()).max_by_key(|text| caution(text))
+    }
+
+    /// Whether any node's static configuration sets a shared key to `false`.
+    #[must_use]
+    pub fn is_turned_off(&self, key: &str, own: &Overrides) -> bool {
+        self.static_value(key, own).is_some_and(|text| text.eq_ignore_ascii_case("false"))
+    }
+
     /// The configuration layers of a topic: its overrides, the cluster default and the given static
     /// configuration. The per-broker dynamic layer is left empty: a broker adds its own, and the
     /// controller does not use it.
@@ -142,6 +165,7 @@ impl Configs {
         Layers {
             topic: self.of(&ConfigResource::topic(topic)),
             dynamic_cluster: self.of(&ConfigResource::every_broker()),
+            static_cluster: &self.static_cluster,
             static_broker,
             ..Layers::default()
         }

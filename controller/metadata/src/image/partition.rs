@@ -88,13 +88,13 @@ impl Partition {
         self.directories.get(position).copied()
     }
 
-    /// The effective minimum ISR size: `min.insync.replicas`, capped at the replication factor.
+    /// The effective minimum ISR size, which depends on the replication factor.
     /// Brokers use the same function, so that they agree with the controller. Adding replicas do not
     /// count, or the start of a reassignment could stop writes until they have caught up.
     #[must_use]
     pub fn effective_min_insync_replicas(&self, config: &TopicConfig) -> usize {
         let replicas = self.replication_factor();
-        protocol::effective_min_insync_replicas(config.min_insync_replicas, replicas)
+        crate::replication::min_insync_replicas(config.min_insync_replicas, replicas)
     }
 
     /// The number of replicas, without those that a reassignment is adding.

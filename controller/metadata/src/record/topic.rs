@@ -12,6 +12,14 @@ protocol::stored! {
         topic_id: TopicId { 0.. },
     }
 
+    /// Whether a topic gains replicas when the cluster gains brokers. Without this record, only the
+    /// coordinators' topics do. It lasts for as long as the topic exists or can be undeleted.
+    type 15, versions 0..=0;
+    TopicGrowthRecord {
+        topic_id: TopicId { 0.. },
+        grows: bool { 0.. },
+    }
+
     /// Deletes a topic with its partitions and its configuration.
     type 13, versions 0..=0;
     RemoveTopicRecord {

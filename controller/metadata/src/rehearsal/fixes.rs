@@ -191,7 +191,7 @@ impl<'a> Planner<'a> {
         if !spared.is_empty() {
             return Some(Remedy::CatchUp(spared));
         }
-        let relaxed = Row { min_insync_replicas: 1, ..*row };
+        let relaxed = Row { min_insync_replicas: Some(1), ..*row };
         let replicas = self.new_replicas(loss, &relaxed, &assigned);
         Some(replicas.map_or(Remedy::AddBrokers, |replicas| Remedy::Reassign { topic, replicas }))
     }
@@ -243,7 +243,7 @@ impl<'a> Planner<'a> {
         };
 
         // Twice the minimum ISR survives the loss of either of two zones, so more never helps.
-        let factor_max = row.min_insync_replicas.saturating_mul(2).max(assigned.len());
+        let factor_max = row.min_isr(usable.len()).saturating_mul(2).max(assigned.len());
         let factors = assigned.len()..=factor_max.min(usable.len());
         let spread = factors
             .clone()
@@ -273,7 +273,7 @@ fn count_left(loss: &Loss, partition: &Partition, replicas: &[BrokerId]) -> usiz
 
 /// Whether the partition works with `left` of `factor` replicas in its ISR.
 fn works_with(row: &Row<'_>, left: usize, factor: usize) -> bool {
-    Service::of(left > 0, left, factor, row.min_insync_replicas) == Service::Works
+    Service::of(left > 0, left, factor, row.min_isr(factor)) == Service::Works
 }
 
 /// The advice and the command of each step of a remedy.

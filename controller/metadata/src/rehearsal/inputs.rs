@@ -227,6 +227,7 @@ fn is_needed(image: &ClusterImage, record: &MetadataRecord) -> Result<bool, Inpu
         MetadataRecord::RegisterBroker(broker) => {
             image.brokers().get(broker.broker_id).map(|_| "a broker is registered twice")
         }
+        MetadataRecord::Controller(_) => None,
         MetadataRecord::Topic(topic) => {
             // Suggested commands rely on a valid name, which needs no quotes.
             let is_valid = validate_topic_name(topic.name.as_str()).is_ok()

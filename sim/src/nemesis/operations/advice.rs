@@ -58,9 +58,10 @@ async fn bring_online(operator: &Operator<'_>, at: &TopicPartition, state: &Part
 /// Lowers the topic's minimum to the size of the ISR, and later sets it back.
 async fn lower_min_isr(operator: &Operator<'_>, at: &TopicPartition, state: &Partition) {
     let topic = ConfigResource::Topic(at.topic.clone());
-    let before = operator.world.topic_config(&at.topic).min_insync_replicas.to_string();
+    let before = operator.world.topic_config(&at.topic).min_insync_replicas;
+    let before = before.map(|count| count.to_string());
 
     operator.configure(topic.clone(), MIN_ISR, Some(&state.isr.len().to_string())).await;
     sleep(log_uniform(LOWERED_MIN, LOWERED_MAX)).await;
-    operator.configure(topic, MIN_ISR, Some(&before)).await;
+    operator.configure(topic, MIN_ISR, before.as_deref()).await;
 }

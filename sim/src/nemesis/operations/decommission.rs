@@ -29,6 +29,11 @@ const PLANS_MAX: usize = 15;
 /// disks and stays away until the faults are healed.
 pub(super) async fn run(operator: &Operator<'_>) -> Result<()> {
     let Operator { world, admin, flush } = operator;
+    // A topic that is created meanwhile would get two replicas, and the fault budget assumes three.
+    if !world.spec().sets_replication && world.spec().brokers() <= 3 {
+        return Ok(());
+    }
+
     let broker = world.any_broker();
     let (id, resource) = (broker.id(), ConfigResource::Broker(broker.id()));
     let reservation = broker.try_reserve().filter(|reservation| {

@@ -32,6 +32,7 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             let may_be_unregistered = |broker: BrokerId| {
                 assigned.contains(&broker)
                     || is_unregistered_after_assignment(entry, partition_id, broker)
+                    || entry.image.starting_brokers().any(|starting| starting == broker)
             };
             check_partition(decided, may_be_unregistered, entry.image)
                 .map_err(|finding| (finding, Some(partition_id)))?;

@@ -51,7 +51,8 @@ metadata::config_keys! {
     "offsets.commit.timeout.ms": Int = "5000", at_least(1), high;
     /// The read buffer for loading offsets, in bytes.
     "offsets.load.buffer.size": Int = "5242880", at_least(1), high, ignored(GROUPS);
-    /// The replication factor of `__consumer_offsets`.
+    /// The replication factor of `__consumer_offsets`. If it is unset, a smaller cluster puts one replica
+    /// on each broker.
     "offsets.topic.replication.factor": Short = "3", at_least(1), high;
     /// The partition count of `__consumer_offsets`.
     "offsets.topic.num.partitions": Int = "50", at_least(1), high;

@@ -80,16 +80,16 @@ metadata::config_keys! {
     "compression.lz4.level": Int = "9", between(1, 17), cluster_wide, ignored(ONE_LZ4_LEVEL);
     /// The default of the topic key `compression.zstd.level`.
     "compression.zstd.level": Int = "3", between(-131_072, 22), cluster_wide;
-    /// The default of the topic key `min.insync.replicas`. It is the same on all brokers: a new cluster
-    /// takes it from its first active controller's configuration, and `ottla config set cluster`
-    /// changes it afterwards.
-    "min.insync.replicas": Int = "1", at_least(1), high, cluster_wide;
+    /// The default of the topic key `min.insync.replicas`. If it is unset, a partition with fewer than
+    /// three replicas needs only 1. The highest value that any node sets applies to the whole cluster.
+    "min.insync.replicas": Int = "2", at_least(1), high, cluster_wide;
     /// The default of the topic key `unclean.leader.election.enable`.
     "unclean.leader.election.enable": Boolean = "false", high, cluster_wide;
     /// The default partition count of a new topic.
     "num.partitions": Int = "1", at_least(1);
-    /// The default replication factor of a new topic.
-    "default.replication.factor": Int = "1";
+    /// The default replication factor of a new topic. If it is unset, a cluster with fewer than three
+    /// brokers puts one replica on each, and the topic grows with the cluster.
+    "default.replication.factor": Int = "3";
     /// The number of logs recovered concurrently in each directory.
     "num.recovery.threads.per.data.dir": Int = "2", at_least(1), high, cluster_wide;
     /// Whether log compaction runs.

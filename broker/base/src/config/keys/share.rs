@@ -49,10 +49,12 @@ metadata::config_keys! {
     "share.fetch.purgatory.purge.interval.requests": Int = "1000", ignored("Ottla has no purgatory");
     /// The partition count of the share state topic.
     "share.coordinator.state.topic.num.partitions": Int = "50", at_least(1), high;
-    /// The replication factor of the share state topic.
+    /// The replication factor of the share state topic. If it is unset, a smaller cluster puts one
+    /// replica on each broker.
     "share.coordinator.state.topic.replication.factor": Short = "3",
         at_least(1), high;
-    /// The `min.insync.replicas` of the share state topic.
+    /// The `min.insync.replicas` of the share state topic. If it is unset, a topic that starts with fewer
+    /// than three replicas has the cluster's.
     "share.coordinator.state.topic.min.isr": Short = "2", at_least(1), high;
     /// The segment size of the share state topic, in bytes.
     "share.coordinator.state.topic.segment.bytes": Int = "104857600",

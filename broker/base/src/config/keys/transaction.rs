@@ -9,12 +9,14 @@ metadata::config_keys! {
     /// Transactions and their state.
     pub(crate) TRANSACTION;
 
-    /// The `min.insync.replicas` of the transaction state topic.
+    /// The `min.insync.replicas` of the transaction state topic. If it is unset, a topic that starts with
+    /// fewer than three replicas has the cluster's.
     "transaction.state.log.min.isr": Int = "2", at_least(1), high;
     /// The read buffer for loading transaction state, in bytes.
     "transaction.state.log.load.buffer.size": Int = "5242880",
         at_least(1), high, ignored(NO_LOADING);
-    /// The replication factor of the transaction state topic.
+    /// The replication factor of the transaction state topic. If it is unset, a smaller cluster puts one
+    /// replica on each broker.
     "transaction.state.log.replication.factor": Short = "3",
         at_least(1), high;
     /// The partition count of the transaction state topic.

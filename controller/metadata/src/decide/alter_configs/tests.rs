@@ -213,8 +213,9 @@ fn cluster_default_and_per_broker_values_are_separate() {
 }
 
 #[test]
-fn cluster_min_isr_is_initialized_once_and_cannot_be_removed() {
+fn cluster_min_isr_is_initialized_once_and_cannot_be_removed_below_level_8() {
     let mut cluster = cluster();
+    cluster.set_level(7);
     let mut settings = cluster.settings.clone();
     settings.static_config.insert(MIN_INSYNC_REPLICAS.to_owned(), "2".to_owned());
     let record = cluster.image.init_cluster_min_insync_replicas(&settings);
@@ -226,8 +227,11 @@ fn cluster_min_isr_is_initialized_once_and_cannot_be_removed() {
     let removal = resource(4, "", &[(MIN_INSYNC_REPLICAS, DELETE, None)]);
     let message = "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.";
     let refused = [(ErrorCode::InvalidConfig, Some(message.to_owned()))];
-    assert_eq!(alter(&mut cluster, vec![removal], false), refused);
-    set(&mut cluster, 4, "", MIN_INSYNC_REPLICAS, "1");
+    assert_eq!(alter(&mut cluster, vec![removal.clone()], false), refused);
+
+    cluster.set_level(8);
+    assert_eq!(cluster.image.configs().get(&cluster_default, MIN_INSYNC_REPLICAS), Some("2"));
+    assert_eq!(alter(&mut cluster, vec![removal], false), [(ErrorCode::None, None)]);
 }
 
 #[test]

@@ -82,8 +82,8 @@ fn invalid_topics_are_rejected_with_kafka_messages() {
 #[test]
 fn minus_one_selects_the_defaults() {
     let mut cluster = TestCluster::with_brokers(3);
-    cluster.settings.num_partitions = 4;
-    cluster.settings.default_replication_factor = 2;
+    cluster.settings.static_config.insert("num.partitions".into(), "4".into());
+    cluster.settings.static_config.insert("default.replication.factor".into(), "2".into());
     let result = cluster.create(topic("t", -1, -1, &[]));
     assert_eq!((result.num_partitions, result.replication_factor), (4, 2));
     assert_eq!(cluster.image.topics().get("t").unwrap().partition_count(), 4);

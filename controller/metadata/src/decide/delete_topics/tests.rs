@@ -68,7 +68,7 @@ fn invalid_requests_are_rejected_with_kafka_messages() {
 fn nothing_is_deleted_when_deletion_is_disabled() {
     let mut cluster = TestCluster::with_brokers(1);
     cluster.create_on("a", &[&[1]]);
-    cluster.settings.delete_topic_enable = false;
+    cluster.settings.static_config.insert("delete.topic.enable".into(), "false".into());
     let responses = delete(&mut cluster, &[(Some("a"), Uuid::ZERO)]);
     assert_eq!(responses[0].0, ErrorCode::TopicDeletionDisabled);
     assert_eq!(cluster.image.topics().len(), 1);

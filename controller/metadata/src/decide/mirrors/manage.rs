@@ -216,7 +216,7 @@ impl ClusterImage {
         topics: &[&Topic],
         context: &DecideContext<'_>,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
-        if !topics.is_empty() && !context.settings.delete_topic_enable {
+        if !topics.is_empty() && !self.allows_topic_deletion(context.settings) {
             return Err(Refusal::new(
                 ErrorCode::TopicDeletionDisabled,
                 "Topic deletion is disabled.",

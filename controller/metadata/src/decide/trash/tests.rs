@@ -30,7 +30,7 @@ const TIERED: &[(&str, &str)] = &[("remote.storage.enable", "true")];
 
 impl TestCluster {
     /// Deletes a topic, and lets a millisecond pass.
-    fn delete(&mut self, name: &str) {
+    pub(crate) fn delete(&mut self, name: &str) {
         let request = DeleteTopicsRequest { topic_names: vec![name.into()], ..Default::default() };
         let response = self.decide(|image, context| image.delete_topics(&request, context));
         assert_eq!(response.responses[0].error_code, ErrorCode::None);
@@ -53,7 +53,7 @@ impl TestCluster {
         response
     }
 
-    fn undelete(&mut self, id: TopicId, name: Option<&str>) -> ErrorCode {
+    pub(crate) fn undelete(&mut self, id: TopicId, name: Option<&str>) -> ErrorCode {
         let name = name.map(Into::into);
         self.manage_trash(&ManageTrashRequest { name, ..request(UNDELETE, id) }).error_code
     }
@@ -67,7 +67,7 @@ impl TestCluster {
         purged
     }
 
-    fn check_snapshot(&self) {
+    pub(crate) fn check_snapshot(&self) {
         let batch = RecordBatch::pack(&self.image.to_records(), self.image.metadata_version());
         let mut rebuilt = ClusterImage::default();
         for record in RecordBatch::from_bytes(batch.to_bytes()).unwrap().unpack().unwrap() {

@@ -127,7 +127,7 @@ impl ClusterImage {
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
         }
 
-        if !context.settings.delete_topic_enable {
+        if !self.allows_topic_deletion(context.settings) {
             let message = "Topic deletion is disabled.";
             return Err(Refusal::new(ErrorCode::TopicDeletionDisabled, message));
         }

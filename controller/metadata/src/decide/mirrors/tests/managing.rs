@@ -217,9 +217,9 @@ fn deletion_leaves_stopped_topics() {
     assert_eq!(cluster.copy(vec![SourceTopic { configs, ..source("b", 1, 0) }]), []);
     cluster.succeed(&action(FAIL_OVER, Some("a")));
     cluster.refuse(&action(DELETE, None), InvalidRequest, "1 read-only topic(s), such as 'b'");
-    cluster.settings.delete_topic_enable = false;
+    cluster.settings.static_config.insert("delete.topic.enable".into(), "false".into());
     cluster.refuse(&action(DELETE_WITH_TOPICS, None), TopicDeletionDisabled, "disabled");
-    cluster.settings.delete_topic_enable = true;
+    cluster.settings.static_config.remove("delete.topic.enable");
     assert_eq!(cluster.succeed(&action(DELETE_WITH_TOPICS, None)), ["mirror-deleted m"]);
     assert!(cluster.image.mirrors().is_empty() && cluster.mirror_topic("a").is_stopped);
     assert_eq!(cluster.image.topics().len(), 1);
