@@ -16,7 +16,7 @@ use std::{
 };
 
 use protocol::{
-    ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, TopicName,
+    ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, Timestamp, TopicName,
     api::{offset_commit::OffsetCommitRequest, txn_offset_commit::TxnOffsetCommitRequest},
     group_record::ConsumerGroupMemberMetadataValue,
 };
@@ -74,6 +74,8 @@ pub(crate) struct ConsumerGroup {
     epoch: GroupEpoch,
     /// The hash of the subscribed topics' metadata at the start of the epoch.
     metadata_hash: i64,
+    /// When the last member left. -1 if unknown, or if the group has members.
+    emptied_at: Timestamp,
     /// The hash for the present subscriptions. `None` after a change of their topics.
     known_hash: Option<KnownHash>,
     /// The group epoch of the current target assignment.
@@ -95,6 +97,7 @@ impl ConsumerGroup {
             id,
             epoch: GroupEpoch(0),
             metadata_hash: 0,
+            emptied_at: Timestamp(-1),
             known_hash: None,
             assignment_epoch: GroupEpoch(0),
             assigned_at: None,
@@ -197,6 +200,9 @@ impl ConsumerGroup {
 
     /// The group's offset expiration rule.
     pub(crate) fn offset_expiry(&self) -> OffsetExpiry {
+        if self.is_empty() {
+            return OffsetExpiry::SinceEmpty(self.emptied_at);
+        }
         OffsetExpiry::SinceCommit { except: self.subscribed_topics() }
     }
 }

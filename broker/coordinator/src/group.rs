@@ -154,7 +154,7 @@ impl Group {
             Self::Classic(group) => group.offset_expiry(),
             Self::Consumer(group) => group.offset_expiry(),
             Self::Share(_) => OffsetExpiry::Never,
-            Self::Streams(group) => OffsetExpiry::SinceCommit { except: group.subscribed_topics() },
+            Self::Streams(group) => group.offset_expiry(),
         }
     }
 

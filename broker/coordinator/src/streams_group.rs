@@ -33,7 +33,7 @@ use std::{
 
 use protocol::{
     ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, PartitionIndex,
-    TopicName,
+    Timestamp, TopicName,
     api::{
         offset_commit::OffsetCommitRequest,
         streams_group_topology_description_update::TopologyDescription,
@@ -47,6 +47,7 @@ use crate::{
     assignment_interval::GroupSize,
     effects::EffectsBuilder,
     membership::{self, MemberMetadata, Members, removal_events},
+    offset_expiry::OffsetExpiry,
 };
 use configuration::Configuration;
 pub use heartbeat::StreamsHeartbeat;
@@ -164,9 +165,11 @@ impl StreamsGroup {
         let tombstones = leaving.iter().flat_map(|member_id| self.member_tombstones(member_id));
         tombstones.for_each(|record| effects.append(record));
         let epoch = GroupEpoch(self.epoch().0 + 1);
-        let metadata = StreamsGroupMetadataValue { epoch, ..self.metadata.clone() };
+        let becomes_empty = leaving.len() == self.members.len();
+        let emptied_at = if becomes_empty { effects.now.timestamp } else { Timestamp(-1) };
+        let metadata = StreamsGroupMetadataValue { epoch, emptied_at, ..self.metadata.clone() };
         effects.append(self.group_record(Some(metadata)));
-        if leaving.len() == self.members.len() {
+        if becomes_empty {
             // KAFKA-20442: no heartbeat will compute the target assignment of an empty group.
             effects.append(self.assignment_epoch_record(Some(epoch)));
         }
@@ -207,5 +210,13 @@ impl StreamsGroup {
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<TopicName> {
         let topology = self.topology.iter().filter(|_| !self.is_empty());
         topology.flat_map(|topology| topology.readers.keys().cloned()).collect()
+    }
+
+    /// The group's offset expiration rule.
+    pub(crate) fn offset_expiry(&self) -> OffsetExpiry {
+        if self.is_empty() {
+            return OffsetExpiry::SinceEmpty(self.metadata.emptied_at);
+        }
+        OffsetExpiry::SinceCommit { except: self.subscribed_topics() }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::{GroupEpoch, MemberId, group_record::CoordinatorRecord};
+use protocol::{GroupEpoch, MemberId, Timestamp, group_record::CoordinatorRecord};
 
 use super::{ConsumerGroup, member::Member};
 use crate::{subscriptions::SubscriptionsView, topics::Topics};
@@ -14,6 +14,7 @@ impl ConsumerGroup {
         &self,
         leaving: &BTreeSet<&MemberId>,
         topics: &dyn Topics,
+        now: Timestamp,
     ) -> Vec<CoordinatorRecord> {
         let mut records: Vec<CoordinatorRecord> =
             leaving.iter().flat_map(|member_id| self.member_tombstones(member_id)).collect();
@@ -23,8 +24,10 @@ impl ConsumerGroup {
         records.extend(self.unused_pattern_tombstones(&remaining));
 
         let epoch = GroupEpoch(self.epoch.0 + 1);
-        records.push(self.epoch_record(epoch, self.hash_of(&remaining, topics)));
-        if leaving.len() == self.members.len() {
+        let becomes_empty = leaving.len() == self.members.len();
+        let hash = self.hash_of(&remaining, topics);
+        records.push(self.epoch_record(epoch, hash, becomes_empty.then_some(now)));
+        if becomes_empty {
             // No heartbeat will compute the target assignment of an empty group.
             records.push(self.assignment_epoch_record(epoch));
         }

@@ -113,7 +113,7 @@ pub(crate) fn upgrade(
     }
     // The joining member bumps the epoch.
     let epoch = GroupEpoch(value.generation.0);
-    records.push(new.epoch_record(epoch, 0));
+    records.push(new.epoch_record(epoch, 0, None));
     records.push(new.assignment_epoch_record(epoch));
     Ok(records)
 }
@@ -230,7 +230,7 @@ impl ConsumerGroup {
     ) -> Vec<CoordinatorRecord> {
         events.extend(removal_events("consumer", &self.id, self.epoch, &leaving, reason));
         let downgraded = self.downgrade(&leaving, topics, config, now);
-        downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics))
+        downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics, now.timestamp))
     }
 
     /// The records that downgrade the group if `records` leave it with classic members only: a static

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{
-    GroupEpoch, GroupId, MemberId,
+    GroupEpoch, GroupId, MemberId, Timestamp,
     group_record::{
         ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupMemberMetadataKey,
         ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataKey, ConsumerGroupMetadataValue,
@@ -49,6 +49,7 @@ impl ConsumerGroup {
             CoordinatorRecord::ConsumerGroupMetadata(_, Some(value)) => {
                 self.epoch = value.epoch;
                 self.metadata_hash = value.metadata_hash;
+                self.emptied_at = value.emptied_at;
             }
             CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(_, Some(value)) => {
                 self.assignment_epoch = value.assignment_epoch;
@@ -131,9 +132,16 @@ impl ConsumerGroup {
         });
     }
 
-    pub(super) fn epoch_record(&self, epoch: GroupEpoch, metadata_hash: i64) -> CoordinatorRecord {
+    /// `emptied_at` is set if the last member leaves in this epoch.
+    pub(super) fn epoch_record(
+        &self,
+        epoch: GroupEpoch,
+        metadata_hash: i64,
+        emptied_at: Option<Timestamp>,
+    ) -> CoordinatorRecord {
+        let emptied_at = emptied_at.unwrap_or_default();
         let key = ConsumerGroupMetadataKey { group_id: self.id.clone() };
-        let value = ConsumerGroupMetadataValue { epoch, metadata_hash };
+        let value = ConsumerGroupMetadataValue { epoch, metadata_hash, emptied_at };
         CoordinatorRecord::ConsumerGroupMetadata(key, Some(value))
     }
 

@@ -189,7 +189,7 @@ impl<'a> Update<'a> {
                 cause,
             });
             self.epoch = GroupEpoch(self.epoch.0 + 1);
-            self.records.push(self.group.epoch_record(self.epoch, hash));
+            self.records.push(self.group.epoch_record(self.epoch, hash, None));
         }
     }
 

@@ -76,7 +76,7 @@ objects! {
     ClassicMemberMetadata { session_timeout_ms, supported_protocols }
     ClassicProtocol { name, metadata = Subscription::new(metadata, true) }
     ConsumerGroupMetadataKey { group_id }
-    ConsumerGroupMetadataValue { epoch, metadata_hash }
+    ConsumerGroupMetadataValue { epoch, metadata_hash, emptied_at }
     ConsumerGroupPartitionMetadataKey { group_id }
     ConsumerGroupPartitionMetadataValue { topics }
     TopicMetadata { topic_id, topic_name, num_partitions, partition_metadata }
@@ -110,7 +110,7 @@ objects! {
     StreamsGroupMetadataKey { group_id }
     StreamsGroupMetadataValue {
         epoch, metadata_hash, validated_topology_epoch, last_assignment_configs,
-        stored_description_topology_epoch, failed_description_topology_epoch
+        stored_description_topology_epoch, failed_description_topology_epoch, emptied_at
     }
     StreamsGroupMemberMetadataKey { group_id, member_id }
     StreamsGroupMemberMetadataValue {

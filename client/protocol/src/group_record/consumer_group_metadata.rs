@@ -1,6 +1,6 @@
 //! Type 3: a consumer group's epoch (KIP-848).
 
-use crate::{GroupEpoch, GroupId};
+use crate::{GroupEpoch, GroupId, Timestamp};
 
 crate::versioned! {
     versions 3..=3, flexible never;
@@ -18,5 +18,7 @@ crate::versioned! {
         /// A hash of the subscribed topics' metadata, which changes with their partitions
         /// (KIP-1101).
         metadata_hash: i64 { 0.., tag 0 },
+        /// An Ottla extension: when the last member left; -1 = unknown, or the group has members.
+        emptied_at: Timestamp { 0.., tag 10470 },
     }
 }

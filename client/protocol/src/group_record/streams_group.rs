@@ -2,7 +2,9 @@
 
 use crate::api::streams_group_heartbeat::{Endpoint, KeyValue, Subtopology};
 use crate::api::streams_group_topology_description_update::TopologyDescription;
-use crate::{GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, PartitionIndex};
+use crate::{
+    GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, PartitionIndex, Timestamp,
+};
 
 crate::versioned! {
     versions 17..=17, flexible never;
@@ -22,6 +24,8 @@ crate::versioned! {
         last_assignment_configs: Option<Vec<KeyValue>> { 0.., tag 1 },
         stored_description_topology_epoch: i32 { 0.., tag 2, default -1 },
         failed_description_topology_epoch: i32 { 0.., tag 3, default -1 },
+        /// An Ottla extension: when the last member left; -1 = unknown, or the group has members.
+        emptied_at: Timestamp { 0.., tag 10470 },
     }
 }
 

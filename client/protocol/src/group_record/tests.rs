@@ -127,7 +127,11 @@ fn consumer_group_metadata_matches_kafka() {
     let key = ConsumerGroupMetadataKey { group_id: "g".into() };
     check(
         |value| CoordinatorRecord::ConsumerGroupMetadata(key.clone(), value),
-        ConsumerGroupMetadataValue { epoch: GroupEpoch(4), metadata_hash: 258 },
+        ConsumerGroupMetadataValue {
+            epoch: GroupEpoch(4),
+            metadata_hash: 258,
+            ..Default::default()
+        },
         &[b"\0\x03", b"\0\x01g"],
         // Epoch; one tag: 0, of 8 bytes, MetadataHash.
         &[b"\0\0", b"\0\0\0\x04", b"\x01\0\x08", b"\0\0\0\0\0\0\x01\x02"],

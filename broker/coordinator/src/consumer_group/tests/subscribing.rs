@@ -119,7 +119,14 @@ fn offsets_of_subscribed_topics_do_not_expire() {
     }
     assert_eq!((group.committed("orders").is_some(), group.committed("payments")), (true, None));
     group.leave_with_epoch(&a, -1);
-    group.advance_time(8 * 24 * 3600 * SECOND);
+    group.advance_time(3 * 24 * 3600 * SECOND);
+    group.fail_over();
+    group.advance_time(3 * 24 * 3600 * SECOND);
+    assert!(
+        group.committed("orders").is_some(),
+        "the retention starts when the last member leaves"
+    );
+    group.advance_time(2 * 24 * 3600 * SECOND);
     assert_eq!(group.committed("orders"), None);
     let described = group.groups.describe_consumer_group(&GroupId::from(GROUP));
     assert_eq!(described.error_code, ErrorCode::GroupIdNotFound, "the group must be deleted");

@@ -60,7 +60,10 @@ fn offsets_and_then_the_group_expire_only_once_it_is_empty() {
     group.advance_time(group.config.offsets_retention * 2);
     assert!(group.committed("words").is_some());
     group.stop_thread(&mut a, -1);
-    group.advance_time(group.config.offsets_retention_check_interval * 2);
+    group.fail_over();
+    group.advance_time(group.config.offsets_retention / 2);
+    assert!(group.committed("words").is_some(), "the retention starts when the last member leaves");
+    group.advance_time(group.config.offsets_retention);
     assert_eq!(group.committed("words"), None);
     assert_eq!(group.load().list_groups(&Default::default()).count(), 0);
 }
