@@ -2,9 +2,9 @@
 
 use std::{fmt, time::Duration};
 
-use protocol::GroupId;
+use protocol::{GroupId, TopicName};
 
-use crate::{Assignor, MigrationPolicy};
+use crate::{Assignor, MigrationPolicy, TopicRetention};
 
 /// The broker configuration that applies to groups, with Kafka's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +37,8 @@ pub struct GroupConfig {
     pub offset_metadata_max: usize,
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
+    /// Whether that key is unset, so that a topic's retention extends that of its offsets.
+    pub extends_offsets_retention: bool,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
 }
@@ -110,6 +112,7 @@ impl Default for GroupConfig {
             },
             offset_metadata_max: 4096,
             offsets_retention: Duration::from_hours(7 * 24),
+            extends_offsets_retention: false,
             offsets_retention_check_interval: Duration::from_mins(10),
         }
     }
@@ -119,6 +122,11 @@ impl Default for GroupConfig {
 pub trait GroupConfigs: fmt::Debug + Send + Sync {
     /// The configuration of one group: `broker`, with the group's overrides applied.
     fn of(&self, group_id: &GroupId, broker: GroupConfig) -> GroupConfig;
+
+    /// How long a topic keeps what a paused group has yet to read.
+    fn topic_retention(&self, _topic: &TopicName) -> TopicRetention {
+        TopicRetention::Records(Duration::ZERO)
+    }
 
     /// The client tags that the members of a Streams group should have.
     fn required_client_tags(&self, _group_id: &GroupId) -> Vec<String> {

@@ -36,6 +36,7 @@ pub use groups::{
     CopyConflict, Groups, ShareStateChanges, ShareStateStep, SourceOffset, coordinator_error,
 };
 pub use now::Now;
+pub use offset_expiry::TopicRetention;
 pub use offset_record::{OffsetRecord, parked_topic_id};
 pub use pending_offsets::{PendingOffsets, ResolvedOffset};
 pub use share_group::StateChange;

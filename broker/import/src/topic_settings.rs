@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::config::{
-    ConfigDef, Effect, Layers, Overrides, TopicConfig, describe_topic, topic_key,
+    ConfigDef, Effect, Layers, Overrides, TopicConfig, default_replaces, describe_topic, topic_key,
     translate_configs, validate_topic,
 };
 use protocol::{Timestamp, TopicName, TopicPartition};
@@ -59,7 +59,9 @@ impl<'a> BrokerDefaults<'a> {
     /// Whether a topic needs an override to keep the `value` that it inherited.
     fn must_pin(&self, def: &ConfigDef, value: &str) -> bool {
         let supplied = self.values.get(def.name).into_iter().flatten();
-        let differs = supplied.into_iter().any(|supplied| supplied.as_deref() != Some(value));
+        let differs = supplied.into_iter().any(|supplied| {
+            supplied.as_deref().is_none_or(|default| !default_replaces(def.name, default, value))
+        });
         let is_set = |config: &&Overrides| def.synonyms.iter().any(|it| config.contains_key(it.0));
         differs && (DELETION_KEYS.contains(&def.name) || !self.configs.iter().any(is_set))
     }

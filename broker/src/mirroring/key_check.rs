@@ -15,6 +15,7 @@ use std::{
 
 use client::warnings::Warnings;
 use futures_util::{StreamExt as _, stream};
+use metadata::config::marker_retention_ms;
 use protocol::{Offset, api::describe_mirrors::MirrorFindings, limit, sometimes, variation::Limit};
 use readers::{LocalReader, SourceReader};
 use replica_manager::partition::{FetchIsolation, MirrorLog};
@@ -73,15 +74,16 @@ pub(super) fn suspect(
 
 /// Refuses compacted offsets that may have had the marker of an open transaction. The producer's next marker would end
 /// that transaction, and consumers could get aborted records before any keys are compared. The source removes a marker
-/// `delete.retention.ms` after the transaction's batches at the earliest.
+/// [`marker_retention_ms`] after the transaction's batches at the earliest.
 pub(super) async fn check_markers(
     mirror: &Mirror,
     copy: &PartitionCopy,
     log: &MirrorLog,
 ) -> Result<(), Problem> {
     let behind_ms = millis(copy.behind(mirror.context.env.clock.now()));
+    let retention_ms = log.tombstone_retention_ms.map(marker_retention_ms);
     if log.open_transactions == 0
-        || log.tombstone_retention_ms.is_none_or(|retention_ms| behind_ms <= retention_ms)
+        || retention_ms.is_none_or(|retention_ms| behind_ms <= retention_ms)
     {
         return Ok(());
     }

@@ -5,7 +5,7 @@ use metadata::{
     ClusterImage, ConfigResource,
     config::{
         ConfigEntry, INHERITED_KEYS, Layers, MirrorConfig, Overrides, REMOTE_STORAGE_ENABLE,
-        SourceValue, TopicConfig, describe_topic, topic_key, translate_configs,
+        SourceValue, TopicConfig, default_replaces, describe_topic, topic_key, translate_configs,
     },
 };
 use protocol::{
@@ -88,7 +88,9 @@ fn changes_from(
             Ok(value) => {
                 let is_default = defaults
                     .iter()
-                    .any(|it| it.name == def.name && it.value.as_ref() == Some(&value));
+                    .find(|entry| entry.name == def.name)
+                    .and_then(|entry| entry.value.as_deref())
+                    .is_some_and(|default| default_replaces(def.name, default, &value));
                 if is_override || !is_default {
                     wanted.insert(key, value);
                 }

@@ -41,6 +41,8 @@ pub struct LogConfig {
     /// `delete.retention.ms`: how long a tombstone is kept after the records that it deletes are
     /// removed.
     pub delete_retention_ms: i64,
+    /// Limits `delete_retention_ms` for transaction markers.
+    pub marker_retention_ms_max: i64,
     /// Set if appends are copied to the journal. It must be a new random number each time the log is
     /// opened: the ids of the log's entries count up from it.
     pub journal_seed: Option<u64>,
@@ -88,6 +90,7 @@ impl Default for LogConfig {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: 24 * 60 * 60 * 1000,
+            marker_retention_ms_max: i64::MAX,
             journal_seed: None,
             recovery: RecoveryConfig::default(),
         }

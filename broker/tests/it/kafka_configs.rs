@@ -34,11 +34,14 @@ const UNLISTED: [&str; 3] = [
 ];
 
 /// The keys with another default than Kafka's.
-const OTHER_DEFAULTS: [&str; 4] = [
+const OTHER_DEFAULTS: &[&str] = &[
     "controller.quorum.election.timeout.ms",
+    "delete.retention.ms",
     "follower.fetch.last.tiered.offset.enable",
     "group.consumer.assignment.interval.ms",
+    "log.cleaner.delete.retention.ms",
     "log.dir",
+    "offsets.retention.minutes",
 ];
 
 /// Kafka changes these at run time. `docs/reference/differences.md` says why Ottla does not.

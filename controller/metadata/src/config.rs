@@ -21,6 +21,7 @@ mod share;
 mod shared;
 mod streams;
 mod tls_keys;
+mod tombstones;
 mod topic;
 mod topic_keys;
 mod trash;
@@ -55,6 +56,7 @@ pub(crate) use shared::{caution, shared_values};
 pub use streams::StreamsOverrides;
 pub(crate) use tls_keys::dynamic_tls_refusal;
 pub use tls_keys::{TLS_STORE_KEYS, listener_tls_key};
+pub use tombstones::{default_replaces, marker_retention_ms};
 pub use topic::{
     CleanupPolicy, CompressionType, TimestampType, TopicConfig, describe_topic, validate_topic,
 };

@@ -2,7 +2,7 @@
 
 use archive::{ConfigValue, Note, NoteKind};
 use client::ConfigResource;
-use metadata::config::{Layers, Overrides, describe_topic, topic_key};
+use metadata::config::{Layers, Overrides, default_replaces, describe_topic, topic_key};
 use protocol::{
     TopicName,
     api::{
@@ -78,8 +78,11 @@ pub(super) fn translate(
     }
 
     for ConfigValue { name, value, is_inherited } in stored {
+        let is_default = |normal: &str| {
+            defaults.get(name).is_some_and(|default| default_replaces(name, default, normal))
+        };
         match normalized(name, value, replication_factor) {
-            Ok(normal) if *is_inherited && defaults.get(name) == Some(&normal) => {}
+            Ok(normal) if *is_inherited && is_default(&normal) => {}
             Ok(_) => configs.push(RestorableConfig { name: name.clone(), value: value.clone() }),
             Err(reason) => {
                 let detail = format!("{name}={value} is not restored: {reason}");

@@ -35,6 +35,7 @@ pub(super) fn group_config(settings: &Settings) -> Result<GroupConfig, ConfigErr
         max_size: settings.count("group.max.size")?,
         offset_metadata_max: settings.count("offset.metadata.max.bytes")?,
         offsets_retention: Duration::from_mins(retention_minutes.expect("the key's minimum is 1")),
+        extends_offsets_retention: !settings.is_set("offsets.retention.minutes"),
         offsets_retention_check_interval: settings.millis("offsets.retention.check.interval.ms")?,
         consumer_session_timeout: settings.millis("group.consumer.session.timeout.ms")?,
         consumer_heartbeat_interval: settings.millis("group.consumer.heartbeat.interval.ms")?,

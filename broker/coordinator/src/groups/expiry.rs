@@ -2,9 +2,9 @@
 //!
 //! A partition with a pending offset does not expire, and neither does its group (KAFKA-19163).
 
-use std::{cell::LazyCell, ops::Bound, time::Duration};
+use std::{cell::LazyCell, collections::BTreeMap, ops::Bound, time::Duration};
 
-use protocol::{GroupId, TopicPartition};
+use protocol::{GroupId, TopicName, TopicPartition};
 
 use super::Groups;
 use crate::{
@@ -70,7 +70,8 @@ impl Groups {
         // The group's rule lists its subscribed topics, and most pages have no offset that needs it.
         let expiry = LazyCell::new(|| group.offset_expiry());
         let earliest_expiry = OffsetExpiry::since_commit();
-        let retention = self.config.offsets_retention;
+        let least_retention = self.config.offsets_retention;
+        let mut retentions = BTreeMap::new();
         let cursor = cursor.filter(|cursor| cursor.group_id == *group_id);
         let page =
             offsets.group_offsets_page(group_id, cursor.as_ref().map(|cursor| &cursor.after));
@@ -80,8 +81,11 @@ impl Groups {
         let pending = offsets.pending();
         for (partition, committed) in page.offsets {
             let (topic, now) = (&partition.topic, effects.now.expiry_time);
-            let is_expired = earliest_expiry.is_expired(topic, &committed, retention, now)
-                && expiry.is_expired(topic, &committed, retention, now)
+            let mut retention = || {
+                *retentions.entry(topic.clone()).or_insert_with(|| self.offsets_retention(topic))
+            };
+            let is_expired = earliest_expiry.is_expired(topic, &committed, least_retention, now)
+                && expiry.is_expired(topic, &committed, retention(), now)
                 && !pending.contains(group_id, &partition);
             if is_expired {
                 effects.append(tombstone(group_id, partition));
@@ -102,5 +106,14 @@ impl Groups {
             group.tombstones().into_iter().for_each(|record| effects.append(record));
         }
         self.expiry_round.last = Some(group_id.clone());
+    }
+
+    /// How long a group that no longer reads this topic keeps its offsets.
+    fn offsets_retention(&self, topic: &TopicName) -> Duration {
+        let configured = self.config.offsets_retention;
+        if !self.config.extends_offsets_retention {
+            return configured;
+        }
+        self.configs.topic_retention(topic).extend(configured)
     }
 }

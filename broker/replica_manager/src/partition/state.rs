@@ -5,7 +5,7 @@ mod invariants;
 use std::{sync::Arc, time::Duration};
 
 use base::runtime::observer::{Event, ReplicaId};
-use metadata::config::TopicConfig;
+use metadata::config::{TopicConfig, marker_retention_ms};
 use protocol::{
     LeaderEpoch, Offset, Timestamp, bug,
     records::{BatchHeader, EndTransactionMarker},
@@ -340,6 +340,7 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         min_compaction_lag_ms: config.min_compaction_lag_ms,
         max_compaction_lag_ms: config.max_compaction_lag_ms,
         delete_retention_ms: config.delete_retention_ms,
+        marker_retention_ms_max: marker_retention_ms(config.delete_retention_ms),
         journal_seed: (config.flush_messages == Some(1)).then_some(seed),
         recovery: storage::RecoveryConfig::default(),
     }

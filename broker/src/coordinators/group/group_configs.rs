@@ -1,14 +1,16 @@
 //! Adapts a metadata image to the `GroupConfigs` trait, through which a group gets its own settings.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use base::config::{BrokerConfig, group_layers};
-use coordinator::{GroupConfig, GroupConfigs, ShareGroupConfig, StreamsGroupConfig};
+use base::config::{BrokerConfig, group_layers, topic_config::with_layers};
+use coordinator::{
+    GroupConfig, GroupConfigs, ShareGroupConfig, StreamsGroupConfig, TopicRetention,
+};
 use metadata::{
     ClusterImage,
-    config::{GroupOverrides, ShareOverrides, StreamsOverrides},
+    config::{GroupOverrides, ShareOverrides, StreamsOverrides, TopicConfig},
 };
-use protocol::GroupId;
+use protocol::{GroupId, TopicName};
 
 /// The group configurations of one image, on this node.
 #[derive(Debug)]
@@ -47,6 +49,17 @@ impl GroupConfigs for KnownGroupConfigs {
     fn required_client_tags(&self, group_id: &GroupId) -> Vec<String> {
         let layers = group_layers(&self.node, &self.image, group_id.as_str());
         StreamsOverrides::required_client_tags(&layers)
+    }
+
+    fn topic_retention(&self, topic: &TopicName) -> TopicRetention {
+        let config = with_layers(&self.node, &self.image, topic.as_str(), TopicConfig::resolve);
+        let duration = |ms: i64| Duration::from_millis(ms.unsigned_abs());
+        if config.cleanup_policy.compact {
+            return TopicRetention::Tombstones(duration(config.delete_retention_ms));
+        }
+
+        let limit_ms = config.retention_ms.filter(|_| config.cleanup_policy.delete);
+        TopicRetention::Records(limit_ms.map_or(Duration::MAX, duration))
     }
 }
 

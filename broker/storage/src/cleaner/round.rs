@@ -2,7 +2,7 @@
 //!
 //! Every transaction in the cleaned range has ended, since the range is below the last stable offset.
 //! Committed records are treated like any others. Aborted records supersede nothing, and are dropped.
-//! A marker stays while anything remains of its transaction, and then for `delete.retention.ms`, for
+//! A marker stays while anything remains of its transaction, and then for its retention, for
 //! the readers and followers that have already fetched the records.
 //!
 //! A batch with a valid checksum and malformed records was stored without validation. It is kept as
@@ -28,6 +28,7 @@ pub(super) struct Round {
     now: Timestamp,
     keeps_tombstones: bool,
     delete_retention_ms: i64,
+    marker_retention_ms_max: i64,
     first_dirty_offset: Offset,
     offset_map: OffsetMap,
     /// The end of the offset map's range. Records from here on are left for the next round.
@@ -53,6 +54,7 @@ impl Round {
             now: log.now,
             keeps_tombstones: log.keeps_tombstones,
             delete_retention_ms: log.config.delete_retention_ms,
+            marker_retention_ms_max: log.config.marker_retention_ms_max,
             first_dirty_offset: log.first_dirty_offset,
             offset_map,
             mapped_end: log.first_dirty_offset,
@@ -185,7 +187,9 @@ impl Round {
             return self.discard(batch, is_needed);
         }
         // A horizon from the leader's cleaner is removed while this replica has records left.
-        let horizon = self.local_delete_horizon(header).unwrap_or_else(|| self.new_horizon());
+        let retention_ms = self.delete_retention_ms.min(self.marker_retention_ms_max);
+        let horizon =
+            self.local_delete_horizon(header).unwrap_or_else(|| self.new_horizon(retention_ms));
         let horizon = (!has_remains).then_some(horizon);
         if horizon == header.delete_horizon() {
             return Ok(Some(batch.bytes.clone()));
@@ -252,13 +256,13 @@ impl Round {
         let is_mapped = header.next_offset() <= self.mapped_end;
         let is_new = has_tombstones && is_mapped && self.local_delete_horizon(header).is_none();
         if is_new {
-            return Some(self.new_horizon());
+            return Some(self.new_horizon(self.delete_retention_ms));
         }
         header.delete_horizon()
     }
 
-    fn new_horizon(&self) -> Timestamp {
-        Timestamp(self.now.0.saturating_add(self.delete_retention_ms))
+    fn new_horizon(&self, retention_ms: i64) -> Timestamp {
+        Timestamp(self.now.0.saturating_add(retention_ms))
     }
 
     /// The delete horizon set by an earlier round on this replica. A dirty batch may carry a

@@ -21,7 +21,7 @@ fn topic_keys_and_defaults_match_kafka() {
         ("compression.lz4.level", "9"),
         ("compression.type", "producer"),
         ("compression.zstd.level", "3"),
-        ("delete.retention.ms", "86400000"),
+        ("delete.retention.ms", "3024000000"),
         ("errors.deadletterqueue.group.enable", "false"),
         ("file.delete.delay.ms", "60000"),
         ("flush.messages", "9223372036854775807"),

@@ -29,9 +29,11 @@ crate::config_keys! {
     /// The compression level if `compression.type` is zstd.
     "compression.zstd.level": Int = "3", between(-131_072, 22),
         from_broker(&[BrokerSynonym("compression.zstd.level", Same, Some("3"))]);
-    /// How long a deleted key's tombstone stays in a compacted topic, in milliseconds.
-    "delete.retention.ms": Long = "86400000", at_least(0),
-        from_broker(&[BrokerSynonym("log.cleaner.delete.retention.ms", Same, Some("86400000"))]);
+    /// How long a deleted key's tombstone stays in a compacted topic, in milliseconds. The
+    /// default of 35 days outlasts a paused group's offsets. Transaction markers stay as long as
+    /// tombstones, but for one day with the default.
+    "delete.retention.ms": Long = "3024000000", at_least(0),
+        from_broker(&[BrokerSynonym("log.cleaner.delete.retention.ms", Same, Some("3024000000"))]);
     /// Whether share groups may use this topic as their dead-letter queue.
     "errors.deadletterqueue.group.enable": Boolean = "false";
     /// How long the files of a deleted segment stay on disk so that reads can finish, in

@@ -62,8 +62,9 @@ metadata::config_keys! {
     "offsets.topic.compression.codec": Int = "0", high, ignored(GROUPS);
     /// The size limit of the metadata in an offset commit, in bytes.
     "offset.metadata.max.bytes": Int = "4096", high;
-    /// How long an empty group's offsets are retained, in minutes.
-    "offsets.retention.minutes": Int = "10080", at_least(1), high;
+    /// How long an empty group's offsets are retained, in minutes. While this key is unset, a
+    /// topic's retention extends that of its offsets, to at most a year.
+    "offsets.retention.minutes": Int = "43200", at_least(1), high;
     /// The interval between checks for expired offsets, in milliseconds.
     "offsets.retention.check.interval.ms": Long = "600000", at_least(1), high;
     /// The session timeout of streams group members, in milliseconds.

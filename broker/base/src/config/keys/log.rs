@@ -111,7 +111,7 @@ metadata::config_keys! {
     "log.cleaner.min.cleanable.ratio": Double = "0.5",
         between(0, 1), cluster_wide;
     /// The default of the topic key `delete.retention.ms`.
-    "log.cleaner.delete.retention.ms": Long = "86400000",
+    "log.cleaner.delete.retention.ms": Long = "3024000000",
         at_least(0), cluster_wide;
     /// The default of the topic key `min.compaction.lag.ms`.
     "log.cleaner.min.compaction.lag.ms": Long = "0", at_least(0), cluster_wide;

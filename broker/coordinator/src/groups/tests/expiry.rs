@@ -1,16 +1,19 @@
-//! Tests of offset expiration (KIP-211), with the default retention of one week.
+//! Tests of offset expiration (KIP-211), mostly with Kafka's retention of one week.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use protocol::{
-    ErrorCode, GenerationId, GroupId, Offset, PartitionIndex,
+    ErrorCode, GenerationId, GroupId, Offset, PartitionIndex, TopicName,
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     },
     group_record::CoordinatorRecord,
 };
 
-use crate::scenario::{Client, GROUP, Scenario};
+use crate::{
+    GroupConfig, GroupConfigs, TopicRetention,
+    scenario::{Client, GROUP, Scenario},
+};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -39,6 +42,47 @@ fn offsets_expire_a_week_after_the_group_became_empty() {
     group.advance_time(Duration::from_hours(2));
     assert_eq!(group.committed("orders"), None);
     assert!(is_deleted(&group), "the group must be deleted");
+}
+
+/// Gives every topic this retention.
+#[derive(Debug)]
+struct Retaining(TopicRetention);
+
+impl GroupConfigs for Retaining {
+    fn of(&self, _: &GroupId, broker: GroupConfig) -> GroupConfig {
+        broker
+    }
+
+    fn topic_retention(&self, _: &TopicName) -> TopicRetention {
+        self.0
+    }
+}
+
+#[test]
+fn topic_extends_the_retention_of_its_offsets_unless_the_key_is_set() {
+    for (extends_offsets_retention, topic, days) in [
+        (true, TopicRetention::Records(7 * DAY), 37),
+        (true, TopicRetention::Records(Duration::MAX), 365),
+        (true, TopicRetention::Tombstones(35 * DAY), 30),
+        (true, TopicRetention::Tombstones(90 * DAY), 85),
+        (true, TopicRetention::Tombstones(Duration::ZERO), 30),
+        (false, TopicRetention::Records(Duration::MAX), 30),
+    ] {
+        let mut group = Scenario::with_config(GroupConfig {
+            offsets_retention: 30 * DAY,
+            extends_offsets_retention,
+            offsets_retention_check_interval: DAY / 2,
+            ..GroupConfig::default()
+        });
+        group.groups.configs_changed(Arc::new(Retaining(topic)));
+        let non_member = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
+        group.commit(&non_member, "orders", 1);
+
+        group.advance_time((days - 1) * DAY);
+        assert_eq!(group.committed("orders"), Some(Offset(1)), "{topic:?}");
+        group.advance_time(2 * DAY);
+        assert!(is_deleted(&group), "{topic:?}");
+    }
 }
 
 #[test]

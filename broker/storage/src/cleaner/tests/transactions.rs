@@ -67,6 +67,21 @@ fn aborted_records_go_at_once_and_their_marker_after_the_delete_horizon() {
 }
 
 #[test]
+fn marker_with_a_shorter_retention_goes_before_a_tombstone() {
+    let mut fixture = Fixture::new(LogConfig { marker_retention_ms_max: 10, ..compacted() });
+    fixture.write_with(&[("a", None)], BatchOptions::default());
+    fixture.write_with(&[("b", Some("1"))], transactional());
+    fixture.end_transaction(1, false);
+    fixture.roll_and_sync();
+    fixture.clean_after(0);
+
+    fixture.clean_after(10);
+
+    assert_eq!(fixture.markers(), []);
+    assert!(fixture.dump().starts_with("0 a=null"), "{}", fixture.dump());
+}
+
+#[test]
 fn transaction_is_aborted_by_a_marker_in_the_active_segment() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", Some("1"))]);
