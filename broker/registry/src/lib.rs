@@ -29,5 +29,5 @@ pub use protobuf::{MessageIndexes, ProtoLayout, fuzz_protobuf, printed_protobuf}
 pub use record::{RawRecord, topic_configs};
 pub use schema::{SchemaId, hyphenated, parse_uuid};
 pub use state::Registry;
-pub use takeover::IdDifferences;
+pub use takeover::{IdDifferences, LOSS_PREFIX};
 pub use validation::Strategy;

@@ -9,6 +9,7 @@ use crate::subject::{DEFAULT_CONTEXT, qualify, split};
 pub type RawRecord = (Bytes, Option<Bytes>);
 
 const MAX_ID_SUBJECT: &str = "__max_id";
+const CHECKPOINT_SUBJECT: &str = "__checkpoint";
 const TAKEOVER_PREFIX: &str = "__takeover.";
 
 /// The meaning of a key, whatever its spelling. A config or a mode is that of a subject or a context.
@@ -22,7 +23,9 @@ pub(crate) enum Key {
     Context(String),
     /// A context's highest id, which must outlast its schema. Other registries skip it as a `NOOP`.
     MaxId(String),
-    /// A takeover for which ids were skipped, with the id after which a new context starts. Also a `NOOP`.
+    /// The end of a change, with the sum of all contexts' highest ids. Also a `NOOP`.
+    Checkpoint,
+    /// A gap for which ids were skipped, with the id after which a new context starts. Also a `NOOP`.
     Takeover(String),
 }
 
@@ -39,6 +42,7 @@ impl Key {
             "CONTEXT" => Self::Context(key["context"].as_str()?.to_owned()),
             "NOOP" => match split(&subject) {
                 (context, MAX_ID_SUBJECT) => Self::MaxId(context.to_owned()),
+                (_, CHECKPOINT_SUBJECT) => Self::Checkpoint,
                 (_, name) => Self::Takeover(name.strip_prefix(TAKEOVER_PREFIX)?.to_owned()),
             },
             _ => return None,
@@ -63,6 +67,7 @@ impl Key {
                 format!(r#","tenant":"default","context":{}"#, Value::from(name.as_str())),
             ),
             Self::MaxId(context) => ("NOOP", subject(&qualify(context, MAX_ID_SUBJECT))),
+            Self::Checkpoint => ("NOOP", subject(CHECKPOINT_SUBJECT)),
             Self::Takeover(name) => ("NOOP", subject(&format!("{TAKEOVER_PREFIX}{name}"))),
         };
         format!(r#"{{"keytype":"{kind}"{fields},"magic":{}}}"#, u8::from(kind == "SCHEMA")).into()

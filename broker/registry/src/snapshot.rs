@@ -1,8 +1,15 @@
 //! The records that bring a registry's state into another topic.
 
+use std::collections::BTreeMap;
+
 use serde_json::json;
 
-use crate::{RawRecord, Registry, record::Key, subject::GLOBAL};
+use crate::{
+    RawRecord, Registry,
+    record::Key,
+    state::Version,
+    subject::{GLOBAL, qualify},
+};
 
 /// The field that tells the mode of an unfinished restore from an operator's.
 const RESTORING: &str = "restoring";
@@ -38,11 +45,75 @@ impl Registry {
         })
     }
 
-    /// Whether this state has given out an id that `other` has not reached, or uses for another schema. If so, `other`
-    /// does not descend from it.
+    /// This state without the version numbers that `other` has given to other ids, as a registry does that serves while
+    /// its snapshot is out of reach. Each such version moves behind its subject's last one. It is soft-deleted there, so
+    /// that its id resolves and it is not the latest. References follow it.
+    #[must_use]
+    pub fn renumbered_for(&self, other: &Self) -> Self {
+        let moved = self.free_numbers(other);
+        let new_number = |subject: &str, number| moved.get(&(subject.to_owned(), number)).copied();
+
+        let mut changed: Vec<(&Version, Version)> = Vec::new();
+        for own in self.versions.all(()) {
+            let mut schema = own.schema.clone();
+            for reference in &mut schema.references {
+                let subject = qualify(own.context(), &reference.subject);
+                reference.version =
+                    new_number(&subject, reference.version).unwrap_or(reference.version);
+            }
+            match new_number(&own.subject, own.number) {
+                Some(number) => changed.push((own, own.renumbered(number, schema).soft_deleted())),
+                None if schema != own.schema => {
+                    changed.push((own, own.renumbered(own.number, schema)))
+                }
+                None => {}
+            }
+        }
+
+        let mut renumbered = self.clone();
+        for (old, _) in &changed {
+            renumbered.remove(&old.subject, old.number);
+        }
+        for (_, new) in changed {
+            renumbered.insert(new);
+        }
+        renumbered
+    }
+
+    /// A new number for each subject and version that has another id in `other`.
+    fn free_numbers(&self, other: &Self) -> BTreeMap<(String, i32), i32> {
+        let mut moved = BTreeMap::new();
+        let mut last_numbers: BTreeMap<&str, i32> = BTreeMap::new();
+        for own in self.versions.all(()) {
+            let subject = &*own.subject;
+            if other.version(subject, own.number).is_none_or(|theirs| theirs.id == own.id) {
+                continue;
+            }
+
+            // An earlier load may have moved it already.
+            let loaded = other.by_id.in_subject(own.id, subject).next();
+            let number = loaded.map_or_else(
+                || {
+                    let last = last_numbers.entry(subject).or_insert_with(|| {
+                        let versions = self.versions_of(subject).chain(other.versions_of(subject));
+                        versions.map(|version| version.number).max().unwrap_or(0)
+                    });
+                    *last = last.saturating_add(1);
+                    *last
+                },
+                |version| version.number,
+            );
+            moved.insert((subject.to_owned(), own.number), number);
+        }
+        moved
+    }
+
+    /// Whether `other` may not descend from this state: it has not reached one of its ids, uses one for another schema,
+    /// or has lost records since.
     pub fn is_ahead_of(&self, other: &Self) -> bool {
         self.contexts().any(|context| self.max_id(context) > other.max_id(context))
-            || self.conflict_with(other).is_some()
+            || !other.id_differences(self).conflicting.is_empty()
+            || other.has_lost_records_since(self)
     }
 
     /// Whether the records of a snapshot have begun, and not ended.

@@ -48,6 +48,9 @@ pub struct Registry {
     pub(crate) settings: Tree<Key, Map<String, Value>>,
     /// The highest id of each context.
     max_ids: Tree<String, i32>,
+    /// The sum of `max_ids`, and its value at the last checkpoint.
+    pub(crate) id_sum: i64,
+    pub(crate) checkpoint_id_sum: i64,
     /// No context gives out an id up to this one. Takeovers raise it.
     pub(crate) id_floor: i32,
     /// The keys in other spellings than ours. Each needs its own tombstone, or compaction would revive its record.
@@ -180,6 +183,18 @@ impl Version {
         Self { is_deleted: true, ..self.clone() }
     }
 
+    /// This version with another number and other references. It keeps its id and its GUID.
+    pub(crate) fn renumbered(&self, number: i32, schema: Schema) -> Self {
+        let mut other_fields = self.other_fields.clone();
+        other_fields.insert("md5".to_owned(), BASE64_STANDARD.encode(self.guid).into());
+        Self {
+            is_deleted: self.is_deleted,
+            guid: self.guid,
+            other_fields,
+            ..Self::new(&self.subject, number, self.id, schema)
+        }
+    }
+
     pub(crate) fn record(&self, is_deleted: bool) -> RawRecord {
         let mut value = json!(self.schema);
         self.other_fields.iter().for_each(|(key, it)| value[key] = it.clone());
@@ -255,6 +270,9 @@ impl Registry {
             (Key::MaxId(context), Some(value)) => {
                 self.raise_max_id(&context, int(value.get("id")?)?)
             }
+            (Key::Checkpoint, Some(value)) => {
+                self.checkpoint_id_sum = value.get("ids")?.as_i64()?
+            }
             (key @ Key::Takeover(_), Some(value)) => {
                 self.id_floor = self.id_floor.max(int(value.get("id")?)?);
                 self.settings.insert_mut(key, value);
@@ -291,7 +309,10 @@ impl Registry {
     }
 
     fn raise_max_id(&mut self, context: &str, id: i32) {
-        self.max_ids.insert_mut(context.to_owned(), self.max_id(context).max(id));
+        let before = self.max_id(context);
+        let after = before.max(id);
+        self.id_sum += i64::from(after - before);
+        self.max_ids.insert_mut(context.to_owned(), after);
     }
 
     /// The number of versions, with the soft-deleted ones.

@@ -1,8 +1,11 @@
-//! Keeps ids unique when a cluster takes over another's records.
+//! Keeps ids unique across a gap in the registry's history.
 //!
-//! The other registry may have given out ids that this one never saw, and records may carry them. So this one skips a
-//! margin of ids. Its length is random, because two registries may skip from the same state, as a primary does that
-//! returns without its standby's schemas.
+//! Records may carry ids that this registry does not know: its log has lost them, or another cluster gave them out. So
+//! it skips a margin of ids. Its length is random, because two registries may skip from the same state, as a primary
+//! does that returns without its standby's schemas.
+//!
+//! Compaction leaves offsets without a record too, so a missing offset proves nothing. Instead each change ends with a
+//! checkpoint, which says how far the ids had come.
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -12,6 +15,9 @@ use crate::{RawRecord, Registry, record::Key, schema::digest, subject::DEFAULT_C
 
 /// The number of ids that a takeover skips.
 const MARGIN: Range<i32> = 100_000..1_000_000;
+
+/// The start of the name of a gap in which the log has lost records.
+pub const LOSS_PREFIX: &str = "loss.";
 
 /// The ids of another registry that do not name the same schemas in this one.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -23,13 +29,44 @@ pub struct IdDifferences {
 }
 
 impl Registry {
+    /// Ends the records of a change with their checkpoint.
+    pub fn with_checkpoint(&self, mut records: Vec<RawRecord>) -> Vec<RawRecord> {
+        let id_sum = self.after(&records).id_sum;
+        records.push(Key::Checkpoint.record(json!({ "ids": id_sum })));
+        records
+    }
+
+    /// Whether the record of some context's highest id is missing before the last checkpoint.
+    pub fn has_lost_ids(&self) -> bool {
+        self.id_sum < self.checkpoint_id_sum
+    }
+
+    /// Whether this state has skipped ids for a loss of records that `earlier` does not know of.
+    pub(crate) fn has_lost_records_since(&self, earlier: &Self) -> bool {
+        self.settings.keys().any(|key| {
+            matches!(key, Key::Takeover(name) if name.starts_with(LOSS_PREFIX))
+                && !earlier.settings.contains_key(key)
+        })
+    }
+
+    /// The state after these records of our own.
+    #[must_use]
+    pub fn after(&self, records: &[RawRecord]) -> Self {
+        let mut after = self.clone();
+        for record in records {
+            // Only the records of other registries depend on their offset.
+            after.replay(0, record);
+        }
+        after
+    }
+
     /// Whether ids were skipped for the takeover with this name.
     pub fn has_skipped_ids(&self, takeover: &str) -> bool {
         self.settings.contains_key(&Key::Takeover(takeover.to_owned()))
     }
 
-    /// The records that skip one margin in every context, unless that was done for all of these takeovers. Their names
-    /// must be random.
+    /// The records that skip one margin in every context, unless that was done for all of these takeovers. The first
+    /// new name decides its length, and must be random.
     pub fn skip_ids(&self, takeovers: &[String]) -> Vec<RawRecord> {
         let new: Vec<_> = takeovers.iter().filter(|name| !self.has_skipped_ids(name)).collect();
         let Some(first) = new.first() else { return Vec::new() };
@@ -54,12 +91,7 @@ impl Registry {
     /// this registry, since its writer may have given out further ids. The margin precedes the last record, which makes
     /// the registry writable again.
     pub fn with_margin(&self, mut missing: Vec<RawRecord>, takeover: &str) -> Vec<RawRecord> {
-        let mut after = self.clone();
-        for record in &missing {
-            // Only the records of other registries depend on their offset.
-            after.replay(0, record);
-        }
-
+        let after = self.after(&missing);
         let last = missing.pop();
         missing.extend(after.skip_ids(&[takeover.to_owned()]));
         missing.extend(last);

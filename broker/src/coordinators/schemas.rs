@@ -6,9 +6,9 @@
 
 mod decisions;
 mod follower;
+mod gaps;
 mod leader;
 mod loading;
-mod takeover;
 mod validation;
 
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
@@ -19,6 +19,7 @@ use base::{
     runtime::Env,
     security::{Authorizer, Principal},
 };
+use client::env::Entropy;
 use metadata::{ClusterImage, SCHEMAS_TOPIC};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex,
@@ -38,10 +39,7 @@ use self::{
     follower::Follower,
     leader::SchemasShard,
 };
-pub(crate) use self::{
-    follower::Replayed,
-    loading::{Loading, STORE_WAIT_MAX},
-};
+pub(crate) use self::{follower::Replayed, loading::Loading};
 use super::runtime::{CoordinatorRuntime, ShardContext};
 
 /// The limit on a request, with its waits for a leader and for the commit.
@@ -67,6 +65,7 @@ pub(crate) struct SchemaRegistry {
     /// Below the channel's timeout, which would close the connection.
     poll_wait: Duration,
     authorizer: Arc<Authorizer>,
+    entropy: Arc<dyn Entropy>,
     follower: Follower,
     permits: Permits,
     /// Held by the leader from a decision until its commit.
@@ -100,6 +99,7 @@ impl SchemaRegistry {
             poll_wait: follower::POLL_WAIT_MAX.min(config.request_timeout / 2),
             cluster,
             authorizer,
+            entropy: Arc::clone(&env.entropy),
             follower: Follower::default(),
             permits: Permits::default(),
             changing: Mutex::default(),
@@ -117,7 +117,8 @@ impl SchemaRegistry {
         let mut waiting = Waiting::Leader;
         let serving = Box::pin(self.try_serve(caller, call, create_topic, &mut waiting));
         let served = timeout(REQUEST_TIMEOUT, serving).await;
-        served.map_err(|_| waiting.timed_out()).flatten().unwrap_or_else(|error| failure(&error))
+        let timed_out = |_| waiting.timed_out(&self.cluster.metadata.image());
+        served.map_err(timed_out).flatten().unwrap_or_else(|error| failure(&error))
     }
 
     async fn try_serve<F: Future<Output = Result<(), String>>>(

@@ -4,7 +4,6 @@
 
 use std::{
     cmp::Reverse,
-    pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -22,10 +21,7 @@ use super::{
     lost_uploads::{self, LostUpload},
     uploads::{self, Destination, Predecessor, Uploaded},
 };
-use crate::{
-    api::Broker,
-    coordinators::schemas::{Loading, STORE_WAIT_MAX},
-};
+use crate::{api::Broker, coordinators::schemas::Loading};
 
 /// The least pause between uploads. A series of changes shares the next one.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -121,22 +117,15 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
 
     loop {
         let started_at = Instant::now();
-        let reviewed = {
-            // The review goes on when changes no longer wait for it.
-            let mut reviewing = pin!(async {
-                Box::pin(review(&mut uploaded, &to)).await?;
-                if refused.is_none() {
-                    refused = Some(Box::pin(review_lost_topics(&to)).await?);
-                }
-                Ok::<(), Failure>(())
-            });
-            let in_time = timeout(STORE_WAIT_MAX, &mut reviewing).await;
-            broker.schemas.end_store_wait(term);
-            match in_time {
-                Ok(reviewed) => reviewed,
-                Err(_) => reviewing.await,
+        let reviewing = async {
+            Box::pin(review(&mut uploaded, &to)).await?;
+            if refused.is_none() {
+                refused = Some(Box::pin(review_lost_topics(&to)).await?);
             }
+            broker.schemas.end_store_wait(term);
+            Ok::<(), Failure>(())
         };
+        let reviewed = reviewing.await;
         let kept = count(uploaded.kept_count() + refused.unwrap_or(0));
         broker.metrics.remote.kept_schema_snapshots.store(kept, Ordering::Relaxed);
 
@@ -164,7 +153,11 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
                     let offset = broker.schemas.replayed().map(|state| state.position.offset);
                     let changed =
                         broker.schemas.replayed_when(|it| Some(it.position.offset) != offset);
-                    let _unchanged = timeout(interval, changed).await;
+                    tokio::select! {
+                        biased;
+                        () = broker.schemas.store_awaited() => {}
+                        _unchanged = timeout(interval, changed) => {}
+                    }
                 }
             }
         }

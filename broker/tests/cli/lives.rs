@@ -221,6 +221,67 @@ fn lost_logs_erase_no_upload() {
 }
 
 #[test]
+fn schema_ids_stay_unique_while_the_snapshot_is_out_of_reach() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    site.fill(&cli, "orders", 1);
+    register(&cli, "Order");
+    wait_until("the snapshot", || site.has("schemas", "Order"));
+    drop(node);
+    fs::remove_dir_all(site.path("node/logs")).unwrap();
+
+    // The subject's first version is taken again, by another schema.
+    let (node, cli) = site.without_bucket(|| {
+        let (node, cli) = site.start("node");
+        let schema = json!({ "type": "record", "name": "Later", "fields": [] }).to_string();
+        cli.run_with_input("schema register Order-value -", &schema).unwrap();
+        (node, cli)
+    });
+
+    node.wait_for_log(&["loaded schemas from the object store"]);
+    assert!(cli.run("schema show --id 1").unwrap().contains("\"Order\""));
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
+    assert!(ids[0].as_i64() > Some(100_000), "{ids}");
+}
+
+#[test]
+fn schema_ids_are_consecutive_until_a_record_is_discarded() {
+    let site = Site::new();
+    site.on_disks("node", &format!("format -t {CLUSTER_ID}"));
+    let [logs, metadata] = site.directories("node");
+    let start = || {
+        let node = Node::start_with(&[&logs, &metadata, "ottla.registry.listener=127.0.0.1:0"]);
+        let cli = Cli::new(binary(), node.address());
+        (node, cli)
+    };
+    let ids = |cli: &Cli| column(&cli.json("schema list").unwrap(), "/id");
+    let (node, cli) = start();
+    register(&cli, "A");
+    drop(node);
+    let (node, cli) = start();
+    register(&cli, "Blost");
+    cli.run("schema compatibility --set FULL").unwrap();
+    assert_eq!(ids(&cli), json!([1, 2]));
+
+    let segment = site.path("node/logs/_schemas-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(5).position(|window| window == b"Blost").unwrap();
+    bytes[at] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+    assert!(cli.run("cluster scrub").is_err());
+    wait_until("the discarded record", || {
+        cli.json("topic discard-damage _schemas --execute")
+            .is_ok_and(|done| done["damage"] != json!([]))
+    });
+    drop(node);
+
+    let (_node, cli) = start();
+    register(&cli, "C");
+    let ids = ids(&cli);
+    assert!(ids[0] == 1 && ids[1].as_i64() > Some(100_000), "{ids}");
+}
+
+#[test]
 fn rollback_to_before_a_topic_hides_none_of_its_objects() {
     let site = Site::new();
     let (node, cli) = site.start("node");

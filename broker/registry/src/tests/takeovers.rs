@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{Topic, fixed};
-use crate::{IdDifferences, Registry};
+use crate::{IdDifferences, LOSS_PREFIX, Registry};
 
 impl Topic {
     fn new_id(&mut self, subject: &str, size: u8) -> i64 {
@@ -12,6 +12,21 @@ impl Topic {
 
     fn take_over(&mut self, name: &str) {
         for record in self.registry.skip_ids(&[name.to_owned()]) {
+            self.append(record);
+        }
+    }
+
+    /// Ends a change as the leader does.
+    fn checkpoint(&mut self) {
+        for record in self.registry.with_checkpoint(Vec::new()) {
+            self.append(record);
+        }
+    }
+
+    fn load(&mut self, snapshot: &Registry) {
+        let snapshot = snapshot.renumbered_for(&self.registry);
+        assert_eq!(snapshot.conflict_with(&self.registry), None);
+        for record in snapshot.records_missing_from(&self.registry) {
             self.append(record);
         }
     }
@@ -111,4 +126,58 @@ fn comparison_names_each_id_that_is_taken_or_missing() {
     let IdDifferences { conflicting, missing } = own.registry.id_differences(&source.registry);
     assert_eq!(conflicting, ["2"]);
     assert_eq!(missing, ["1 of the context .eu", "3"]);
+}
+
+#[test]
+fn checkpoint_tells_a_lost_id_from_compaction() {
+    let mut topic = Topic::default();
+    for (subject, size) in [("a", 1), (":.eu:lost", 2), ("b", 3)] {
+        topic.new_id(subject, size);
+        topic.checkpoint();
+    }
+    for line in ["DELETE /subjects/b", "DELETE /subjects/b?permanent=true"] {
+        topic.run(line);
+        topic.checkpoint();
+    }
+    assert!(!topic.registry.has_lost_ids() && !topic.compacted().has_lost_ids());
+
+    topic.log.retain(|(key, _)| !String::from_utf8_lossy(key).contains("lost"));
+    assert!(topic.compacted().has_lost_ids());
+}
+
+#[test]
+fn margin_for_a_loss_does_not_hide_that_a_snapshot_is_ahead() {
+    let mut lost = Topic::default();
+    lost.new_id("a", 1);
+    let mut topic = Topic::default();
+    topic.take_over(&format!("{LOSS_PREFIX}1"));
+
+    assert!(lost.registry.is_ahead_of(&topic.registry));
+    assert!(!topic.registry.is_ahead_of(&topic.registry));
+}
+
+#[test]
+fn snapshot_is_loaded_although_its_version_numbers_are_taken() {
+    let mut lost = Topic::default();
+    lost.new_id("part", 1);
+    let reference = json!({ "name": "n.F", "subject": "part", "version": 1 });
+    let whole = json!({ "type": "array", "items": "n.F" }).to_string();
+    lost.call(
+        "POST /subjects/whole/versions",
+        &json!({ "schema": whole, "references": [reference] }),
+    );
+    let mut topic = Topic::default();
+    topic.take_over("outage");
+    let new_id = topic.new_id("part", 2);
+
+    topic.load(&lost.registry);
+
+    assert_eq!(topic.run("GET /schemas/ids/1")["schema"], lost.run("GET /schemas/ids/1")["schema"]);
+    assert_eq!(topic.run("GET /subjects/part/versions/latest")["id"], new_id);
+    let referred = &topic.run("GET /schemas/ids/2")["references"][0]["version"];
+    assert_eq!(topic.run(&format!("GET /subjects/part/versions/{referred}?deleted=true"))["id"], 1);
+
+    let length = topic.log.len();
+    topic.load(&lost.registry);
+    assert_eq!(topic.log.len(), length, "a second load adds nothing");
 }

@@ -9,7 +9,8 @@ use base::{
     runtime::blocking,
     security::{Operation, Resource},
 };
-use metadata::SCHEMAS_TOPIC;
+use metadata::{ClusterImage, SCHEMAS_TOPIC};
+use protocol::PartitionIndex;
 use registry::{Code, Decision, Error, Request, Right, Work};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -43,8 +44,12 @@ pub(super) enum Waiting {
 }
 
 impl Waiting {
-    pub(super) fn timed_out(self) -> Error {
+    pub(super) fn timed_out(self, image: &ClusterImage) -> Error {
         Code::Timeout.error(match self {
+            Self::Leader if is_log_damaged(image) => format!(
+                "{SCHEMAS_TOPIC} has damaged records, so the registry cannot read its schemas; \
+                 `ottla topic explain {SCHEMAS_TOPIC}` names the repair"
+            ),
             Self::Leader => format!(
                 "{SCHEMAS_TOPIC} has no leader with enough in-sync replicas, or is busy; a change may still take effect"
             ),
@@ -56,6 +61,18 @@ impl Waiting {
                 REQUEST_TIMEOUT.as_secs()
             ),
         })
+    }
+}
+
+/// Whether the leader of `_schemas` lacks records, or without a leader every replica.
+fn is_log_damaged(image: &ClusterImage) -> bool {
+    let topic = image.topics().get(SCHEMAS_TOPIC);
+    let Some(partition) = topic.and_then(|topic| topic.partition(PartitionIndex(0))) else {
+        return false;
+    };
+    match partition.leader {
+        Some(leader) => partition.is_damaged(leader),
+        None => partition.replicas.iter().all(|replica| partition.is_damaged(*replica)),
     }
 }
 

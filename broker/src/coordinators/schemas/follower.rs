@@ -36,6 +36,8 @@ pub(crate) struct Replayed {
     pub(crate) registry: Registry,
     /// Its topic id is zero while the cluster has no such topic.
     pub(crate) position: ReadSchemasRequest,
+    /// Whether the offset before the position has no record. Compaction never removes the checkpoint that ends a change.
+    pub(super) ends_in_gap: bool,
 }
 
 #[derive(Debug, Default)]
@@ -56,12 +58,20 @@ impl Replayed {
                 last_epoch: LeaderEpoch(-1),
                 ..Default::default()
             },
+            ends_in_gap: false,
         }
     }
 
     pub(crate) fn apply(mut self, response: &ReadSchemasResponse) -> Result<Self, BatchError> {
         let (LogChunk { entries, end }, position) =
             (LogChunk::read(&response.batches, self.position.offset)?, &mut self.position);
+        let start = position.offset;
+        let entries_end = match entries.last() {
+            Some(LogEntry::Record { offset, .. }) => Some(offset.plus(1)),
+            Some(LogEntry::Marker { .. }) => end.as_ref().map(|end| end.offset),
+            None => None,
+        };
+
         let (mut malformed, conflicts_before) = (Vec::new(), self.registry.id_conflict_count());
         for entry in entries {
             if let LogEntry::Record { key, value, offset, .. } = entry
@@ -90,6 +100,9 @@ impl Replayed {
         } else if position.offset < response.high_watermark {
             // Compaction has left no batch there.
             (position.last_epoch, position.offset) = (LeaderEpoch(-1), response.high_watermark);
+        }
+        if position.offset > start {
+            self.ends_in_gap = entries_end != Some(position.offset);
         }
         Ok(self)
     }

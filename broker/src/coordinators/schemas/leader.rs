@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use base::runtime::blocking;
 use bytes::Bytes;
 use coordinator::{Now, RequestId};
 use metadata::SCHEMAS_TOPIC;
@@ -23,8 +24,7 @@ use storage::FirstBatch;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Caller, SchemaRegistry, Waiting, follower::POLL_WAIT_MAX, not_leader, success,
-    takeover::skip_ids, unknown_outcome,
+    Caller, SchemaRegistry, Waiting, follower::POLL_WAIT_MAX, not_leader, success, unknown_outcome,
 };
 use crate::coordinators::runtime::{
     Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate, Work,
@@ -56,9 +56,9 @@ impl SchemaRegistry {
         let is_current = self.catch_up(Instant::now()).await;
         let Some(state) = self.replayed().filter(|_| is_current) else { return Ok(not_leader()) };
 
-        // One image says whether the topic is writable, and which takeover has made it so.
+        // One image says whether the topic is writable, and which gap has come with that.
         let image = self.cluster.metadata.owned_image();
-        let (mut records, after_skip) = skip_ids(&state, &image);
+        let (mut records, after_skip) = self.skip_ids(&state, &image, self.unread_snapshot(&image));
         // It needs no permit: only one runs at a time, and a wait here would hold up every change.
         let work = registry::Work::default();
         let mut decision = self.compute(&after_skip, caller, request, work, None, waiting).await?;
@@ -69,6 +69,10 @@ impl SchemaRegistry {
         if let Some(defect) = image.schemas_topic_defect() {
             return Err(Code::NotPermitted.error(defect));
         }
+
+        let before = Arc::clone(&state);
+        let ending = blocking::spawn(move || before.registry.with_checkpoint(records));
+        let records = ending.await.expect("replaying does not panic");
 
         let mut is_appended = false;
         match append(&shard, &state.position, records, &mut is_appended).await {

@@ -1,11 +1,12 @@
 //! Brings schemas back from the object store's snapshot, after `_schemas` has lost them. The uploader finds the
-//! snapshot, and a leader for whose log no replica vouches briefly holds changes back until it has looked.
+//! snapshot. Disks that were rolled back look intact, so each new leader briefly holds changes back until it has looked.
+//! If the store is out of reach, the changes proceed after a margin of ids.
 
 use std::{pin::pin, time::Duration};
 
 use base::runtime::blocking;
-use metadata::SCHEMAS_TOPIC;
-use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, sync::Mutex};
+use metadata::{ClusterImage, SCHEMAS_TOPIC};
+use protocol::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId, sync::Mutex};
 use registry::Registry;
 use tokio::{
     sync::Notify,
@@ -14,8 +15,8 @@ use tokio::{
 
 use super::SchemaRegistry;
 
-/// How long after its election a leader holds changes back for a store that does not respond.
-pub(crate) const STORE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a leader's first change waits for the store.
+const STORE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The outcome of [`SchemaRegistry::load`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,43 +29,53 @@ pub(crate) enum Loading {
 
 #[derive(Debug, Default)]
 pub(super) struct StoreWait {
-    /// The last leadership whose changes need not wait.
-    ended_in: Mutex<Option<(TopicId, LeaderEpoch)>>,
-    ended: Notify,
+    /// The last leadership in which the store's snapshots were read.
+    read_in: Mutex<Option<(TopicId, LeaderEpoch)>>,
+    read: Notify,
+    /// Hastens the uploader's next attempt.
+    awaited: Notify,
 }
 
 impl SchemaRegistry {
-    /// Lets the changes of a leader epoch proceed: the uploader has looked at the store, or has given up waiting.
+    /// Lets the changes of a leader epoch proceed without a margin: the uploader has read the store.
     pub(crate) fn end_store_wait(&self, term: (TopicId, LeaderEpoch)) {
         if let Some(wait) = &self.store_wait {
-            *wait.ended_in.lock() = Some(term);
-            wait.ended.notify_waiters();
+            *wait.read_in.lock() = Some(term);
+            wait.read.notify_waiters();
         }
     }
 
-    /// Delays a change that might give out an id of a snapshot which is about to be loaded.
+    /// Returns once a change waits for the store.
+    pub(crate) async fn store_awaited(&self) {
+        match &self.store_wait {
+            Some(wait) => wait.awaited.notified().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Delays a change that would skip ids because the store's snapshot is unread.
     pub(super) async fn wait_for_store(&self) {
         let Some(wait) = &self.store_wait else { return };
-        let Some(term) = self.unvouched_term() else { return };
+        let mut read = pin!(wait.read.notified());
+        read.as_mut().enable();
 
-        let mut ended = pin!(wait.ended.notified());
-        ended.as_mut().enable();
-        let has_ended = *wait.ended_in.lock() == Some(term);
-        if !has_ended {
-            let _elapsed = timeout(STORE_WAIT_MAX, ended).await;
+        let Some(gap) = self.unread_snapshot(&self.cluster.metadata.image()) else { return };
+        if self.replayed().is_none_or(|state| !state.registry.has_skipped_ids(&gap)) {
+            wait.awaited.notify_one();
+            let _elapsed = timeout(STORE_WAIT_MAX, read).await;
         }
     }
 
-    /// This broker's leadership, unless its log has records and other in-sync replicas.
-    fn unvouched_term(&self) -> Option<(TopicId, LeaderEpoch)> {
-        let image = self.cluster.metadata.image();
+    /// The name of a gap, if this broker leads and has not read the store's snapshot since its election.
+    pub(super) fn unread_snapshot(&self, image: &ClusterImage) -> Option<String> {
+        let wait = self.store_wait.as_ref()?;
         let topic = image.topics().get(SCHEMAS_TOPIC)?;
         let partition = topic.partition(PartitionIndex(0))?;
 
-        let is_empty = self.replayed().is_none_or(|state| state.position.offset == Offset(0));
         let leads = partition.leader == Some(self.cluster.node_id);
-        (leads && (is_empty || partition.isr.len() == 1))
-            .then_some((topic.id, partition.leader_epoch))
+        let is_read = *wait.read_in.lock() == Some((topic.id, partition.leader_epoch));
+        (leads && !is_read)
+            .then(|| format!("unread-snapshot.{}.{}", topic.id, partition.leader_epoch))
     }
 
     /// Appends the records of `snapshot` that the registry lacks, unless the two contradict each other. The lost log may
@@ -83,12 +94,13 @@ impl SchemaRegistry {
         let state = self.replayed().filter(|_| is_current).ok_or(ErrorCode::NotCoordinator)?;
 
         let current = state.registry.clone();
-        let comparing = blocking::spawn(move || match snapshot.conflict_with(&current) {
-            Some(taken) => Err(format!("{taken} now names another schema")),
-            None => {
-                let missing = snapshot.records_missing_from(&current);
-                Ok((missing.is_empty(), current.with_margin(missing, &takeover)))
+        let comparing = blocking::spawn(move || {
+            let snapshot = snapshot.renumbered_for(&current);
+            if let Some(taken) = snapshot.conflict_with(&current) {
+                return Err(format!("{taken} now names another schema"));
             }
+            let missing = snapshot.records_missing_from(&current);
+            Ok((missing.is_empty(), current.with_margin(missing, &takeover)))
         });
         let (has_snapshot, records) =
             match comparing.await.expect("comparing registries does not panic") {

@@ -59,8 +59,8 @@ impl ClusterImage {
         }
     }
 
-    /// An id for each event that has given this cluster records whose schemas its registry may lack: the promotion or
-    /// failover of a mirror, the restore of a backup or a cluster, and the last disaster recovery.
+    /// An id for each other cluster, or earlier life of this one, whose records this cluster has taken over. Their
+    /// schema ids need not be in `_schemas`, however intact that is.
     #[must_use]
     pub fn takeovers(&self) -> BTreeSet<Uuid> {
         let stopped = self.mirrors().topics().filter(|topic| topic.is_stopped);

@@ -85,10 +85,8 @@ async fn register(part: &Part<'_>, schemas: &mut SchemaIds) -> Result<()> {
     while !part.stop.is_stopped() {
         let outcome = timeout(REQUEST_TIME_MAX, Box::pin(schemas.try_to_register(world))).await;
 
-        // A registry that has lost a schema may give out its id again.
-        if let Ok(Err(error)) = outcome
-            && !world.observer.has_lost_acknowledged(SCHEMAS_TOPIC)
-        {
+        // Even a registry that has lost a schema does not give out its id again.
+        if let Ok(Err(error)) = outcome {
             return Err(error);
         }
         sleep_up_to(PAUSE_MS_MAX).await;
