@@ -21,6 +21,7 @@ mod responses;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
+    ops::Range,
     sync::Arc,
     time::Duration,
 };
@@ -45,6 +46,7 @@ use crate::{
 pub(crate) use fetched::decode_batch;
 pub use options::{ConsumerOptions, OffsetReset};
 pub use record::ConsumerRecord;
+pub use reset::{PositionReset, ResetCause};
 
 /// A Kafka consumer with manual partition assignment.
 ///
@@ -101,6 +103,7 @@ pub struct Consumer {
     /// When to start requests even if no event occurs.
     wake_at: Option<Instant>,
     errors: PendingErrors,
+    resets: Vec<PositionReset>,
 }
 
 impl Consumer {
@@ -123,6 +126,7 @@ impl Consumer {
             fetch_counter: 0,
             wake_at: None,
             errors: PendingErrors::default(),
+            resets: Vec::new(),
         }
     }
 
@@ -321,6 +325,17 @@ impl Consumer {
             _ => watermarks.high_watermark,
         };
         Some((end.0 - next.offset.0).max(0))
+    }
+
+    /// The partitions that are read up to an open transaction, each with the offsets that wait for
+    /// its end. Empty with `read_uncommitted`.
+    pub fn held_back(&self) -> impl Iterator<Item = (&TopicPartition, Range<Offset>)> {
+        self.assigned.iter().filter_map(|(at, assigned)| {
+            let watermarks = assigned.watermarks?;
+            let is_waiting =
+                self.lag(at) == Some(0) && assigned.next()?.offset < watermarks.high_watermark;
+            is_waiting.then_some((at, watermarks.last_stable_offset..watermarks.high_watermark))
+        })
     }
 
     /// Looks up the first record at or after a timestamp in each partition. The partitions need not

@@ -17,7 +17,12 @@ mod subscription;
 mod task;
 
 use std::{
-    collections::BTreeSet, convert::Infallible, fmt, future::pending, sync::Arc, time::Duration,
+    collections::BTreeSet,
+    convert::Infallible,
+    fmt,
+    future::pending,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
 };
 
 use futures_util::future::BoxFuture;
@@ -119,6 +124,8 @@ struct Shared {
     options: Arc<GroupOptions>,
     coordinator: Coordinator,
     membership: Mutex<Membership>,
+    /// Whether the group had read before, when a partition without a committed offset was last assigned.
+    has_offsets: AtomicBool,
     /// Wakes the membership task.
     wake_task: Notify,
     /// Wakes `poll` when the membership state has changed.
@@ -176,6 +183,7 @@ impl GroupConsumer {
                 cluster.env().entropy.uuid(),
                 Instant::now(),
             )),
+            has_offsets: AtomicBool::new(false),
             wake_task: Notify::new(),
             state_changed: Notify::new(),
             cluster,

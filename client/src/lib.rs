@@ -31,7 +31,9 @@ mod fake;
 pub use admin::{Admin, ConfigResource, NewTopic};
 pub use cluster::{Cluster, ClusterOptions, Env};
 pub use connection::{Connection, ConnectionOptions, ResponseFuture};
-pub use consumer::{Consumer, ConsumerOptions, ConsumerRecord, OffsetReset};
+pub use consumer::{
+    Consumer, ConsumerOptions, ConsumerRecord, OffsetReset, PositionReset, ResetCause,
+};
 pub use endpoint::Endpoint;
 pub use error::{Disconnect, Error};
 pub use group::{

@@ -43,9 +43,9 @@ pub enum OffsetSpec {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
     /// All records below the high watermark, including those of open and aborted transactions.
-    #[default]
     ReadUncommitted,
     /// Non-transactional and committed records below the last stable offset.
+    #[default]
     ReadCommitted,
 }
 

@@ -250,8 +250,8 @@ fn open_and_aborted_transactions_are_shown_as_such() {
         let route = format!("records?topic=orders&{query}");
         console.wait_for(&route, |read| column(&read["records"], "/kind") == expected);
     };
-    kinds("", json!(["unstable"]));
-    kinds("isolation=read_committed", json!([]));
+    kinds("isolation=read_uncommitted", json!(["unstable"]));
+    kinds("", json!([]));
     let open = &console.api("transactions?show=open")["rows"][0];
     assert_eq!([&open["id"], &open["state"]], ["<t>", "Ongoing"]);
     assert_eq!(open["partitions"]["topics"], json!([["orders", "0"]]));
@@ -260,8 +260,11 @@ fn open_and_aborted_transactions_are_shown_as_such() {
     producer.wait().unwrap();
     // The next producer with this id aborts the open transaction.
     console.run("produce orders --transactional-id <t>", "second\n");
-    kinds("", json!(["aborted", "abort-marker", "committed", "commit-marker"]));
-    kinds("isolation=read_committed", json!(["committed"]));
+    kinds(
+        "isolation=read_uncommitted",
+        json!(["aborted", "abort-marker", "committed", "commit-marker"]),
+    );
+    kinds("", json!(["committed"]));
 }
 
 #[test]

@@ -57,6 +57,22 @@ fn group_resumes_from_committed_offsets() {
 }
 
 #[test]
+fn group_never_jumps_to_the_end() {
+    let node = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
+    let mut session = Session::with(&node);
+    session
+        .run("topic create orders --partitions 1")
+        .run_with_input("produce orders", "one\ntwo\nthree\n")
+        .run("consume orders --group billing --from-beginning -n 1")
+        .run("topic delete-records orders --before-offset 2 --execute")
+        .run("consume orders --group billing -n 1 --timeout-ms 30000")
+        .run("topic alter orders --partitions 2")
+        .run_with_input("produce orders -p 1", "added\n")
+        .run("consume orders --group billing -n 1 --timeout-ms 30000");
+    assert_golden!(session, "group_never_jumps_to_the_end");
+}
+
+#[test]
 fn classic_group_switches_to_consumer_protocol() {
     let node = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
     let mut session = Session::with(&node);

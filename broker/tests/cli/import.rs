@@ -60,7 +60,9 @@ fn imported_node_serves_the_records_and_offsets_of_the_source() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
-    let all = run("consume orders --from-beginning --exit -f %o:%T:%s,");
+    let all = run(
+        "consume orders --from-beginning --exit --isolation-level read_uncommitted -f %o:%T:%s,",
+    );
     assert_eq!(all, format!("1:{WRITTEN_AT}:first,2:{WRITTEN_AT}:aborted,4:{WRITTEN_AT}:last,"));
     assert_eq!(run("consume orders --group billing --read-committed -n 1"), "last\n");
 

@@ -83,8 +83,9 @@ fn created_topic_is_announced_and_keys_are_partitioned_as_encoded() {
         .run_with_input(&format!("produce orders -K : --key-format int16 {json}"), "24930:x\n")
         // The same two bytes.
         .run_with_input(&format!("produce orders -K : {json}"), "ab:x\n")
-        .run_with_input("produce ordres -D , --value-format int16 --transactional-id a", "1,x,3")
-        .run("consume ordres --from-beginning --exit --read-committed");
+        .run_with_input("produce ordres", "x\n")
+        .run_with_input("produce refunds -D , --value-format int16 --transactional-id a", "1,x,3")
+        .run("consume refunds --from-beginning --exit --read-committed");
     assert_golden!(session, "created_topic_is_announced_and_keys_are_partitioned_as_encoded");
 }
 

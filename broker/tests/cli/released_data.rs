@@ -95,7 +95,7 @@ fn read_back_0_3_0(removed_views: &[&str]) {
     let cli = Cli::new(binary(), node.address());
     for (arguments, expected) in [
         ("tiered", "1 2 3 4 5"),
-        ("restored", "0 1 2 cut"),
+        ("restored --isolation-level read_uncommitted", "0 1 2 cut"),
         ("restored --read-committed", "0 1 2"),
         ("copied", "6 7"),
         ("promoted", "0 1 2"),
@@ -159,7 +159,7 @@ fn backups_of_0_4_0_are_restored() {
 
 /// The content of the 0.4.0 data set's last backup, which its node has restored too.
 fn check_backed_up_content(cli: &Cli) {
-    assert_eq!(values(cli, "orders"), "0 1 2 open");
+    assert_eq!(values(cli, "orders --isolation-level read_uncommitted"), "0 1 2 open");
     assert_eq!(values(cli, "orders --read-committed"), "0 1 2");
     assert_eq!(values(cli, "typed --decode"), r#"{"id":0}"#);
 

@@ -10,7 +10,7 @@ use crate::{
     session::{Session, assert_golden},
 };
 
-const READ_COMMITTED: &str = "consume orders --from-beginning --exit --read-committed";
+const READ_COMMITTED: &str = "consume orders --from-beginning --exit";
 
 /// A node with the topic `orders`.
 fn start() -> (Node, Session) {
@@ -41,6 +41,7 @@ fn open_transaction(node: &Node, id: &str, total: usize) -> Child {
     child.stdin.as_mut().unwrap().write_all(b"open\n").unwrap();
     let consumed = ottla()
         .args(["consume", "orders", "--from-beginning", "--timeout-ms", "60000"])
+        .args(["--isolation-level", "read_uncommitted"])
         .args(["-n", &total.to_string(), "-b", node.address()])
         .output()
         .unwrap();

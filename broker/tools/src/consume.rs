@@ -8,6 +8,7 @@ mod group;
 mod json;
 mod last_records;
 mod layout;
+mod omissions;
 mod printing;
 mod range;
 pub(crate) mod render;
@@ -30,6 +31,7 @@ use self::{
     decoding::DecodingFlags,
     filter::FilterFlags,
     layout::{Layout, Printer},
+    omissions::Omissions,
     printing::{Polled, Printing},
     range::Range,
     render::Renderer,
@@ -93,10 +95,10 @@ pub struct Consume {
     /// cut short.
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
-    /// Read only non-transactional records and records of committed transactions.
+    /// Read only non-transactional records and records of committed transactions [default].
     #[arg(long, conflicts_with = "isolation_level")]
     read_committed: bool,
-    /// The isolation level, as in Kafka's tools.
+    /// The isolation level, as in Kafka's tools. read_uncommitted adds aborted and open transactions.
     #[arg(long, value_name = "LEVEL")]
     isolation_level: Option<IsolationLevel>,
     /// Read from an in-sync replica in this rack, if the brokers select replicas by rack.
@@ -201,9 +203,14 @@ impl Consume {
                 true => lookup.offsets(&partitions, OffsetSpec::End).await?,
                 false => Offsets::new(),
             };
-            Ok((consumer, ends, stored_ends))
+            let held_back = ends.held_back(&lookup).await?;
+            Ok((consumer, ends, stored_ends, held_back))
         };
-        let (mut consumer, mut ends, stored_ends) = self.connect.within(setup).await?;
+        let (mut consumer, mut ends, stored_ends, held_back) = self.connect.within(setup).await?;
+        let mut omissions = Omissions::new(idle_max);
+        for (partition, offsets) in held_back {
+            omissions.report_held_back(&partition, offsets, printing);
+        }
         // A search must pass all stored records, but new ones must not keep it running for ever.
         let defers_timeout = |record: &ConsumerRecord| {
             stored_ends.get(&record.partition).is_none_or(|end| record.offset < *end)
@@ -218,13 +225,16 @@ impl Consume {
             while printing.remaining() > 0 && !ends.are_reached(&mut consumer, &lookup).await? {
                 printing.show_progress(ends.offsets_left());
                 let mut records = consumer.poll(idle_max.unwrap_or(wait_max).min(wait_max)).await?;
+                omissions::report_resets(consumer.take_resets(), printing);
+                let idle = last_record_at.elapsed();
+                omissions.report_wait(idle, consumer.held_back(), printing);
                 let (is_busy, remaining) =
                     (records.iter().any(defers_timeout), printing.remaining());
                 records.retain(|record| ends.includes(record));
                 printing.print(&mut Polled::new(records, &[])).await?;
                 if is_busy || printing.remaining() < remaining {
                     last_record_at = Instant::now();
-                } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
+                } else if idle_max.is_some_and(|max| idle >= max) {
                     let Some(behind) = first_behind(&mut consumer, &stored_ends).await? else {
                         break;
                     };
@@ -234,6 +244,7 @@ impl Consume {
                     }
                 }
             }
+            omissions::report_resets(consumer.take_resets(), printing);
             Ok(())
         };
         self.connect.while_reachable(&cluster, Box::pin(print)).await
@@ -307,10 +318,9 @@ impl Consume {
     }
 
     fn isolation(&self) -> Isolation {
-        let is_committed = self.isolation_level == Some(IsolationLevel::ReadCommitted);
-        match self.read_committed || is_committed {
-            true => Isolation::ReadCommitted,
-            false => Isolation::ReadUncommitted,
+        match self.isolation_level {
+            Some(IsolationLevel::ReadUncommitted) => Isolation::ReadUncommitted,
+            Some(IsolationLevel::ReadCommitted) | None => Isolation::ReadCommitted,
         }
     }
 }
@@ -337,7 +347,7 @@ pub(crate) fn no_such_partition(topic: &Topic, partition: PartitionIndex) -> Err
 }
 
 fn consumer(cluster: Cluster, isolation: Isolation) -> Consumer {
-    // Skips records that retention deletes while the partition is being read.
+    // Continues after the records that retention deletes while the partition is being read.
     Consumer::new(cluster, options(isolation, OffsetReset::Earliest))
 }
 

@@ -9,10 +9,14 @@ use crate::offsets::{Isolation, OffsetSpec};
 /// Where to resume if there is no position or it is out of range (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OffsetReset {
+    /// A new reader starts at the end of the log. One that has read before resumes at the log start
+    /// offset, so it skips no record that the log still has. A group has read before if it has
+    /// any committed offset, so it reads an added partition from its start.
+    #[default]
+    Auto,
     /// At the log start offset.
     Earliest,
     /// At the end of the log.
-    #[default]
     Latest,
     /// At the first record no older than this by the wall clock, or at the end if there is none
     /// (KIP-1106).
@@ -24,11 +28,16 @@ pub enum OffsetReset {
 }
 
 impl OffsetReset {
+    /// The policy for a reader that has read before.
+    pub(super) fn when_resuming(self) -> Self {
+        if self == Self::Auto { Self::Earliest } else { self }
+    }
+
     /// The position to reset to, given the wall-clock time.
     pub(super) fn offset_spec(self, now: Timestamp) -> Option<OffsetSpec> {
         match self {
             Self::Earliest => Some(OffsetSpec::Beginning),
-            Self::Latest => Some(OffsetSpec::End),
+            Self::Auto | Self::Latest => Some(OffsetSpec::End),
             Self::ByDuration(ago) => {
                 let ago = i64::try_from(ago.as_millis()).unwrap_or(i64::MAX);
                 Some(OffsetSpec::Time(Timestamp(now.0.saturating_sub(ago).max(0))))
@@ -38,13 +47,14 @@ impl OffsetReset {
     }
 }
 
-/// Consumer options. The defaults are Kafka's; `read_ahead_bytes` has no Kafka equivalent.
+/// Consumer options. The defaults are Kafka's, except for `isolation` and `offset_reset`;
+/// `read_ahead_bytes` has no Kafka equivalent.
 ///
 /// ```
 /// use client::{ConsumerOptions, Isolation, OffsetReset};
 ///
 /// let options = ConsumerOptions {
-///     isolation: Isolation::ReadCommitted,
+///     isolation: Isolation::ReadUncommitted,
 ///     offset_reset: OffsetReset::Earliest,
 ///     ..Default::default()
 /// };
@@ -73,6 +83,18 @@ pub struct ConsumerOptions {
     pub batch_bytes_max: usize,
     /// The maximum number of records per poll. Kafka's `max.poll.records`.
     pub poll_records_max: usize,
+}
+
+impl ConsumerOptions {
+    /// Kafka's defaults: aborted records are returned, and a lost position resets to the end.
+    #[must_use]
+    pub fn kafka_defaults() -> Self {
+        Self {
+            isolation: Isolation::ReadUncommitted,
+            offset_reset: OffsetReset::Latest,
+            ..Self::default()
+        }
+    }
 }
 
 impl Default for ConsumerOptions {

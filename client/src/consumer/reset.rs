@@ -1,11 +1,11 @@
 //! Offset reset, and recovery from log truncation (KIP-320).
 
-use std::cmp::min;
+use std::{cmp::min, fmt};
 
 use protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition, sometimes};
 
 use super::{
-    Consumer,
+    Consumer, OffsetReset,
     errors::Subject,
     fetched::FetchPosition,
     partition_state::PartitionState,
@@ -16,20 +16,72 @@ use crate::{
     offsets::{ListedOffset, OffsetSpec},
 };
 
+/// The most resets that wait for [`Consumer::take_resets`]. Further ones are only logged.
+const RESETS_MAX: usize = 1000;
+
+/// The reason why a reader that has read before had no position to continue at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ResetCause {
+    /// This position was before the log start offset, or beyond the end of the log.
+    OutOfRange(Offset),
+    /// The log was truncated below this position, at an unknown offset.
+    Truncated(Offset),
+    /// The topic was deleted and created again.
+    TopicRecreated,
+    /// The group has committed offsets, but none for this partition.
+    NoCommittedOffset,
+}
+
+impl fmt::Display for ResetCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OutOfRange(offset) => write!(f, "offset {offset} is not in the log"),
+            Self::Truncated(offset) => write!(f, "the log was truncated before offset {offset}"),
+            Self::TopicRecreated => f.write_str("the topic was created again"),
+            Self::NoCommittedOffset => f.write_str("the group has no offset for this partition"),
+        }
+    }
+}
+
+/// An application of the reset policy, by which records may have been missed or may repeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PositionReset {
+    /// The partition whose position was reset.
+    pub partition: TopicPartition,
+    /// Why it had no position.
+    pub cause: ResetCause,
+}
+
 impl Consumer {
+    /// The resets since the last call, oldest first. Each is also logged as a warning. The start of
+    /// a new reader is none.
+    pub fn take_resets(&mut self) -> Vec<PositionReset> {
+        std::mem::take(&mut self.resets)
+    }
+
+    /// Applies the reset policy for a reader that has read before. Returns false if there is none.
+    pub(crate) fn reset_position(&mut self, at: &TopicPartition, cause: ResetCause) -> bool {
+        let policy = self.options.offset_reset.when_resuming();
+        let Some(spec) = policy.offset_spec(self.cluster.env().clock.now()) else { return false };
+
+        tracing::warn!(partition = %at, %cause, ?spec, "resetting the position");
+        if self.resets.len() < RESETS_MAX {
+            self.resets.push(PositionReset { partition: at.clone(), cause });
+        }
+        self.seek_if_assigned(at, spec);
+        true
+    }
+
     /// Applies the reset policy to a partition without a position.
     pub(super) fn reset_unset(&mut self, at: &TopicPartition) {
-        match self.reset_spec() {
+        match self.options.offset_reset.offset_spec(self.cluster.env().clock.now()) {
             Some(spec) => self.seek_if_assigned(at, spec),
             None => {
                 let error = Error::OffsetOutOfRange { partition: at.clone(), offset: Offset(-1) };
                 self.errors.put(Subject::Partition(at.clone()), error);
             }
         }
-    }
-
-    fn reset_spec(&self) -> Option<OffsetSpec> {
-        self.options.offset_reset.offset_spec(self.cluster.env().clock.now())
     }
 
     fn seek_if_assigned(&mut self, at: &TopicPartition, spec: OffsetSpec) {
@@ -101,12 +153,12 @@ impl Consumer {
         }
         sometimes!("a consumer detects a truncation");
         let end = end.map(|end| assigned.epochs.common_end(from.offset, end));
-        let Some(spec) = self.reset_spec() else {
+        if self.options.offset_reset == OffsetReset::None {
             let FetchPosition { offset, epoch: leader_epoch } = from;
             let partition = at.clone();
             let error = Error::LogTruncated { partition, offset, leader_epoch, diverging: end };
             return self.on_failed(at, error);
-        };
+        }
         tracing::warn!(
             partition = %at,
             offset = %from.offset,
@@ -114,7 +166,10 @@ impl Consumer {
             ?end,
             "log truncation detected; resetting the position"
         );
-        let Some((epoch, end)) = end else { return self.seek_if_assigned(at, spec) };
+        let Some((epoch, end)) = end else {
+            self.reset_position(at, ResetCause::Truncated(from.offset));
+            return;
+        };
         let assigned = self.assigned.get_mut(at).expect("found above");
         assigned.rewind(FetchPosition { offset: min(end, from.offset), epoch });
     }
@@ -124,11 +179,8 @@ impl Consumer {
         if self.assigned.get_mut(at).is_none_or(PartitionState::drain_first) {
             return;
         }
-        let Some(spec) = self.reset_spec() else {
-            let error = Error::OffsetOutOfRange { partition: at.clone(), offset };
-            return self.on_failed(at, error);
-        };
-        tracing::info!(partition = %at, %offset, ?spec, "fetch offset out of range; resetting the position");
-        self.seek_if_assigned(at, spec);
+        if !self.reset_position(at, ResetCause::OutOfRange(offset)) {
+            self.on_failed(at, Error::OffsetOutOfRange { partition: at.clone(), offset });
+        }
     }
 }

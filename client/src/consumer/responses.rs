@@ -177,7 +177,10 @@ impl Consumer {
         }
         let has_topic = matches!(data.error_code, ErrorCode::None | ErrorCode::OffsetOutOfRange);
         if has_topic && assigned.is_other_topic(requested.topic_id) {
-            return assigned.clear_position();
+            assigned.clear_position();
+            // Without a policy, the next poll reports that the partition has no position.
+            self.reset_position(at, super::ResetCause::TopicRecreated);
+            return;
         }
         if data.error_code == ErrorCode::OffsetOutOfRange {
             return self.on_out_of_range(at, from.offset);

@@ -195,6 +195,23 @@ async fn out_of_range_position_follows_the_reset_policy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn default_policy_starts_at_the_end_and_resumes_at_the_oldest_record() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    fill(&broker, 0, 0..5);
+    fill(&broker, 0, 5..10);
+    broker.delete_before(&at(0), 5);
+    let mut consumer = consumer(&broker, OffsetReset::default()).await;
+    assert!(read(&mut consumer).await.is_empty() && consumer.take_resets().is_empty());
+
+    for lost in [Offset(2), Offset(50)] {
+        consumer.seek(&at(0), OffsetSpec::At(lost)).unwrap();
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap()[0].offset, Offset(5));
+        let reset = PositionReset { partition: at(0), cause: ResetCause::OutOfRange(lost) };
+        assert_eq!(consumer.take_resets(), [reset]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn retriable_errors_are_retried() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);

@@ -27,7 +27,7 @@ pub enum GroupProtocol {
     },
 }
 
-/// Group consumer options. The defaults are Kafka's.
+/// Group consumer options. The defaults are Kafka's, except for those of [`ConsumerOptions`].
 ///
 /// ```
 /// use std::sync::Arc;
@@ -73,7 +73,7 @@ pub struct GroupOptions {
 }
 
 impl GroupOptions {
-    /// Kafka's defaults for a member of this group.
+    /// The defaults for a member of this group.
     #[must_use]
     pub fn new(group_id: impl Into<GroupId>) -> Self {
         Self {

@@ -1,9 +1,11 @@
 //! The group consumer's methods that delegate to the underlying consumer.
 
+use std::ops::Range;
+
 use protocol::{Offset, TopicPartition};
 
 use super::GroupConsumer;
-use crate::{error::Error, offsets::OffsetSpec};
+use crate::{consumer::PositionReset, error::Error, offsets::OffsetSpec};
 
 impl GroupConsumer {
     /// Sets the consumer's rack, like [`Consumer::with_rack`](crate::Consumer::with_rack). It does
@@ -61,6 +63,16 @@ impl GroupConsumer {
     /// [`Error::NotAssigned`], or if the offset lookup fails.
     pub async fn position(&mut self, partition: &TopicPartition) -> Result<Offset, Error> {
         self.consumer.position(partition).await
+    }
+
+    /// The resets since the last call, like [`Consumer::take_resets`](crate::Consumer::take_resets).
+    pub fn take_resets(&mut self) -> Vec<PositionReset> {
+        self.consumer.take_resets()
+    }
+
+    /// The offsets behind open transactions, like [`Consumer::held_back`](crate::Consumer::held_back).
+    pub fn held_back(&self) -> impl Iterator<Item = (&TopicPartition, Range<Offset>)> {
+        self.consumer.held_back()
     }
 
     /// A partition's lag, like [`Consumer::lag`](crate::Consumer::lag).

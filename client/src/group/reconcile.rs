@@ -1,7 +1,10 @@
 //! Applies the assignment updates from [`super::membership`] to the consumer and calls the
 //! rebalance listener.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::atomic::Ordering,
+};
 
 use protocol::TopicPartition;
 use tokio::time::Instant;
@@ -11,7 +14,7 @@ use super::{
     membership::AssignmentUpdate,
     rebalance::{Change, Rebalance},
 };
-use crate::error::Error;
+use crate::{consumer::ResetCause, error::Error};
 
 impl GroupConsumer {
     /// Applies all pending updates in order. Returns false if the deadline passed first; the next
@@ -91,6 +94,8 @@ impl GroupConsumer {
         for (partition, committed) in start_offsets {
             if let Some(OffsetAndMetadata { offset, leader_epoch, .. }) = committed {
                 self.consumer.seek_with_epoch(partition, *offset, *leader_epoch)?;
+            } else if self.shared.has_offsets.load(Ordering::Relaxed) {
+                self.consumer.reset_position(partition, ResetCause::NoCommittedOffset);
             }
         }
         self.notify_listener(&start_offsets.keys().cloned().collect(), Change::Assigned).await

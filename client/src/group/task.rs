@@ -1,9 +1,12 @@
 //! The background task that performs the I/O for [`super::membership`]: joins, heartbeats, metadata
 //! refreshes and asynchronous commits.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
 
-use protocol::TopicName;
+use protocol::{TopicName, TopicPartition};
 use tokio::{
     select,
     time::{Instant, sleep, sleep_until},
@@ -14,7 +17,7 @@ use super::{
     membership::{LeaveRequest, Step},
     offsets::{Pending, commit, fetch},
 };
-use crate::{connection::Connection, error::Error, metadata_cache::Topic};
+use crate::{OffsetReset, connection::Connection, error::Error, metadata_cache::Topic};
 
 /// Performs membership steps until the task is aborted.
 pub(super) async fn run(shared: Arc<Shared>) {
@@ -99,14 +102,7 @@ async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
             }
             Ok(())
         }
-        Step::FetchOffsets(partitions) => {
-            let fetching = coordinator.call(async |connection| {
-                fetch(&connection, &options.group_id, Some(&partitions), Pending::Refuse).await
-            });
-            let offsets = fetching.await?;
-            shared.membership.lock().on_committed_offsets(offsets);
-            Ok(())
-        }
+        Step::FetchOffsets(partitions) => fetch_start_offsets(shared, &partitions).await,
         Step::ConsumerHeartbeat(request) => {
             let response =
                 coordinator.call(async |connection| connection.call(&request).await).await?;
@@ -123,6 +119,30 @@ async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
         }
         Step::Wait(_) => Ok(()),
     }
+}
+
+/// Fetches the committed offsets of newly assigned partitions.
+async fn fetch_start_offsets(
+    shared: &Shared,
+    partitions: &BTreeSet<TopicPartition>,
+) -> Result<(), Error> {
+    let Shared { coordinator, options, .. } = shared;
+    let fetching = coordinator.call(async |connection| {
+        fetch(&connection, &options.group_id, Some(partitions), Pending::Refuse).await
+    });
+    let offsets = fetching.await?;
+
+    // The start of a partition without an offset depends on whether the group is new.
+    if options.consumer.offset_reset == OffsetReset::Auto && offsets.values().any(Option::is_none) {
+        let fetching = coordinator.call(async |connection| {
+            fetch(&connection, &options.group_id, None, Pending::Ignore).await
+        });
+        let has_offsets = fetching.await?.values().any(Option::is_some);
+        shared.has_offsets.store(has_offsets, Ordering::Relaxed);
+    }
+
+    shared.membership.lock().on_committed_offsets(offsets);
+    Ok(())
 }
 
 impl LeaveRequest {

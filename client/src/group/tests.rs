@@ -474,6 +474,25 @@ async fn rewind_returns_to_the_committed_offset_or_the_start() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_group_without_offsets_starts_at_the_end() {
+    let broker = FakeBroker::with_topic("orders", 2);
+    (0..2).for_each(|partition| fill(&broker, partition, 3));
+    let mut options = GroupOptions { auto_commit: None, ..options() };
+    options.consumer.offset_reset = OffsetReset::default();
+
+    let mut first = member(&broker, options.clone()).await;
+    poll_until_assigned([&mut first], [2]).await;
+    assert_eq!(first.position(&at(1)).await.unwrap(), Offset(3));
+    first.commit_offsets(&Offsets::from([(at(0), Offset(3).into())])).await.unwrap();
+    first.close().await.unwrap();
+
+    let mut second = member(&broker, options).await;
+    let record = second.poll(LONG_TIMEOUT).await.unwrap().remove(0);
+    assert_eq!((record.partition, record.offset), (at(1), Offset(0)));
+    assert_eq!(second.take_resets().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn removed_member_keeps_its_identity_until_it_polls() {
     for options in [options(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 1);

@@ -117,7 +117,8 @@ async fn delete_up_to_the_end_of_a_diverged_log(world: World, batch_records: usi
 /// Waits for quiescence, then reads the partition from its log start offset.
 async fn read_remaining(fixture: &PartitionFixture) -> Result<Vec<ConsumerRecord>> {
     convergence::wait_for_quiescence(&fixture.world).await?;
-    let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
+    let options =
+        ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::kafka_defaults() };
     let mut consumer = Consumer::new(fixture.cluster.clone(), options);
     consumer.assign([fixture.partition.clone()]);
     consumer.seek(&fixture.partition, OffsetSpec::Beginning)?;

@@ -137,7 +137,8 @@ pub(super) async fn deposed_leader_does_not_report_out_of_range(world: World) ->
         &format!("ListOffsets for timestamp {latest} returned {reported:?}"),
     )?;
 
-    let options = ConsumerOptions { offset_reset: OffsetReset::None, ..Default::default() };
+    let options =
+        ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::kafka_defaults() };
     let mut consumer = Consumer::new(isolated_client, options);
     consumer.assign([fixture.partition.clone()]);
     consumer.seek(&fixture.partition, OffsetSpec::At(end))?;
@@ -183,7 +184,7 @@ async fn list_offset(
     place: OffsetSpec,
 ) -> Result<ListedOffset> {
     let places = BTreeMap::from([(of.clone(), place)]);
-    let found = Admin::new(cluster.clone()).list_offsets(&places, Isolation::default()).await;
+    let found = Admin::new(cluster.clone()).list_offsets(&places, Isolation::ReadUncommitted).await;
     found?.remove(of).context("no result for the partition")
 }
 

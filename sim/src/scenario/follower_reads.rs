@@ -103,7 +103,10 @@ struct Reader {
 impl Reader {
     async fn new(fixture: &PartitionFixture, nearby: &Machine) -> Result<Self> {
         let rack = nearby.spec().rack.context("the broker has no rack")?;
-        let options = ConsumerOptions { offset_reset: OffsetReset::None, ..Default::default() };
+        let options = ConsumerOptions {
+            offset_reset: OffsetReset::None,
+            ..ConsumerOptions::kafka_defaults()
+        };
         let mut consumer = Consumer::new(fixture.world.client().await?, options).with_rack(rack);
         consumer.assign([fixture.partition.clone()]);
         consumer.seek(&fixture.partition, OffsetSpec::At(Offset(0)))?;

@@ -127,7 +127,7 @@ impl Member {
             auto_commit: None,
             consumer: ConsumerOptions {
                 offset_reset: OffsetReset::Earliest,
-                ..ConsumerOptions::default()
+                ..ConsumerOptions::kafka_defaults()
             },
             ..GroupOptions::new(fixture.group.clone())
         });

@@ -268,7 +268,11 @@ pub(super) async fn promotion_waits_for_the_clients_of_the_source(world: World) 
     };
     let mut member = GroupConsumer::new(
         source.cluster.clone(),
-        GroupOptions { protocol, ..GroupOptions::new(GROUP) },
+        GroupOptions {
+            protocol,
+            consumer: client::ConsumerOptions::kafka_defaults(),
+            ..GroupOptions::new(GROUP)
+        },
     );
     member.subscribe([source.partition.topic.clone()]);
     for _ in 0..10 {

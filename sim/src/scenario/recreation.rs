@@ -94,7 +94,7 @@ pub(super) async fn member_reads_recreated_topic_from_start(world: World) -> Res
         auto_commit: Some(Duration::from_millis(task_rng().gen_range(10..1_000))),
         consumer: ConsumerOptions {
             offset_reset: OffsetReset::Earliest,
-            ..ConsumerOptions::default()
+            ..ConsumerOptions::kafka_defaults()
         },
         ..GroupOptions::new("readers")
     });

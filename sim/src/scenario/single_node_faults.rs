@@ -316,7 +316,8 @@ async fn read_until_error(
 ) -> Vec<(Offset, Bytes)> {
     use client::{Consumer, ConsumerOptions, OffsetReset, OffsetSpec};
 
-    let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
+    let options =
+        ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::kafka_defaults() };
     let mut consumer = Consumer::new(cluster.clone(), options);
     consumer.assign([partition.clone()]);
     let from = Offset(i64::try_from(from).expect("the offset fits in an i64"));

@@ -129,7 +129,7 @@ pub(super) async fn produce_and_tail_reads_outlast_a_store_outage(world: World) 
 }
 
 async fn write_and_read_tail(fixture: &mut PartitionFixture) -> Result<()> {
-    let mut consumer = Consumer::new(fixture.cluster.clone(), ConsumerOptions::default());
+    let mut consumer = Consumer::new(fixture.cluster.clone(), ConsumerOptions::kafka_defaults());
     consumer.assign([fixture.partition.clone()]);
     consumer.seek(&fixture.partition, OffsetSpec::At(fixture.end()))?;
     let acknowledged = fixture.try_to_write(RECORDS, SHORT_TIMEOUT).await;

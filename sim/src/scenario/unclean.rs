@@ -347,8 +347,10 @@ pub(super) async fn consumer_detects_the_loss_of_a_whole_epoch(world: World) -> 
     start_and_elect_uncleanly(&fixture, &interim).await?;
     fixture.write(10).await?;
 
-    let options =
-        ConsumerOptions { offset_reset: OffsetReset::Earliest, ..ConsumerOptions::default() };
+    let options = ConsumerOptions {
+        offset_reset: OffsetReset::Earliest,
+        ..ConsumerOptions::kafka_defaults()
+    };
     let mut consumer = Consumer::new(fixture.cluster.clone(), options);
     consumer.assign([fixture.partition.clone()]);
     let interim_end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);

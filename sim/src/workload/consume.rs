@@ -403,7 +403,8 @@ async fn read_up_to(
     end: Offset,
     note: &impl Fn(Kind, ClientAction),
 ) -> Result<Vec<ConsumerRecord>> {
-    let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
+    let options =
+        ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::kafka_defaults() };
     let mut consumer = Consumer::new(cluster.clone(), options);
     consumer.assign([partition.clone()]);
     consumer.seek(partition, OffsetSpec::At(Offset(0)))?;

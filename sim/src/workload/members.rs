@@ -471,7 +471,7 @@ impl Slot {
             })),
             consumer: ConsumerOptions {
                 offset_reset: OffsetReset::Earliest,
-                ..ConsumerOptions::default()
+                ..ConsumerOptions::kafka_defaults()
             },
             ..GroupOptions::new(self.group.name)
         })

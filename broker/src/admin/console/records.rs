@@ -161,7 +161,15 @@ async fn open_readers(source: &Source<'_>, topic: &Topic, selection: &Selection)
     );
     let open = |at: &TopicPartition| {
         let stable_end = *stable_ends.get(at)?;
-        let end = if selection.wanted.is_committed_only { stable_end } else { *ends.get(at)? };
+        let high_watermark = *ends.get(at)?;
+        let end = if selection.wanted.is_committed_only { stable_end } else { high_watermark };
+        // A live tail would meet every passing transaction.
+        if end < high_watermark && selection.after.is_empty() {
+            source.warn(format!(
+                "an open transaction holds back records of {at}; choose Everything to see them"
+            ));
+        }
+
         let log = *starts.get(at)?..end;
         let at_time = match &by_time {
             Some(offsets) => Some(*offsets.get(at)?).filter(|offset| *offset >= 0),

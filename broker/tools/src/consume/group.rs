@@ -7,7 +7,9 @@ use client::{Admin, GroupConsumer, GroupOptions, GroupProtocol, OffsetSpec};
 use tokio::{select, time::Instant};
 
 use super::{
-    Consume, POLL_TIMEOUT, options,
+    Consume, POLL_TIMEOUT,
+    omissions::{self, Omissions},
+    options,
     printing::{Polled, Printing},
 };
 use crate::Error;
@@ -73,8 +75,13 @@ impl Consume {
         let idle_max = self.timeout_ms.map(Duration::from_millis);
         let started = Instant::now();
         let mut last_record_at = started;
+        let mut omissions = Omissions::new(idle_max);
         while printing.remaining() > 0 {
             let records = consumer.poll(idle_max.unwrap_or(POLL_TIMEOUT).min(POLL_TIMEOUT)).await?;
+            omissions::report_resets(consumer.take_resets(), printing);
+            let idle = last_record_at.elapsed();
+            omissions.report_wait(idle, consumer.held_back(), printing);
+
             // A rebalance may delay the first assignment, and that wait does not count as idle
             // time.
             let is_joining = consumer.assignment().next().is_none()
@@ -83,7 +90,7 @@ impl Consume {
                 *polled = Polled::new(records, &[]);
                 printing.print(polled).await?;
                 last_record_at = Instant::now();
-            } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
+            } else if idle_max.is_some_and(|max| idle >= max) {
                 break;
             }
         }

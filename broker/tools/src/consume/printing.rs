@@ -55,6 +55,13 @@ impl Printing {
         Self { renderer, context, tally, has_summary: false, progress: None, offsets: None }
     }
 
+    pub(super) fn warn(&mut self, warning: impl std::fmt::Display) {
+        match &self.progress {
+            Some(progress) => progress.suspend(|| self.context.warn(warning)),
+            None => self.context.warn(warning),
+        }
+    }
+
     pub(super) fn is_search(&self) -> bool {
         !self.renderer.filter.is_empty()
     }

@@ -41,7 +41,7 @@ pub(super) struct Range {
     #[arg(long, value_name = "TIME")]
     to_time: Option<Time>,
     /// Stop at the end offsets that the partitions had at the start, without waiting for new
-    /// records. With --read-committed, that is before the first open transaction.
+    /// records. That is before the first open transaction, which a warning names.
     #[arg(long, short = 'e')]
     exit: bool,
 }
@@ -73,9 +73,9 @@ impl FromStr for OffsetOption {
 }
 
 impl Range {
-    /// The `auto.offset.reset` policy for partitions without a committed offset.
+    /// The `auto.offset.reset` policy of a group member.
     pub(super) fn offset_reset(&self) -> OffsetReset {
-        if self.from_beginning { OffsetReset::Earliest } else { OffsetReset::Latest }
+        if self.from_beginning { OffsetReset::Earliest } else { OffsetReset::Auto }
     }
 
     pub(super) fn is_from_beginning(&self) -> bool {
@@ -205,6 +205,32 @@ impl Ends {
             *end = Some(end.map_or(record.offset, |end| end.min(record.offset)));
         }
         end.is_none_or(|end| record.offset < end)
+    }
+
+    /// The offsets that an open transaction withholds from a range with an end. The read stops before them, or waits.
+    pub(super) async fn held_back(
+        &self,
+        lookup: &OffsetLookup,
+    ) -> Result<Vec<(TopicPartition, ops::Range<Offset>)>, Error> {
+        let is_endless = self.time.is_none() && self.open.values().all(Option::is_none);
+        if is_endless || lookup.isolation == Isolation::ReadUncommitted {
+            return Ok(Vec::new());
+        }
+
+        // In the other order, a record appended between the two lookups would seem to be withheld.
+        let partitions: Vec<_> = self.open.keys().cloned().collect();
+        let uncommitted =
+            OffsetLookup { admin: lookup.admin.clone(), isolation: Isolation::ReadUncommitted };
+        let high_watermarks = uncommitted.available_end_offsets(&partitions).await?;
+        let available: Vec<_> = high_watermarks.keys().cloned().collect();
+        let stable_ends = lookup.available_end_offsets(&available).await?;
+
+        let withheld = |(partition, stable_end): (TopicPartition, Offset)| {
+            let offsets = stable_end..*high_watermarks.get(&partition)?;
+            let is_reached = self.open.get(&partition)?.is_none_or(|end| end >= stable_end);
+            (is_reached && !offsets.is_empty()).then_some((partition, offsets))
+        };
+        Ok(stable_ends.into_iter().filter_map(withheld).collect())
     }
 
     /// The distance to the ends at the last [`Self::are_reached`]. `None` while an end is unknown.

@@ -7,8 +7,8 @@ use std::{
 
 use clap::{ArgGroup, Args};
 use client::{
-    Cluster, Consumer, ConsumerRecord, GroupConsumer, GroupOptions, GroupProtocol, Isolation,
-    OffsetReset, OffsetSpec,
+    Cluster, Consumer, ConsumerOptions, ConsumerRecord, GroupConsumer, GroupOptions, GroupProtocol,
+    Isolation, OffsetReset, OffsetSpec,
     env::{Entropy as _, SystemEntropy},
 };
 use protocol::{Offset, PartitionIndex, TopicPartition};
@@ -228,8 +228,8 @@ pub(super) fn options(
     // A group without a name of the user's leaves no offsets behind.
     let mut commits = properties.contains_key("group.id");
     let mut group = GroupOptions::new(&*format!("console-consumer-{}", SystemEntropy.uuid()));
-    (group.protocol, group.consumer.offset_reset, group.consumer.isolation) =
-        (GroupProtocol::Classic, OffsetReset::Latest, Isolation::ReadUncommitted);
+    group.protocol = GroupProtocol::Classic;
+    group.consumer = ConsumerOptions::kafka_defaults();
 
     for (key, value) in properties.iter().map(|(key, value)| (&**key, value.trim())) {
         match (key, &*value.to_lowercase()) {

@@ -137,7 +137,10 @@ pub(super) async fn run(site: &Site) -> Result<()> {
 
 impl Reader {
     fn new(cluster: Cluster, partitions: &[TopicPartition]) -> Self {
-        let options = ConsumerOptions { offset_reset: OffsetReset::Earliest, ..Default::default() };
+        let options = ConsumerOptions {
+            offset_reset: OffsetReset::Earliest,
+            ..ConsumerOptions::kafka_defaults()
+        };
         let mut consumer = Consumer::new(cluster, options);
         consumer.assign(partitions.iter().cloned());
         Self { consumer, logs: BTreeMap::new() }

@@ -96,7 +96,7 @@ pub(super) async fn produce_and_consume(part: &Part<'_>) -> Result<()> {
     };
     world.history.set_guarantee(&partitions[0].topic, guarantee);
     let producers = ProducerWorkload::start(world, partitions, &draw_writers(part), &stop);
-    let mut options = ConsumerOptions::default();
+    let mut options = ConsumerOptions::kafka_defaults();
     if task_rng().gen_bool(0.3) {
         // These cut Fetch responses within a partition and within a batch.
         (options.max_bytes, options.partition_max_bytes, options.poll_records_max) =
@@ -185,7 +185,10 @@ pub(super) async fn delete_records(part: &Part<'_>) -> Result<()> {
 pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
     let writer = UncleanTopicWriter::start(&part.cluster, part.stop).await?;
     let at = TopicPartition { topic: unclean_topic::NAME.into(), partition: PartitionIndex(0) };
-    let options = ConsumerOptions { offset_reset: OffsetReset::Earliest, ..Default::default() };
+    let options = ConsumerOptions {
+        offset_reset: OffsetReset::Earliest,
+        ..ConsumerOptions::kafka_defaults()
+    };
     let (mut consumer, mut read) = (Consumer::new(part.world.client().await?, options), Vec::new());
     consumer.assign([at.clone()]);
     let mut poll = async |read: &mut Vec<ConsumerRecord>| {

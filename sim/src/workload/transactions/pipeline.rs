@@ -213,7 +213,7 @@ impl Pipeline {
                 isolation: Isolation::ReadCommitted,
                 offset_reset: OffsetReset::Earliest,
                 poll_records_max: task_rng().gen_range(3..30),
-                ..ConsumerOptions::default()
+                ..ConsumerOptions::kafka_defaults()
             },
             ..GroupOptions::new(GROUP_ID)
         })

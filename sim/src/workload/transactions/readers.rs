@@ -165,7 +165,7 @@ fn read_committed(
         isolation: Isolation::ReadCommitted,
         offset_reset,
         partition_max_bytes,
-        ..ConsumerOptions::default()
+        ..ConsumerOptions::kafka_defaults()
     };
     Consumer::new(cluster.clone(), options)
 }

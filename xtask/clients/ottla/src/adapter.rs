@@ -151,8 +151,10 @@ impl Adapter {
     }
 
     fn consumer(&self, positions: &BTreeMap<TopicPartition, OffsetSpec>) -> Result<Consumer> {
-        let options =
-            ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
+        let options = ConsumerOptions {
+            offset_reset: OffsetReset::None,
+            ..ConsumerOptions::kafka_defaults()
+        };
         let mut consumer = Consumer::new(self.cluster.clone(), options);
         consumer.assign(positions.keys().cloned());
         for (partition, position) in positions {

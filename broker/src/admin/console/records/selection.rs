@@ -42,7 +42,7 @@ pub(super) struct Selection {
     pub(super) partitions: BTreeSet<i32>,
     pub(super) start: Start,
     /// The lowest offset to read, by partition.
-    after: BTreeMap<i32, i64>,
+    pub(super) after: BTreeMap<i32, i64>,
     /// The offset to stop at, by partition.
     before: BTreeMap<i32, i64>,
     pub(super) wanted: Wanted,
@@ -72,7 +72,7 @@ impl Selection {
             _ => (query.limit(1, 1)?, Limits::WHOLE),
         };
         let format = |name| parsed(name, query.text(name).unwrap_or("auto"));
-        let isolation = query.choice("isolation", &["read_uncommitted", "read_committed"])?;
+        let isolation = query.choice("isolation", &["read_committed", "read_uncommitted"])?;
         Ok(Self {
             partitions: partitions(query.text("partitions"), partition_count)?,
             start,

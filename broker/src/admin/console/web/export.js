@@ -86,7 +86,8 @@ function isWhole({ key, value, headers, header_count }) {
 export async function reread(source, { partition, offset }) {
   /** @type {Resource<Records>} */
   const resource = new Resource('records')
-  await resource.load({ ...source, partitions: partition, from: 'offset', offset, values: 'whole' })
+  const at = { partitions: partition, from: 'offset', offset, isolation: 'read_uncommitted' }
+  await resource.load({ ...source, ...at, values: 'whole' })
   const found = resource.data?.records[0]
   const exists = found?.offset === offset && !found.error
   if (exists && isWhole(found)) return found

@@ -86,7 +86,8 @@ export function recordDialog(dialog) {
       resource = new Resource('records')
       exports = new ExportButtons()
       if (!at) return dialog.close()
-      resource.load({ ...recordSource(), partitions: at.partition, from: 'offset', offset: at.offset, values: 'full' })
+      const place = { partitions: at.partition, from: 'offset', offset: at.offset, isolation: 'read_uncommitted' }
+      resource.load({ ...recordSource(), ...place, values: 'full' })
     },
     render() {
       const at = target()

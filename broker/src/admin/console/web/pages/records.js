@@ -110,7 +110,7 @@ export function recordBrowser(topic) {
       return [
         toolbar(
           choices('from', 'Start', STARTS),
-          choices('isolation', 'Isolation', { read_uncommitted: 'Everything', read_committed: 'Committed only' }),
+          choices('isolation', 'Isolation', { read_committed: 'Committed only', read_uncommitted: 'Everything' }),
           h('span.grow'),
           produceButton(topic),
         ),
