@@ -12,7 +12,10 @@ use std::{
 use client::env::{Clock, SystemClock};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp,
-    api::{describe_replicas::DescribeReplicasRequest, list_offsets::EARLIEST},
+    api::{
+        describe_replicas::DescribeReplicasRequest, list_offsets::EARLIEST,
+        offset_commit::OffsetCommitRequestPartition,
+    },
 };
 
 use crate::{
@@ -21,6 +24,7 @@ use crate::{
         self, active_controller, create_on, leader_and_isr, produce, produce_until_acknowledged,
         read, wait_for, wait_for_brokers, wait_for_isr, wait_for_new_leader,
     },
+    groups::{SINGLE_NODE, commit_as_non_member, list_groups, wait_for_coordinator},
     node::{Host, TestNode},
     records::{batch_at, headers, now},
 };
@@ -187,4 +191,43 @@ async fn leader_validates_timestamps_against_its_own_clock() {
     let response = produce(&nodes[0], &strict, 0, "again", Duration::from_secs(20)).await;
     assert_eq!(response.error_code, ErrorCode::None);
     nodes.iter().for_each(|node| node.log().assert_no_fencing());
+}
+
+#[tokio::test]
+async fn offsets_stay_for_as_long_as_their_topic_needs() {
+    const DAY_MS: i64 = 86_400_000;
+    let clock = SkewedClock::default();
+    let injected = clock.clone();
+    let mut host = Host::new(&[SINGLE_NODE, &["offsets.retention.check.interval.ms=50"]].concat());
+    host.override_env(move |env| env.clock = Arc::new(injected.clone()));
+    let mut node = host.start().await;
+
+    // Each group reads the topic of its name.
+    let mut client = node.connect().await;
+    let topics: [(&str, &[(&str, &str)]); 3] = [
+        ("compacted", &[("cleanup.policy", "compact")]),
+        ("default", &[]),
+        ("endless", &[("retention.ms", "-1")]),
+    ];
+    for (name, configs) in topics {
+        let topic = client.create_topic(name, 1, configs).await;
+        wait_for_coordinator(&mut client, name).await;
+        let offset =
+            OffsetCommitRequestPartition { committed_offset: Offset(0), ..Default::default() };
+        commit_as_non_member(&mut client, name, &topic, vec![offset]).await;
+    }
+
+    for (day, expected) in [(33, &["default", "endless"][..]), (300, &["endless"]), (366, &[])] {
+        let host = node.stop().await;
+        clock.set(day * DAY_MS);
+        node = host.start().await;
+
+        wait_for("the other groups expire", async || {
+            let groups = list_groups(&mut node.connect().await).await;
+            let mut names: Vec<_> = groups.iter().map(|group| group.group_id.as_str()).collect();
+            names.sort_unstable();
+            (names == expected).then_some(())
+        })
+        .await;
+    }
 }
