@@ -217,7 +217,9 @@ async fn offsets_stay_for_as_long_as_their_topic_needs() {
         commit_as_non_member(&mut client, name, &topic, vec![offset]).await;
     }
 
-    for (day, expected) in [(33, &["default", "endless"][..]), (300, &["endless"]), (366, &[])] {
+    let remaining: [(i64, &[&str]); 3] =
+        [(33, &["default", "endless"]), (300, &["endless"]), (366, &[])];
+    for (day, expected) in remaining {
         let host = node.stop().await;
         clock.set(day * DAY_MS);
         node = host.start().await;
