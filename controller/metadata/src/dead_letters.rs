@@ -121,9 +121,8 @@ impl ClusterImage {
         };
         let name = names(source.name.as_str()).find(is_free)?;
 
-        // The source may still list replicas on brokers that have left.
-        let factors = source.partitions().map(|(_, partition)| partition.replication_factor());
-        let replicas = factors.max().unwrap_or(1).min(self.brokers().iter().count());
+        // The source may still list replicas on brokers that have left or are cordoned.
+        let replicas = source.replication_factor_max().min(self.usable_brokers());
 
         let retention_ms = TopicConfig::resolve(layers).retention_ms;
         let retention_ms = retention_ms.map_or(-1, |ms| ms.max(RETENTION_MS_MIN)).to_string();

@@ -117,6 +117,10 @@ impl ClusterImage {
             return None;
         }
 
+        if let Some(source) = self.dead_letter_source(name) {
+            return self.topics().get(source).map(Topic::replication_factor_max);
+        }
+
         // A higher default for new topics must not start to copy all the old ones.
         match self.configured_replication_factor(name, &Overrides::new()) {
             Some(factor) if INTERNAL_TOPICS.contains(&name) => Some(factor),
@@ -157,9 +161,12 @@ impl ClusterImage {
             .then_some(TopicGrowthRecord { topic_id, grows })
     }
 
-    /// A coordinator's topic grows unless it is fixed, so that those of older releases do.
+    /// A coordinator's topic grows unless it is fixed, so that those of older releases do. A dead-letter
+    /// topic grows with its source.
     fn grows(&self, name: &str, id: TopicId) -> bool {
-        self.growth.get(&id).copied().unwrap_or_else(|| INTERNAL_TOPICS.contains(&name))
+        self.growth.get(&id).copied().unwrap_or_else(|| {
+            INTERNAL_TOPICS.contains(&name) || self.dead_letter_source(name).is_some()
+        })
     }
 }
 

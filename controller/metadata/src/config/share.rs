@@ -123,7 +123,6 @@ impl ShareDelivery {
         let dead_letter_topic = DeadLetterTopic::resolve(layers);
         let is_automatic = dead_letter_topic == Some(DeadLetterTopic::Automatic);
         let copies_records = layers.topic_value(group_key(COPY_RECORD));
-        let broker_reset = broker_text(layers, group_key(OFFSET_RESET).synonyms[0].0);
 
         Self {
             lock_duration: millis(LOCK_DURATION.effective(layers)),
@@ -134,8 +133,7 @@ impl ShareDelivery {
             record_locks_max: RECORD_LOCKS.effective(layers),
             offset_reset: ShareOffsetReset::parse(value(OFFSET_RESET).text())
                 .unwrap_or(ShareOffsetReset::Earliest),
-            is_offset_reset_default: broker_reset.is_none()
-                && !layers.topic.contains_key(OFFSET_RESET),
+            is_offset_reset_default: layers.set_topic_value(group_key(OFFSET_RESET)).is_none(),
             is_read_committed: value("share.isolation.level").text() == "read_committed",
             allows_renewal: value("share.renew.acknowledge.enable").boolean(),
             dead_letter_topic,
@@ -186,9 +184,7 @@ fn broker_text<'a>(layers: &Layers<'a>, key: &str) -> Option<&'a str> {
 /// share groups.
 #[must_use]
 pub fn has_default_retention(layers: &Layers<'_>) -> bool {
-    const KEY: &str = "retention.ms";
-    let mut broker_keys = super::topic_key(KEY).into_iter().flat_map(|def| def.synonyms);
-    !layers.topic.contains_key(KEY) && broker_keys.all(|key| broker_text(layers, key.0).is_none())
+    super::topic_key("retention.ms").is_some_and(|def| layers.set_topic_value(def).is_none())
 }
 
 /// Gives the keys whose defaults depend on other keys their effective values.

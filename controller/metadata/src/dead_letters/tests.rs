@@ -52,10 +52,22 @@ fn topic_is_as_durable_as_its_source_and_keeps_every_letter() {
     let config = config_of(&cluster, PLAIN_NAME);
     assert_eq!(cluster.partition(PLAIN_NAME, 0).replicas.len(), 2);
     assert_eq!((config.retention_ms, config.retention_bytes), (Some(RETENTION_MS_MIN), None));
-    assert_eq!((config.min_insync_replicas, config.cleanup_policy.compact), (2, false));
+    assert_eq!((config.min_insync_replicas, config.cleanup_policy.compact), (Some(2), false));
 
     let unlimited = create_for(&mut cluster, "audits");
     assert_eq!(config_of(&cluster, &unlimited).retention_ms, None);
+}
+
+#[test]
+fn topic_grows_to_the_factor_of_its_source() {
+    let mut cluster = TestCluster::with_brokers(3);
+    create(&mut cluster, topic("jobs", 1, 1, &[]));
+    create_for(&mut cluster, "jobs");
+    assert!(cluster.image.topics_to_grow().is_empty());
+
+    cluster.reassign("jobs", Some(&[1, 2, 3])).unwrap();
+    assert_eq!(cluster.propose_isr("jobs", &[1, 2, 3]).error_code, ErrorCode::None);
+    assert_eq!(cluster.image.topics_to_grow().get(PLAIN_NAME), Some(&3));
 }
 
 #[test]
