@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use metadata::{
     ELECTIONS_PER_ROUND_MAX, Settings,
-    balance::{Actions, Balancer, BalancerConfig, BalancerState, BalancerStatus},
+    balance::{Actions, Balancer, BalancerConfig, BalancerMode, BalancerState, BalancerStatus},
 };
 use protocol::{BrokerId, sync::Mutex};
 use tokio::time::{Instant, sleep};
@@ -63,7 +63,7 @@ impl AutoBalancer {
         while self.quorum.leading_term() == Some(term) {
             let image = self.published.current().image.clone();
             let config = BalancerConfig::resolve(&image, self.node, &self.settings.static_config);
-            if !config.is_enabled {
+            if config.mode == BalancerMode::Off {
                 return;
             }
             let (usage, now) = (self.shared.reports.current(Some(term)), started_at.elapsed());

@@ -473,7 +473,7 @@ metrics! {
     }
 
     "Controllers: automatic balancing" {
-        /// 1 for the balancer's state, and 0 for the others: `off` (also on a standby controller),
+        /// 1 for the balancer's state, and 0 for the others: `off` (also on a standby controller), `repair-only`,
         /// `idle`, `waiting`, `paused`, `repairing`, `balancing` or `blocked`.
         BALANCER_STATE: Gauge = "ottla_balancer_state" { state };
         /// The balancer's reassignments in progress.

@@ -30,7 +30,8 @@ fn quorum_shows_leader_and_voters() {
 
 #[test]
 fn status_and_events_of_healthy_cluster() {
-    let node = Node::start_with(&["broker.rack=north"]);
+    // The balancer's state changes during the controller's first second.
+    let node = Node::start_with(&["broker.rack=north", "ottla.balancer.enable=false"]);
     let mut session = Session::with(&node);
     session
         .run("topic create orders --partitions 2")

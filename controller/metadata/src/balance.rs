@@ -15,7 +15,7 @@ mod queue;
 mod start;
 mod status;
 
-pub use config::{BALANCER_KEYS, BalancerConfig};
+pub use config::{BALANCER_KEYS, BalancerConfig, BalancerMode};
 pub use growth::Growth;
 pub use layout::{BrokerLayout, BrokerState, Layout, PartitionLayout};
 pub use moves::{Blocked, BrokerLoad, Move, MoveReason, Obstacle, Plan};

@@ -76,6 +76,10 @@ impl ClusterSpec {
                 self.settings.push(setting);
             }
         }
+        // Only the runs with the feature `Balancer` expect that replicas are rebuilt within seconds.
+        if !self.settings.iter().any(|setting| setting == "ottla.balancer.enable=true") {
+            self.settings.retain(|setting| !setting.starts_with("ottla.balancer.broker.gone.ms="));
+        }
         self.settings.extend(user_cluster.iter().flat_map(UserCluster::assignments));
 
         // Each write with acks=all then takes the whole wait, and a transaction has many within its timeout.

@@ -10,9 +10,10 @@ crate::config_keys! {
     /// The broker keys of automatic balancing. Only the active controller reads them.
     pub BALANCER_KEYS;
 
-    /// Whether the active controller moves replicas by itself: it evens out the brokers, fills new
-    /// ones, and rebuilds the replicas of those that are gone.
-    "ottla.balancer.enable": Boolean = "false", high, cluster_wide;
+    /// Whether the active controller moves replicas by itself. Unless it is set, the controller only
+    /// rebuilds the replicas of brokers that are gone. `true` also evens out the brokers and fills
+    /// new ones, and `false` moves nothing.
+    "ottla.balancer.enable": Boolean = null, high, cluster_wide;
     /// How long a broker must be fenced or unregistered before the balancer rebuilds its replicas
     /// on other brokers, in milliseconds; -1 for never. It must exceed the longest restart.
     "ottla.balancer.broker.gone.ms": Long = "1800000", time_or_forever, cluster_wide;
@@ -23,12 +24,23 @@ crate::config_keys! {
     "ottla.balancer.moves.per.broker.max": Int = "8", at_least(1), cluster_wide, low;
 }
 
+/// The moves that the balancer makes by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BalancerMode {
+    /// None: `ottla.balancer.enable` is false.
+    Off,
+    /// Those that rebuild the replicas of brokers that are gone: the key is not set.
+    Repair,
+    /// Also those that even out the brokers: the key is true.
+    Full,
+}
+
 /// The settings of automatic balancing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BalancerConfig {
     /// `ottla.balancer.enable`.
-    pub is_enabled: bool,
+    pub mode: BalancerMode,
     /// `ottla.balancer.broker.gone.ms`; `None` for never.
     pub gone_after: Option<Duration>,
     /// `ottla.balancer.settle.ms`.
@@ -46,22 +58,29 @@ impl BalancerConfig {
             let given = image.configs().static_value(key, static_config);
             [image.configs().broker_value(node, key), given, default.and_then(|def| def.default)]
         };
-        let gone_ms: i64 = first_valid(values("ottla.balancer.broker.gone.ms"));
-        let moves: usize = first_valid(values("ottla.balancer.moves.per.broker.max"));
+        let number = |key: &str| -> i64 {
+            first_valid(values(key)).expect("every numeric key has a valid default")
+        };
+        let time = |key: &str| u64::try_from(number(key)).ok().map(Duration::from_millis);
+
+        let mode = match first_valid(values("ottla.balancer.enable")) {
+            Some(false) => BalancerMode::Off,
+            None => BalancerMode::Repair,
+            Some(true) => BalancerMode::Full,
+        };
+        let moves = number("ottla.balancer.moves.per.broker.max");
         Self {
-            is_enabled: first_valid(values("ottla.balancer.enable")),
-            gone_after: u64::try_from(gone_ms).ok().map(Duration::from_millis),
-            settle_time: Duration::from_millis(first_valid(values("ottla.balancer.settle.ms"))),
-            moves_per_broker_max: moves.max(1),
+            mode,
+            gone_after: time("ottla.balancer.broker.gone.ms"),
+            settle_time: time("ottla.balancer.settle.ms").unwrap_or_default(),
+            moves_per_broker_max: usize::try_from(moves).unwrap_or(0).max(1),
         }
     }
 }
 
 /// A build that did not know a key may have stored any text for it.
-fn first_valid<T: FromStr>(values: [Option<&str>; 3]) -> T {
-    let mut values = values.into_iter().flatten();
-    let parsed = values.find_map(|text| text.trim().to_ascii_lowercase().parse().ok());
-    parsed.expect("every key has a valid default")
+fn first_valid<T: FromStr>(values: [Option<&str>; 3]) -> Option<T> {
+    values.into_iter().flatten().find_map(|text| text.trim().to_ascii_lowercase().parse().ok())
 }
 
 #[cfg(test)]
@@ -73,7 +92,7 @@ mod tests {
     fn valid_dynamic_value_overrides_static_value_and_default() {
         let mut image = ClusterImage::default();
         let defaults = BalancerConfig::resolve(&image, BrokerId(1), &Overrides::new());
-        assert!(!defaults.is_enabled);
+        assert_eq!(defaults.mode, BalancerMode::Repair);
         assert_eq!(defaults.gone_after, Some(Duration::from_mins(30)));
 
         for (key, value) in [("enable", " TRUE"), ("broker.gone.ms", "-1"), ("settle.ms", "soon")] {
@@ -90,7 +109,14 @@ mod tests {
         let config = BalancerConfig::resolve(&image, BrokerId(1), &given.into());
         let settle_time = Duration::from_millis(5);
         let expected =
-            BalancerConfig { is_enabled: true, gone_after: None, settle_time, ..defaults };
+            BalancerConfig { mode: BalancerMode::Full, gone_after: None, settle_time, ..defaults };
         assert_eq!(config, expected);
+    }
+
+    #[test]
+    fn explicit_false_turns_repairs_off() {
+        let given = [("ottla.balancer.enable".to_owned(), "false".to_owned())].into();
+        let config = BalancerConfig::resolve(&ClusterImage::default(), BrokerId(1), &given);
+        assert_eq!(config.mode, BalancerMode::Off);
     }
 }

@@ -35,6 +35,9 @@ pub struct Goals {
     pub bytes_gap_min: Option<u64>,
     /// Whether a replica may leave its broker even if the partition then spans fewer racks.
     pub allows_fewer_racks: bool,
+    /// Whether a leaving broker's replicas, like those that move for balance, leave a part of each
+    /// target's space free.
+    pub keeps_headroom: bool,
     /// The number of candidates that each of the three stages (replicas, bytes, leaders) examines
     /// at most.
     pub work_max: u64,
@@ -46,6 +49,7 @@ impl Goals {
         rebalances: false,
         bytes_gap_min: None,
         allows_fewer_racks: false,
+        keeps_headroom: false,
         work_max: 30_000_000,
     };
 
@@ -58,7 +62,7 @@ impl Goals {
 #[must_use]
 pub fn plan(layout: &Layout, goals: &Goals) -> Plan {
     let mut model = Model::new(layout);
-    let blocked = model.evacuate(goals.allows_fewer_racks);
+    let blocked = model.evacuate(goals);
     if goals.rebalances {
         model.grow(layout);
     }

@@ -1,8 +1,9 @@
 //! The policy of automatic balancing: a state machine that decides when the planner's moves start.
 //!
 //! A repair replaces the replicas of a broker that is gone. It needs only that the outage is small.
-//! Every other move also needs a settled cluster: no broker is down, has recently started or
-//! stopped, or is part of an operator's reassignment. A rolling restart therefore moves nothing.
+//! Every other move needs [`BalancerMode::Full`] and a settled cluster: no broker is down, has
+//! recently started or stopped, or is part of an operator's reassignment. A rolling restart
+//! therefore moves nothing.
 //!
 //! Nothing here is persisted. A new active controller starts all timers again, and treats the moves
 //! of its predecessor like an operator's, so a failover can only delay the next move.
@@ -16,8 +17,8 @@ use std::{
 use protocol::{BrokerId, TopicPartition, bug};
 
 use super::{
-    BalancerConfig, BalancerState, BalancerStatus, Goals, Layout, Move, MoveQueue, MoveReason,
-    health::Health, plan, without_lost_targets,
+    BalancerConfig, BalancerMode, BalancerState, BalancerStatus, Goals, Layout, Move, MoveQueue,
+    MoveReason, health::Health, plan, without_lost_targets,
 };
 use crate::{ClusterImage, DiskUsage};
 
@@ -80,7 +81,9 @@ impl Balancer {
         now: Duration,
     ) -> Actions {
         self.observe(image, config, now);
-        let elects_leaders = self.forget_finished() && self.health.has_displaced_leader;
+        let evens_out = config.mode == BalancerMode::Full;
+        let elects_leaders =
+            self.forget_finished() && evens_out && self.health.has_displaced_leader;
         let mut actions = Actions { elects_leaders, ..Actions::default() };
         if let Some(reason) = self.pause(config, now) {
             self.discard_plan();
@@ -92,18 +95,18 @@ impl Balancer {
             self.discard_plan();
         }
         let unsettled = self.unsettled(usage, config, now);
-        if unsettled.is_some() && !self.is_repairing {
+        if (unsettled.is_some() || !evens_out) && !self.is_repairing {
             self.queue = MoveQueue::default();
         }
         let interval = config.settle_time.max(PLAN_INTERVAL_MIN);
         if !self.queue.moves().is_empty() {
             actions.start = self.next_batch(config);
         } else if self.idle_since.is_none_or(|since| now.saturating_sub(since) >= interval) {
-            let is_settled = unsettled.is_none() && self.started.is_empty();
+            let is_settled = evens_out && unsettled.is_none() && self.started.is_empty();
             self.make_plan(usage, config, is_settled, now);
             actions.elects_leaders |= is_settled && self.health.has_displaced_leader;
         }
-        actions.status = self.progress(unsettled);
+        actions.status = self.progress(unsettled, config.mode);
         actions
     }
 
@@ -184,6 +187,9 @@ impl Balancer {
         let Health { active, down, reassigning, .. } = &self.health;
         let reason = if let Some(id) = down.difference(&self.gone).next() {
             format!("broker {id} is down, and not yet for ottla.balancer.broker.gone.ms")
+        } else if config.mode != BalancerMode::Full {
+            // The other conditions delay only evening out.
+            return None;
         } else if reassigning.keys().any(|name| !self.started.contains_key(name)) {
             "a reassignment by an operator or an earlier controller is in progress".to_owned()
         } else if now.saturating_sub(self.disturbed_at) < config.settle_time {
@@ -230,7 +236,10 @@ impl Balancer {
             return;
         }
         let layout = Layout::of(&self.image, usage, &self.gone);
-        let repairs = (!self.gone.is_empty()).then(|| plan(&layout, &Goals::EVACUATE));
+        // Nobody has asked for these moves, so they must not fill a disk that takes writes.
+        let keeps_headroom = config.mode == BalancerMode::Repair;
+        let evacuation = Goals { keeps_headroom, ..Goals::EVACUATE };
+        let repairs = (!self.gone.is_empty()).then(|| plan(&layout, &evacuation));
         let planned = match repairs {
             Some(repairs) if !repairs.moves.is_empty() || !is_settled => {
                 self.is_repairing = true;
@@ -264,7 +273,7 @@ impl Balancer {
         batch
     }
 
-    fn progress(&self, unsettled: Option<String>) -> BalancerStatus {
+    fn progress(&self, unsettled: Option<String>, mode: BalancerMode) -> BalancerStatus {
         let is_moving = !self.queue.moves().is_empty() || !self.started.is_empty();
         let (state, reason) = match (unsettled, &self.obstacle) {
             _ if is_moving && self.is_repairing && !self.gone.is_empty() => {
@@ -275,6 +284,9 @@ impl Balancer {
             (None, _) if is_moving => (BalancerState::Balancing, String::new()),
             (_, Some(obstacle)) => (BalancerState::Blocked, obstacle.clone()),
             (Some(reason), None) => (BalancerState::Waiting, reason),
+            (None, None) if mode == BalancerMode::Repair => {
+                (BalancerState::RepairOnly, String::new())
+            }
             (None, None) => (BalancerState::Idle, String::new()),
         };
         self.status(state, reason)

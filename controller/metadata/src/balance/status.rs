@@ -22,6 +22,8 @@ pub enum BalancerState {
     /// `ottla.balancer.enable` is false, or this controller is not active.
     #[default]
     Off,
+    /// `ottla.balancer.enable` is not set, and no replica needs to be rebuilt.
+    RepairOnly,
     /// The last plan found nothing to move.
     Idle,
     /// The cluster is not settled, so only repairs may start.
@@ -38,8 +40,9 @@ pub enum BalancerState {
 
 impl BalancerState {
     /// All states.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Off,
+        Self::RepairOnly,
         Self::Idle,
         Self::Waiting,
         Self::Paused,
@@ -53,6 +56,7 @@ impl BalancerState {
     pub fn name(self) -> &'static str {
         match self {
             Self::Off => "off",
+            Self::RepairOnly => "repair-only",
             Self::Idle => "idle",
             Self::Waiting => "waiting",
             Self::Paused => "paused",

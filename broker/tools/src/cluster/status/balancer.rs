@@ -11,7 +11,7 @@ use crate::{cluster::balancing::describe_balancer, output::ids_cell, printable::
 
 #[derive(Serialize)]
 pub(super) struct BalancerView {
-    /// `off`, `idle`, `waiting`, `paused`, `repairing`, `balancing` or `blocked`.
+    /// `off`, `repair-only`, `idle`, `waiting`, `paused`, `repairing`, `balancing` or `blocked`.
     state: String,
     reason: Option<String>,
     moves_in_progress: i32,
@@ -37,10 +37,10 @@ impl BalancerView {
         })
     }
 
-    /// Nothing for a balancer that is off, in a cluster without cordoned brokers.
+    /// Nothing for a balancer that is off or has nothing to repair, in a cluster without cordoned brokers.
     pub(super) fn lines(&self) -> String {
         let mut text = String::new();
-        if self.state != "off" {
+        if !matches!(self.state.as_str(), "off" | "repair-only") {
             let mut line = format!("balancer: {}", self.state);
             line.extend(self.reason.iter().map(|reason| format!(": {reason}")));
             if let left @ 1.. = self.moves_in_progress.saturating_add(self.moves_queued) {

@@ -13,7 +13,7 @@ use crate::balance::{
     BrokerLayout, BrokerLoad, BrokerState, Layout, Move, MoveReason, PartitionLayout,
 };
 
-/// A move that is only for balance leaves this fraction of the target's capacity free.
+/// A move that is only for balance, or that nobody asked for, leaves this fraction of the target's capacity free.
 const HEADROOM_DIVISOR: u64 = 10;
 
 pub(super) struct Model<'a> {
@@ -118,7 +118,7 @@ impl Broker {
         self.free_bytes.is_none_or(|free| free > 0 && needed <= free)
     }
 
-    fn has_headroom(&self, bytes: u64) -> bool {
+    pub(super) fn has_headroom(&self, bytes: u64) -> bool {
         let capacity = self.free_bytes.unwrap_or(0).saturating_add(self.before.bytes);
         self.has_space(bytes.saturating_add(capacity / HEADROOM_DIVISOR))
     }

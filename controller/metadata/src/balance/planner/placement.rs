@@ -1,11 +1,11 @@
 //! The moves that a partition needs whatever the load: off leaving brokers, and into unused racks.
 
 use super::model::{Model, Shift};
-use crate::balance::{Blocked, BrokerState, MoveReason, Obstacle};
+use crate::balance::{Blocked, BrokerState, Goals, MoveReason, Obstacle};
 
 impl Model<'_> {
     /// Moves the replicas off leaving brokers, and returns those that have to stay.
-    pub(super) fn evacuate(&mut self, allows_fewer_racks: bool) -> Vec<Blocked> {
+    pub(super) fn evacuate(&mut self, goals: &Goals) -> Vec<Blocked> {
         let mut leaving = Vec::new();
         for (from, broker) in self.brokers.iter().enumerate() {
             if broker.state == BrokerState::Leaving {
@@ -17,7 +17,7 @@ impl Model<'_> {
         leaving.sort_by_key(|(index, _)| std::cmp::Reverse(self.partitions[*index].layout.bytes));
         let mut blocked = Vec::new();
         for (partition, from) in leaving {
-            match self.replacement(partition, from, allows_fewer_racks) {
+            match self.replacement(partition, from, goals) {
                 Ok(to) => {
                     self.move_replica(Shift { partition, from, to });
                     self.partitions[partition].reason = MoveReason::Evacuation;
@@ -32,12 +32,7 @@ impl Model<'_> {
         blocked
     }
 
-    fn replacement(
-        &self,
-        index: usize,
-        from: usize,
-        allows_fewer_racks: bool,
-    ) -> Result<usize, Obstacle> {
+    fn replacement(&self, index: usize, from: usize, goals: &Goals) -> Result<usize, Obstacle> {
         let partition = &self.partitions[index];
         if partition.layout.isr.is_empty() {
             return Err(Obstacle::Offline);
@@ -50,7 +45,7 @@ impl Model<'_> {
         // The rack of an unregistered broker is unknown, so there is no spread to preserve.
         let is_last_in_rack =
             self.brokers[from].rack.is_some() && self.in_rack(index, from, from) == 0;
-        if is_last_in_rack && !allows_fewer_racks {
+        if is_last_in_rack && !goals.allows_fewer_racks {
             targets.retain(|to| self.in_rack(index, *to, from) == 0);
             if targets.is_empty() {
                 return Err(Obstacle::TooFewRacks);
@@ -58,6 +53,9 @@ impl Model<'_> {
         }
         let bytes = partition.layout.bytes;
         targets.retain(|to| self.brokers[*to].has_space(bytes));
+        if goals.keeps_headroom {
+            targets.retain(|to| self.brokers[*to].has_headroom(bytes));
+        }
         let best = targets.into_iter().min_by_key(|to| self.rank(index, from, *to));
         best.ok_or(Obstacle::NoSpace { bytes })
     }

@@ -14,7 +14,7 @@ const GONE: u64 = 100;
 const GIB: u64 = 1 << 30;
 
 const CONFIG: BalancerConfig = BalancerConfig {
-    is_enabled: true,
+    mode: BalancerMode::Full,
     gone_after: Some(Duration::from_secs(GONE)),
     settle_time: Duration::from_secs(SETTLE),
     moves_per_broker_max: 2,
@@ -23,6 +23,7 @@ const CONFIG: BalancerConfig = BalancerConfig {
 struct Fixture {
     cluster: TestCluster,
     balancer: Balancer,
+    mode: BalancerMode,
     usage: DiskUsage,
     seconds: u64,
     status: BalancerStatus,
@@ -36,6 +37,7 @@ impl Fixture {
         let mut fixture = Self {
             cluster: TestCluster::empty(),
             balancer: Balancer::default(),
+            mode: CONFIG.mode,
             usage: DiskUsage::default(),
             seconds: 0,
             status: BalancerStatus::default(),
@@ -69,7 +71,8 @@ impl Fixture {
     fn step(&mut self) -> usize {
         let (image, now) =
             (Arc::new(self.cluster.image.clone()), Duration::from_secs(self.seconds));
-        let actions = self.balancer.step(&image, &self.usage, &CONFIG, now);
+        let config = BalancerConfig { mode: self.mode, ..CONFIG };
+        let actions = self.balancer.step(&image, &self.usage, &config, now);
         let count = self.start(&actions);
         self.status = actions.status;
         self.seconds += 1;
@@ -184,6 +187,52 @@ fn gone_broker_is_replaced_and_a_failover_restarts_its_timer() {
     fixture.run(2 * SETTLE);
     assert_eq!([1, 2, 3, 4].map(|id| fixture.replicas_on(id)), [12, 12, 12, 0]);
     fixture.assert_status(BalancerState::Idle, "");
+}
+
+#[test]
+fn default_mode_rebuilds_a_gone_broker_and_evens_out_nothing() {
+    let mut fixture = Fixture { mode: BalancerMode::Repair, ..Fixture::new("----", 3) };
+    assert_eq!(fixture.run(GONE), 0);
+    fixture.assert_status(BalancerState::RepairOnly, "");
+
+    fixture.cluster.fence(3);
+    assert_eq!(fixture.run(GONE), 0);
+    fixture.run(3 * SETTLE);
+    assert_eq!([3, 4].map(|id| fixture.replicas_on(id)), [0, 12]);
+
+    fixture.join(3, '-');
+    assert_eq!(fixture.run(GONE), 0);
+    fixture.assert_status(BalancerState::RepairOnly, "");
+}
+
+#[test]
+fn default_mode_does_not_fill_a_disk() {
+    for (free_gib, rebuilt) in [(125, 11), (140, 12)] {
+        let mut fixture = Fixture { mode: BalancerMode::Repair, ..Fixture::new("----", 3) };
+        let topic_id = fixture.cluster.image.topics().get("t").unwrap().id;
+        for index in (0..12).map(protocol::PartitionIndex) {
+            fixture.usage.partition_bytes.insert((topic_id, index), 10 * GIB);
+        }
+
+        fixture.cluster.fence(3);
+        for _ in 0..GONE + 5 * SETTLE {
+            let used_gib = 10 * u64::try_from(fixture.replicas_on(4)).unwrap();
+            fixture.usage.free_bytes.insert(BrokerId(4), (free_gib - used_gib) * GIB);
+            fixture.step();
+        }
+        assert_eq!(fixture.replicas_on(4), rebuilt, "{free_gib} GiB");
+    }
+}
+
+#[test]
+fn only_copy_stays_on_its_gone_broker() {
+    let mut fixture = Fixture { mode: BalancerMode::Repair, ..Fixture::new("----", 3) };
+    fixture.cluster.create_on("single", &[&[4]]);
+    fixture.cluster.fence(4);
+
+    assert_eq!(fixture.run(2 * GONE), 0);
+    assert_eq!(fixture.status.state, BalancerState::Blocked);
+    assert_eq!(fixture.cluster.partition("single", 0).replicas, brokers(&[4]));
 }
 
 #[test]
