@@ -6,6 +6,7 @@
 mod balancer;
 mod health;
 mod probe;
+mod single_copies;
 mod transactions;
 mod upgrade;
 mod versions;
@@ -28,6 +29,7 @@ use self::{
     balancer::BalancerView,
     health::{DegradedPartition, Health},
     probe::{LogDir, Probe},
+    single_copies::SingleCopyTopic,
     upgrade::UpgradeView,
     versions::{NodeVersion, Versions},
 };
@@ -98,6 +100,10 @@ struct StatusView {
     brokers: Vec<BrokerStatus>,
     /// The most degraded partitions, up to `--limit`.
     worst: Vec<DegradedPartition>,
+    /// The topics with one replica, which are no problem by themselves. Left out if there are none, or
+    /// if the cluster has one broker.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    single_copy_topics: Vec<SingleCopyTopic>,
     /// The ranges that replicas have lost. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     damage: Vec<Damage>,
@@ -263,6 +269,7 @@ impl Status {
             reassigning_partitions: NonZeroUsize::new(health.reassigning),
             brokers: brokers(&described.brokers, &probes, &health, &versions),
             worst: health.worst(self.limit),
+            single_copy_topics: single_copies::find(&topics, described.brokers.len()),
             damage: records.as_ref().map(damage::in_metadata).unwrap_or_default(),
             trash: summary::summarize(&trash.unwrap_or_default().entries),
             loss_notice,
@@ -521,6 +528,9 @@ impl StatusView {
             text.push_str(&format!("and {more} more: raise --limit to see them\n"));
         }
 
+        if !self.single_copy_topics.is_empty() {
+            text.push_str(&format!("\n{}", single_copies::text(&self.single_copy_topics, limit)));
+        }
         if !self.trash.is_empty() {
             text.push_str(&format!("\n{}", summary::text(&self.trash, limit)));
         }
