@@ -21,9 +21,7 @@ x-environment: &environment
   # A browser on the host is no loopback client of a container. The ports are published only on loopback.
   OTTLA_CONSOLE_RECORDS_ACCESS: all
   OTTLA_LOG_DIRS: /var/lib/ottla/data
-  OTTLA_DEFAULT_REPLICATION_FACTOR: "3"
-  OTTLA_MIN_INSYNC_REPLICAS: "2"
-  # The controller fills new brokers, and rebuilds the replicas of one that is down for 30 minutes.
+  # The controller evens out the brokers, and fills new ones.
   OTTLA_BALANCER_ENABLE: "true"
   # A broker that gave up waiting for the quorum would stop one of its voters.
   OTTLA_INITIAL_BROKER_REGISTRATION_TIMEOUT_MS: "2147483647"

@@ -69,6 +69,9 @@ pub struct Layout {
     pub is_proxied: bool,
     /// Whether the fixed ports for clients are served on every interface, so that a container can publish them.
     pub is_published: bool,
+    /// Whether the nodes' files state the replication factors and minimum ISRs that Ottla derives by
+    /// itself. Apache Kafka and Ottla 0.4.0 would otherwise keep one copy.
+    pub states_replication: bool,
     /// The settings of every node, which override the layout's own.
     pub settings: Properties,
 }
@@ -85,6 +88,7 @@ impl Layout {
             settings.set(FREE_BYTES_KEY, 0);
         }
         Self {
+            states_replication: program.is_kafka(),
             program,
             dir: dir.to_owned(),
             cluster_id: "b3R0bGEtdGVzdC1raXQtMQ".to_owned(),
@@ -203,7 +207,14 @@ impl Layout {
             properties.set("ottla.registry.listener", node.bind_address(Listener::Registry));
         }
         properties.set("log.dirs", node.data_dir().display());
+        if self.states_replication {
+            self.state_replication(&mut properties);
+        }
+        properties.extend(self.settings.lines());
+        properties
+    }
 
+    fn state_replication(&self, properties: &mut Properties) {
         let brokers = self.roles.values().filter(|role| role.is_broker()).count();
         let replicas = brokers.clamp(1, REPLICAS_MAX);
         // With three replicas, one may be down, and an acknowledged record is still on two disks.
@@ -215,8 +226,6 @@ impl Layout {
         properties.set("share.coordinator.state.topic.min.isr", min_isr);
         properties.set("transaction.state.log.replication.factor", replicas);
         properties.set("transaction.state.log.min.isr", min_isr);
-        properties.extend(self.settings.lines());
-        properties
     }
 }
 
@@ -242,7 +251,8 @@ mod tests {
 
     #[test]
     fn settings_override_the_defaults_for_the_number_of_brokers() {
-        let cluster = Cluster::new(layout(4).with(["min.insync.replicas=3"])).unwrap();
+        let stated = Layout { states_replication: true, ..layout(4) };
+        let cluster = Cluster::new(stated.with(["min.insync.replicas=3"])).unwrap();
         let get = |id, key| cluster.node(id).properties.get(key).unwrap();
         assert_eq!(get(4, "listeners"), "PLAINTEXT://127.0.0.1:9095");
         assert_eq!(get(2, "listeners"), "PLAINTEXT://127.0.0.1:9093,CONTROLLER://127.0.0.1:10093");

@@ -231,11 +231,13 @@ impl Bench {
     /// A side's cluster with default timeouts.
     pub(crate) fn layout(&self, side: Side, nodes: i16) -> Result<Layout> {
         let (directory, nodes) = (self.subdirectory(&side.to_string()), nodes.unsigned_abs());
-        Ok(match side {
+        let layout = match side {
             Side::Kafka => self.kafka.as_ref().context("no --kafka")?.layout(&directory, nodes),
             Side::Baseline(index) => Layout::new(&self.baselines[index], &directory, nodes),
             _ => Layout::new(&self.ottla, &directory, nodes),
-        })
+        };
+        // The sides have different defaults.
+        Ok(Layout { states_replication: true, ..layout })
     }
 
     pub(crate) fn franz_go(&self) -> Result<PathBuf> {

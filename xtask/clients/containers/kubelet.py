@@ -25,6 +25,8 @@ SERVICE = f"ottla.{shipped.NAMESPACE}.svc.cluster.local"
 
 # These suit one emulated CPU. The chart's probes and its hook keep their defaults.
 VALUES = {
+    # All pods share the only node.
+    "antiAffinity": "preferred",
     "config": {
         "controller.quorum.election.timeout.ms": 2000,
         "broker.session.timeout.ms": 18000,

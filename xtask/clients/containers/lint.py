@@ -30,7 +30,7 @@ EVERY_OPTION = {
     "racks": {"enabled": True},
     "registry": {"enabled": True},
     "external": {"enabled": True, "host": "k{id}.example.com", "allowPlaintext": True},
-    "antiAffinity": "required",
+    "antiAffinity": "preferred",
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "dedicated", "operator": "Exists"}],
     "topologySpreadConstraints": [

@@ -82,6 +82,7 @@ impl<'a> Run<'a> {
     fn start(log: &'a mut StepLog, builds: &'a Builds, directory: &Path) -> Result<Self> {
         let started_at = Instant::now();
         let layout = Layout::new(&builds.released, &directory.join("cluster"), NODES);
+        let layout = Layout { states_replication: true, ..layout };
         let layout = layout.with(SETTINGS).with(groups::SETTINGS).with([trash::SETTING]);
         let nodes = Cluster::launch(layout.with(tiering::settings(&directory.join("bucket"))?))?;
 

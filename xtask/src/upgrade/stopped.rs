@@ -20,6 +20,7 @@ const REMEDY: &str = "stop all nodes";
 
 pub(super) fn check(_: &mut StepContext<'_>, builds: &Builds, directory: &Path) -> Result<String> {
     let layout = Layout::new(&builds.released, &directory.join("cluster"), NODES);
+    let layout = Layout { states_replication: true, ..layout };
     let mut nodes = Cluster::launch(layout.with(SETTINGS))?;
     let mut records = String::new();
 

@@ -109,9 +109,9 @@ resources:
 # below min.insync.replicas. It then stops anyway. The grace period is derived from this.
 safeStopTimeoutSeconds: 300
 
-# `required` never puts two pods on one machine; `preferred` does if there are too few machines.
-# `affinity` replaces both.
-antiAffinity: preferred
+# `required` gives each broker a machine of its own, and leaves a pod pending if there are too few.
+# `preferred` then lets pods share one, whose loss may take every replica. `affinity` replaces both.
+antiAffinity: required
 affinity: {}
 nodeSelector: {}
 tolerations: []

@@ -179,14 +179,14 @@ mod tests {
     }
 
     #[test]
-    fn three_nodes_default_to_replication_factor_three() {
+    fn three_nodes_are_voters_and_state_no_replication_factor() {
         let three = Cluster::new(layout(Path::new("/dir"), "").unwrap()).unwrap();
         assert_eq!(three.bootstrap(), "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094");
         for node in three.nodes() {
             let config = config(node).unwrap();
             assert!(config.roles.broker && config.roles.controller);
             assert_eq!(config.quorum.voters.len(), 3);
-            assert_eq!(config.default_replication_factor, 3);
+            assert_eq!(node.properties.get("default.replication.factor"), None);
             assert_eq!(config.admin_listener.unwrap().port, 11_091 + node.id);
             assert_eq!(config.log_dirs, [Path::new(&format!("/dir/node-{}", node.id))]);
         }

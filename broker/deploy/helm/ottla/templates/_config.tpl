@@ -33,16 +33,7 @@ The keys that all nodes share. The registration never times out: a broker that g
 the quorum would stop one of its voters, and the restart backoff would keep the voters apart.
 */}}
 {{- define "ottla.sharedConfig" -}}
-{{- $factor := min 3 .Values.replicas -}}
-{{- $minIsr := max 1 (sub $factor 1) -}}
 {{- $config := dict
-  "default.replication.factor" $factor
-  "min.insync.replicas" $minIsr
-  "offsets.topic.replication.factor" $factor
-  "share.coordinator.state.topic.replication.factor" $factor
-  "share.coordinator.state.topic.min.isr" $minIsr
-  "transaction.state.log.replication.factor" $factor
-  "transaction.state.log.min.isr" $minIsr
   "initial.broker.registration.timeout.ms" "2147483647"
   "ottla.balancer.enable" "true"
 -}}
