@@ -147,9 +147,10 @@ fn compare_topics(
                 comparison.count(Kind::Topics, 1, 0);
                 compared.push(local.id);
                 let ours = local.partitions().map(|(_, it)| it.replication_factor()).min();
-                let theirs = topic.partitions.iter().map(|it| it.replica_nodes.len()).min();
-                less_replicated
-                    .extend((ours < theirs && config.replication_factor < 0).then_some(name));
+                let is_stated = config.replication_factor.is_some_and(|factor| factor > 0);
+                if !is_stated && ours < Some(replication_factor(topic)) {
+                    less_replicated.insert(name);
+                }
             }
             None if !config.selects_topic(name.as_str()) => _ = excluded.insert(name),
             None => {
@@ -265,6 +266,7 @@ async fn copy_topics(
             partition_count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
             source_leader_epoch: epochs.fold(LeaderEpoch(0), LeaderEpoch::max),
             configs,
+            replication_factor: replication_factor(topic).try_into().unwrap_or(i16::MAX),
         };
         changes.extend(match local {
             Some(local) => as_change_of(image, local, change),
@@ -285,6 +287,12 @@ async fn copy_topics(
         problems.push(of_topic(&refused.name, problem(cause, remedy)));
     }
     Ok(())
+}
+
+/// The smallest replica count, because a partition lists more during a reassignment.
+fn replication_factor(topic: &MetadataResponseTopic) -> usize {
+    let counts = topic.partitions.iter().map(|partition| partition.replica_nodes.len());
+    counts.filter(|count| *count > 0).min().unwrap_or(0)
 }
 
 /// `None` if the local topic needs no change. A lagging broker of the source may list too few partitions.

@@ -30,6 +30,7 @@ mod groups;
 mod help;
 mod import;
 mod kafka_commands;
+mod kept_copies;
 mod lives;
 mod log_dirs;
 mod logging;

@@ -189,7 +189,7 @@ impl TopicPlan {
             topic_configs::translate(&name, &source.configs, replicas_max, defaults);
         if let Some(own) = own.filter(|own| replication_factor.is_none() && *own > broker_count) {
             let detail = format!(
-                "its replication factor falls from {own} to {broker_count}, the number of live brokers"
+                "its replication factor falls from {own} to {broker_count}, the number of brokers"
             );
             notes.push(Note::new(NoteKind::LeftOut, name.as_str(), detail));
         }

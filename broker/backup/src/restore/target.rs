@@ -11,7 +11,10 @@ use client::{Admin, Cluster, cluster::Pool};
 use futures_util::future::{BoxFuture, try_join_all};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, Request, TopicId, TopicName, Uuid,
-    api::metadata::{MetadataRequest, MetadataRequestTopic},
+    api::{
+        describe_cluster::DescribeClusterRequest,
+        metadata::{MetadataRequest, MetadataRequestTopic},
+    },
 };
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +31,7 @@ pub(super) struct Target {
     pub(super) admin: Admin,
     pub(super) pool: Pool,
     pub(super) restore_id: Uuid,
-    /// The live brokers at the start.
+    /// The registered brokers at the start. One that is down for a moment must not cost a replica.
     pub(super) broker_count: i16,
     timeout: Duration,
     /// Chooses the broker for [`Self::call`]. Each retry uses the next, since one may be cut off from the controller.
@@ -60,14 +63,23 @@ impl Target {
 
         let mut retries = target.retries();
         let broker_count = loop {
-            match cluster.refresh(&[]).await.map(|_| cluster.brokers().len()) {
-                Ok(0) => retries.wait("the cluster has no live broker").await?,
+            match target.registered_brokers().await {
+                Ok(0) => retries.wait("the cluster has no broker").await?,
                 Ok(count) => break count,
                 Err(error) => retries.wait_if_retriable(error).await?,
             }
         };
         target.broker_count = i16::try_from(broker_count).unwrap_or(i16::MAX);
         Ok(target)
+    }
+
+    async fn registered_brokers(&self) -> Result<usize, client::Error> {
+        self.cluster.refresh(&[]).await?;
+
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let response = self.call(&request).await?;
+        check(response.error_code, "DescribeCluster", None)?;
+        Ok(response.brokers.len())
     }
 
     pub(super) fn retries(&self) -> Retries<'_> {

@@ -96,7 +96,7 @@ struct Flags {
     /// The most bytes per second that each broker copies, such as 50MB, or `none`.
     #[arg(long, value_name = "RATE")]
     throttle: Option<Rate>,
-    /// The replication factor of new topics [default: this cluster's].
+    /// The replication factor of new topics [default: the source's, up to the number of brokers].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A config of all its topics, which wins over the source's. Repeat the flag for several.

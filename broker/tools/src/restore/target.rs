@@ -25,7 +25,7 @@ use tokio::time::sleep;
 
 use crate::{
     Error,
-    cluster::{describe_metadata, manage_remote_logs},
+    cluster::{describe_cluster, describe_metadata, manage_remote_logs},
     connect::Connect,
     offset_lookup::{OffsetLookup, Offsets},
     setting::Setting,
@@ -112,19 +112,21 @@ impl RestoreTarget {
     pub(super) async fn connect(connect: &Connect, url: &str) -> Result<Self, Error> {
         let cluster = connect.cluster(false).await?;
         let admin = Admin::new(cluster.clone());
-        let brokers = cluster.brokers();
-        for broker in &brokers {
+        for broker in &cluster.brokers() {
             check_store(&admin, broker.id, url).await?;
         }
         check_metadata_version(&cluster).await?;
         let topics = admin.list_topics().await?;
+        // A broker that is down for a moment must not cost the topics a replica.
+        let registered = describe_cluster(&cluster, false).await?.brokers;
+
         let mut target = Self {
             connect: connect.clone(),
             cluster,
             serving_at_start: 0,
             cluster_id: admin.describe_cluster().await?.cluster_id,
             admin,
-            broker_count: brokers.len(),
+            broker_count: registered.len(),
             topics: topics.iter().map(|topic| (topic.name.clone(), topic.id)).collect(),
         };
         target.serving_at_start = target.remote_logs().await?.serving;

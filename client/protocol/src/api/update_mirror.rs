@@ -48,6 +48,8 @@ crate::api! {
         source_leader_epoch: LeaderEpoch { 0.. },
         /// The topic configs to set or remove.
         configs: Vec<MirrorConfigEntry> { 0.. },
+        /// The fewest replicas among its partitions; zero if unknown.
+        replication_factor: i16 { 0.., tag 0 },
     }
 
     struct PartitionFindings {

@@ -38,8 +38,9 @@ crate::config_keys! {
     "mirror.offsets.interval.ms": Int = "5000", at_least(10);
     /// How long the source must receive no record before a promotion completes, in milliseconds.
     "mirror.promote.quiet.ms": Int = "5000", at_least(0);
-    /// The replication factor of new topics; -1 is this cluster's default.
-    "mirror.replication.factor": Short = "-1", at_least(-1);
+    /// The replication factor of new topics; -1 is this cluster's default. Unless it is set, a topic
+    /// keeps the factor that it has in the source, up to the number of brokers.
+    "mirror.replication.factor": Short = null, at_least(-1);
     /// The rate at which each broker may copy, in bytes per second; -1 is no limit.
     "mirror.throttle.bytes.per.second": Long = "-1", at_least(-1);
     /// A regular expression for further topic configs that are not copied.
@@ -115,8 +116,8 @@ pub struct MirrorConfig {
     pub copies_acls: bool,
     /// The configs of all its topics, which win over the source's.
     pub topic_configs: Overrides,
-    /// That of new topics; -1 for the cluster's default.
-    pub replication_factor: i16,
+    /// That of new topics; -1 for the cluster's default, and `None` for the source's.
+    pub replication_factor: Option<i16>,
     /// The throttle of each broker.
     pub bytes_per_second_max: Option<u64>,
     /// The time between two searches for changes in the source's metadata.
@@ -163,12 +164,13 @@ impl MirrorConfig {
 
     /// Parses a stored configuration, which may have keys of a later build.
     pub(crate) fn resolve(entries: &[MirrorConfigEntry]) -> Self {
-        let value = |name: &str| {
+        let optional = |name: &str| {
             let def = mirror_key(name).expect("the key is in MIRROR_KEYS");
             let set = values(entries).filter(|(key, _)| *key == name).last();
             let parsed = set.and_then(|(_, text)| def.parse(text).ok());
-            parsed.or_else(|| def.default_value()).expect("these keys have a default")
+            parsed.or_else(|| def.default_value())
         };
+        let value = |name: &str| optional(name).expect("this key has a default");
 
         let pattern = |name: &str| NamePattern::new(value(name).text()).unwrap_or_default();
         let time = |name: &str| Duration::from_millis(value(name).number().unsigned_abs());
@@ -183,8 +185,8 @@ impl MirrorConfig {
             security: security.map(owned).collect(),
             copies_acls: value(ACLS_ENABLE).boolean(),
             topic_configs: topic_configs.map(owned).collect(),
-            replication_factor: i16::try_from(value("mirror.replication.factor").number())
-                .expect("the key is a short"),
+            replication_factor: optional("mirror.replication.factor")
+                .map(|factor| i16::try_from(factor.number()).expect("the key is a short")),
             bytes_per_second_max: value("mirror.throttle.bytes.per.second")
                 .number()
                 .try_into()

@@ -257,7 +257,8 @@ impl Update {
             } else if existing + sources.len() >= TOPICS_MAX {
                 too_many_topics()
             } else {
-                request.topics.push(creatable(source, config.replication_factor));
+                let factor = config.replication_factor.unwrap_or_else(|| self.kept_factor(source));
+                request.topics.push(creatable(source, factor));
                 sources.insert(name, (source.source_topic_id, epoch));
                 continue;
             };
@@ -284,6 +285,16 @@ impl Update {
         }
 
         self.add(as_mirror_topics(records, states));
+    }
+
+    /// The source's replication factor, as far as there are brokers. -1 if it is unknown.
+    fn kept_factor(&self, source: &SourceTopic) -> i16 {
+        if source.replication_factor < 1 {
+            return -1;
+        }
+        let brokers =
+            self.image.brokers().iter().filter(|broker| !self.image.is_cordoned(broker.id));
+        source.replication_factor.min(brokers.count().try_into().unwrap_or(i16::MAX)).max(1)
     }
 
     fn add(&mut self, records: Vec<MetadataRecord>) {

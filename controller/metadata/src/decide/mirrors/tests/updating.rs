@@ -160,3 +160,19 @@ fn stored_differences_keep_the_epoch_outlast_a_failover_and_end_with_the_mirror(
     cluster.succeed(&action(DELETE, None));
     assert_eq!(stored(&cluster), None);
 }
+
+#[test]
+fn new_topic_keeps_the_factor_of_its_source_unless_the_mirror_states_one() {
+    // A source factor of 0 is unknown.
+    for (stated, of_source, expected) in
+        [("null", 1, 1), ("null", 2, 2), ("null", 4, 4), ("null", 5, 4), ("2", 3, 2), ("3", 0, 3)]
+    {
+        let mut cluster = TestCluster::with_brokers(4);
+        cluster.fence(4);
+        cluster.succeed(&creation(&[("mirror.replication.factor", stated)]));
+
+        let topic = SourceTopic { replication_factor: of_source, ..source("a", 1, 5) };
+        assert_eq!(cluster.copy(vec![topic]), []);
+        assert_eq!(cluster.partition("a", 0).replicas.len(), expected, "{stated}, {of_source}");
+    }
+}
