@@ -163,7 +163,7 @@ scenarios! {
         awaited_brokers::move_waits_for_its_unregistered_source,
         awaited_brokers::unclean_election_gives_up_an_unregistered_broker,
         awaited_brokers::election_waits_for_brokers_that_recover_their_logs,
-        awaited_brokers::time_limit_starts_when_a_hung_broker_is_stopped,
+        awaited_brokers::only_an_unclean_election_gives_up_stopped_brokers,
     }
     COPIES on (copies::three_initial_controllers) {
         copies::cloned_voter_takes_no_address,

@@ -184,3 +184,27 @@ fn partitions_are_paged_and_bad_arguments_are_refused() {
     expect("topic elect t", &["partitions 0-4: the preferred replica already leads"]);
     expect("topic elect t --unclean --execute", &["partitions 0-4: not offline"]);
 }
+
+#[test]
+fn printed_election_ends_the_wait_of_an_internal_topic() {
+    let mut cluster = Cluster::start();
+    let topic = "__consumer_offsets";
+    cluster.run(&format!("topic create {topic} --replica-assignment 2:3"), "");
+    let explain = format!("topic explain {topic}");
+    cluster.wait(&explain, |report| report["healthy_partitions"] == 1);
+
+    // Broker 2 was the last in the ISR, and returns from a crash. Only broker 3 may have more.
+    cluster.kill(3);
+    cluster.kill(2);
+    cluster.start_broker(2);
+    let report = cluster.wait(&explain, |report| {
+        report["problems"][0]["partitions"][0]["unclean_election"]["winner"] == 2
+    });
+    assert_eq!(cluster.json("cluster status")["offline_partitions"], 1);
+
+    let remedies = report["problems"][0]["remedies"].as_array().unwrap();
+    assert!(remedies.iter().any(|remedy| remedy.to_string().contains("no time limit")), "{report}");
+    let output = cluster.shell(remedies.last().unwrap()["command"].as_str().unwrap(), "");
+    assert!(output.status.success(), "{output:?}");
+    cluster.wait("cluster status", |status| status["offline_partitions"] == 0);
+}

@@ -314,8 +314,8 @@ bugs! {
     ExpiryTrustsLocalClock,
     /// An election that compares logs does not wait for a broker that was unregistered.
     ElectionSkipsUnregisteredBroker,
-    /// The time limit of an election also runs while the awaited broker recovers its logs.
-    RecoveringBrokerCountsAsAway,
+    /// An election that compares logs does not wait for a fenced broker.
+    ElectionSkipsFencedBroker,
     /// The elections of a disaster recovery are not recorded as lossy.
     RecoveryElectionNotLossy,
     /// The active controller records a member's new address without a request to the old one.

@@ -35,7 +35,7 @@ pub enum ElectionKind {
     Eligible,
     /// ISR and ELR were empty, all replicas reported their logs, and this one is the most complete.
     MostComplete,
-    /// The same, but a replica did not report in time, or committed records are known to be lost.
+    /// The same, but committed records are known to be lost.
     BestAvailable,
     /// The last known leader, elected because ISR and ELR are empty. It shut down uncleanly, so it
     /// may have lost records.

@@ -5,14 +5,14 @@
 //! for the leader epoch and the broker registration in which it was taken, so the log has not
 //! changed since.
 //!
-//! | ISR and ELR | unclean election | awaited | after the time limit |
-//! |---|---|---|---|
-//! | empty | disabled | all replicas | the best report wins, once the last known leader is back |
-//! | any | enabled | the available replicas | the best report wins |
-//! | not empty | disabled | a member | nothing |
+//! | ISR and ELR | unclean election | awaited |
+//! |---|---|---|
+//! | empty | disabled | all replicas |
+//! | not empty | disabled | a member |
+//! | any | enabled | the available replicas, briefly; see [`ElectionTimers`] |
 //!
-//! No time limit runs while a former ELR member is unregistered: only an unclean election gives up
-//! its records. Nor does one run for a broker that is recovering its logs; see [`ElectionTimers`].
+//! A missing replica may have the only copy of a committed record, so no timeout ends the wait for
+//! it. Only an unclean election does, which the topic allows or an operator requests.
 //!
 //! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only
 //! because it crashed then proves that the best reported log is complete, and no other replica is
@@ -20,7 +20,7 @@
 //! that it truncates; see [`Partition::early_election_epoch`].
 //!
 //! After an undelete, an empty log may be one that its broker has erased from the trash. It then
-//! proves nothing, and no time limit runs while only a missing report can show a complete log.
+//! proves nothing.
 
 mod timers;
 
@@ -33,7 +33,7 @@ use protocol::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, api::describe_replicas::EpochStart, bug,
 };
 
-pub use self::timers::{ElectionTimers, Overdue};
+pub use self::timers::ElectionTimers;
 use crate::{
     ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, Partition, Settings,
     config::TopicConfig,
@@ -43,10 +43,10 @@ use crate::{
         log_choice::best_rank,
         reports::{ELECTIONS_PER_DECISION_MAX, Survey},
     },
-    record::{DamageKind, FenceReason, LogComparison, PartitionChangeRecord},
+    record::{DamageKind, LogComparison, PartitionChangeRecord},
 };
 
-/// An election that waits for missing reports, and proceeds without them after its time limit.
+/// An unclean election that waits for the report of an available replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ElectionWait {
     /// The partition's topic.
@@ -55,13 +55,7 @@ pub struct ElectionWait {
     pub partition: PartitionIndex,
     /// The leader epoch in which the partition has no leader.
     pub leader_epoch: LeaderEpoch,
-    /// Whether it is an unclean election, which waits only for available replicas.
-    pub is_unclean: bool,
 }
-
-/// The elections whose time limit is running, each with the brokers that it would wait for if they
-/// were running: those that have not reported, or are still starting.
-pub type ElectionWaits = BTreeMap<ElectionWait, Vec<BrokerId>>;
 
 /// One replica's report.
 #[derive(Clone, Copy, Debug)]
@@ -220,8 +214,6 @@ struct Erasures {
     has_empty_log: bool,
     /// Whether a log has records although those of all former ELR members are empty.
     lacks_complete_log: bool,
-    /// Whether a former ELR member has not reported, and the logs of the others are empty.
-    awaits_complete_log: bool,
 }
 
 impl<'a> Reports<'a> {
@@ -327,19 +319,12 @@ impl<'a> Reports<'a> {
 
     fn erasures(&self, partition: &Partition) -> Erasures {
         let has_records = |log: &ReplicaLog<'_>| log.position.log_end_offset > Offset(0);
-        let former_elr = &partition.former_elr;
         let has_complete_log =
-            former_elr.iter().any(|id| self.of_replica(*id).is_some_and(has_records));
-
-        // A disaster recovery forgets the complete replicas. If the topic was deleted before its
-        // first election, any replica may be one.
-        let candidates = if former_elr.is_empty() { &partition.replicas } else { former_elr };
+            partition.former_elr.iter().any(|id| self.of_replica(*id).is_some_and(has_records));
 
         Erasures {
             has_empty_log: !self.logs.iter().all(has_records),
             lacks_complete_log: !has_complete_log && self.logs.iter().any(has_records),
-            awaits_complete_log: !has_complete_log
-                && candidates.iter().any(|id| !self.reported.contains_key(id)),
         }
     }
 
@@ -354,6 +339,7 @@ impl<'a> Reports<'a> {
         let is_awaited = |id: &BrokerId| {
             self.of_replica(*id).is_none()
                 && !(bug!(ElectionSkipsUnregisteredBroker) && image.brokers().get(*id).is_none())
+                && !(bug!(ElectionSkipsFencedBroker) && !image.brokers().is_active(*id))
         };
         // An undecided log may still grow beyond its reported end.
         let has_undecided = self.reported.values().any(|report| report.is_undecided);
@@ -367,17 +353,6 @@ impl<'a> Reports<'a> {
         let comparison =
             if is_complete { LogComparison::Complete } else { LogComparison::Incomplete };
         Some(Winner { leader, comparison })
-    }
-
-    /// The replicas that have not reported, or cannot lead yet because their broker is starting.
-    fn pending_replicas(&self, image: &ClusterImage, partition: &Partition) -> Vec<BrokerId> {
-        let is_starting = |id: &BrokerId| {
-            let broker = image.brokers().get(*id);
-            broker
-                .is_some_and(|broker| broker.fenced && broker.fence_reason == FenceReason::Starting)
-        };
-        let is_pending = |id: &BrokerId| !self.reported.contains_key(id) || is_starting(id);
-        partition.replicas.iter().copied().filter(is_pending).collect()
     }
 }
 
@@ -400,15 +375,15 @@ impl ClusterImage {
     }
 
     /// Elects the leaders that the reports determine, and those of the `overdue` elections. The
-    /// response has the elections whose time limit is running.
+    /// response has the unclean elections that still wait.
     pub fn elect_from_reports(
         &self,
         reports: &LogReports,
         overdue: &BTreeSet<ElectionWait>,
         settings: &Settings,
-    ) -> Decision<ElectionWaits> {
+    ) -> Decision<BTreeSet<ElectionWait>> {
         let survey = Survey::new(self, reports);
-        let mut decision = Decision::unchanged(ElectionWaits::new());
+        let mut decision = Decision::unchanged(BTreeSet::new());
 
         for (key @ (topic_id, index), partition) in self.leaderless(&survey) {
             let Some(topic) = self.topics().by_id(topic_id) else { continue };
@@ -431,51 +406,32 @@ impl ClusterImage {
                 continue;
             }
 
-            let is_unclean = config.unclean_leader_election_enable;
-            let has_no_complete_replica = partition.has_no_complete_replica();
-            let last_known = partition.last_known_elr.first().copied();
-            let available_last_known =
-                last_known.filter(|id| has_no_complete_replica && self.may_lead(partition, *id));
-            let relies_on_unregistered =
-                partition.formerly_complete().any(|id| self.brokers().get(id).is_none());
-            let wait = ElectionWait {
-                topic_id,
-                partition: index,
-                leader_epoch: partition.leader_epoch,
-                is_unclean,
-            };
-
             // A full comparison counts only if there is no ISR or ELR member to wait for.
-            let best_of_all =
-                reports.best_of_all(self, partition).filter(|_| has_no_complete_replica);
+            let best_of_all = reports
+                .best_of_all(self, partition)
+                .filter(|_| partition.has_no_complete_replica());
             let winner = match best_of_all {
                 Some(winner) if bug!(ElectionIgnoresLogs) => {
-                    available_last_known.map(|leader| Winner { leader, ..winner })
+                    let last_known = partition.last_known_elr.first().copied();
+                    let available = last_known.filter(|id| self.may_lead(partition, *id));
+                    available.map(|leader| Winner { leader, ..winner })
                 }
                 Some(winner) if erasures.lacks_complete_log => {
                     Some(Winner { comparison: LogComparison::Incomplete, ..winner })
                 }
                 Some(winner) => Some(winner),
-                // No time limit runs until an ELR member or the last known leader is back.
-                None if !is_unclean && available_last_known.is_none() => None,
-                // If it were still registered, such a broker might be in the ELR.
-                None if !is_unclean && relies_on_unregistered => None,
-                None if !is_unclean && erasures.awaits_complete_log => None,
-                None => {
-                    decision.response.insert(wait, reports.pending_replicas(self, partition));
-
-                    let may_proceed = overdue.contains(&wait)
-                        || (is_unclean && reports.covers_available(self, partition));
-                    if !may_proceed {
+                None if config.unclean_leader_election_enable => {
+                    let leader_epoch = partition.leader_epoch;
+                    let wait = ElectionWait { topic_id, partition: index, leader_epoch };
+                    if !reports.covers_available(self, partition) && !overdue.contains(&wait) {
+                        decision.response.insert(wait);
                         continue;
                     }
 
-                    let comparison =
-                        if is_unclean { LogComparison::None } else { LogComparison::Incomplete };
-                    reports
-                        .best_available(self, partition)
-                        .map(|leader| Winner { leader, comparison })
+                    let best = reports.best_available(self, partition);
+                    best.map(|leader| Winner { leader, comparison: LogComparison::None })
                 }
+                None => None,
             };
 
             if let Some(Winner { leader, comparison }) = winner

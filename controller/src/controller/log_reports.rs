@@ -5,11 +5,9 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use client::warnings::Warnings;
 use metadata::{
-    ClusterImage,
     generation::LogReports,
-    log_comparison::{ElectionTimers, ElectionWait, ElectionWaits},
+    log_comparison::{ElectionTimers, ElectionWait},
 };
 use protocol::{
     ErrorCode,
@@ -20,26 +18,21 @@ use tokio::time::{Instant, sleep};
 use super::Controller;
 use crate::disaster_recovery::generation::ReportLogsRequest;
 
-/// The key for how long an election waits for a replica that may hold more records.
-const TIMEOUT_KEY: &str = "ottla.unclean.recovery.timeout.ms";
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
-
 /// How often a requested unclean election checks for the reports of the available replicas.
 const UNCLEAN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The time limits of the elections in one Raft term.
+/// The time limits of the unclean elections in one Raft term.
 #[derive(Debug)]
 pub(super) struct TermTimers {
     term: u64,
     /// The time of the term's first report.
     started_at: Instant,
     timers: ElectionTimers,
-    warnings: Warnings,
 }
 
 impl TermTimers {
     fn new(term: u64, started_at: Instant) -> Self {
-        Self { term, started_at, timers: ElectionTimers::default(), warnings: Warnings::default() }
+        Self { term, started_at, timers: ElectionTimers::default() }
     }
 }
 
@@ -89,7 +82,7 @@ impl Controller {
     async fn elect_from_reports(&self, term: u64, reports: LogReports) -> Result<(), ErrorCode> {
         let image = self.image();
         let mut decision = image.elect_from_reports(&reports, &BTreeSet::new(), &self.settings);
-        let overdue = self.overdue_elections(term, &image, &decision.response);
+        let overdue = self.overdue_elections(term, &decision.response);
         if !overdue.is_empty() {
             decision = image.elect_from_reports(&reports, &overdue, &self.settings);
         }
@@ -103,51 +96,18 @@ impl Controller {
         Ok(())
     }
 
-    /// Updates the time limits, and returns the elections that may proceed without missing reports.
+    /// Updates the time limits, and returns the unclean elections that wait no longer.
     fn overdue_elections(
         &self,
         term: u64,
-        image: &ClusterImage,
-        waits: &ElectionWaits,
+        waits: &BTreeSet<ElectionWait>,
     ) -> BTreeSet<ElectionWait> {
         let now = Instant::now();
-        let (running, session_timeout) = {
-            let sessions = self.sessions.lock();
-            (sessions.running_brokers(image, now), sessions.timeout())
-        };
-
         let mut guard = self.election_timers.lock();
         guard.take_if(|timers| timers.term != term);
+
         let current = guard.get_or_insert_with(|| TermTimers::new(term, now));
-        let elapsed = now.saturating_duration_since(current.started_at);
-        let mut overdue =
-            current.timers.update(waits, &running, self.report_timeout(image), elapsed);
-
-        // The heartbeats of a recovering broker may not have reached a new controller yet.
-        if elapsed < session_timeout {
-            overdue.elections.retain(|wait| wait.is_unclean);
-        }
-
-        if !overdue.held_up_by.is_empty() && current.warnings.are_due() {
-            for (broker, partitions) in overdue.held_up_by {
-                tracing::warn!(
-                    %broker,
-                    partitions,
-                    "partitions stay offline until a running broker has recovered its logs; if it \
-                     hangs, stop it or hold an unclean election"
-                );
-            }
-        }
-        overdue.elections
-    }
-
-    fn report_timeout(&self, image: &ClusterImage) -> Duration {
-        let dynamic = image.configs().broker_value(self.key.node_id, TIMEOUT_KEY);
-        let value =
-            dynamic.or_else(|| self.settings.static_config.get(TIMEOUT_KEY).map(String::as_str));
-        value
-            .and_then(|text| text.trim().parse().ok())
-            .map_or(TIMEOUT_DEFAULT, Duration::from_millis)
+        current.timers.update(waits, now.saturating_duration_since(current.started_at))
     }
 
     /// Runs preferred or unclean leader elections.

@@ -203,22 +203,6 @@ impl Sessions {
                 .is_some_and(|session| session.last_heartbeat.is_some() && now < session.deadline)
     }
 
-    /// The brokers, fenced or not, whose current registration has a live session with at least one
-    /// heartbeat.
-    pub(crate) fn running_brokers(
-        &self,
-        image: &ClusterImage,
-        now: Instant,
-    ) -> BTreeMap<BrokerId, BrokerEpoch> {
-        let is_running = |id: BrokerId, session: &Session| {
-            session.last_heartbeat.is_some()
-                && now < session.deadline
-                && image.brokers().get(id).is_some_and(|broker| broker.epoch == session.epoch)
-        };
-        let running = self.by_broker.iter().filter(|(id, session)| is_running(**id, session));
-        running.map(|(id, session)| (*id, session.epoch)).collect()
-    }
-
     /// Whether a broker's process may be running although it sends no heartbeats. Either it is in
     /// its grace session, and its heartbeats went to the previous controller, or it was fenced as
     /// unresponsive and its session has not expired yet.
@@ -433,21 +417,6 @@ mod tests {
         let progress =
             Progress { applied_index: 8, caught_up_at: Some(start), behind: Some((9, later)) };
         assert_eq!(sessions.heartbeats().collect::<Vec<_>>(), [(BROKER, later, progress)]);
-    }
-
-    #[test]
-    fn fenced_broker_is_running_while_it_sends_heartbeats() {
-        let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.update_term(Some(1), &image(true), start);
-        sessions.touch(BROKER, BrokerEpoch(EPOCH.0 - 1), start);
-        assert!(sessions.running_brokers(&image(true), start).is_empty());
-
-        sessions.touch(BROKER, EPOCH, start);
-        assert_eq!(
-            sessions.running_brokers(&image(true), start),
-            BTreeMap::from([(BROKER, EPOCH)])
-        );
-        assert!(sessions.running_brokers(&image(true), start + TIMEOUT).is_empty());
     }
 
     #[test]

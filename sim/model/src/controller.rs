@@ -95,7 +95,6 @@ impl Process for Controller {
                     };
                     reports.insert(message.requester, message.broker_epoch, vec![log.clone()]);
                 }
-                // An overdue election may lose records by design.
                 self.commit(self.image.elect_from_reports(&reports, &BTreeSet::new(), settings));
             }
             Event::Receive(ref message) => {

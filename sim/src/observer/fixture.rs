@@ -210,6 +210,16 @@ impl Fixture {
         self.commit(vec![change.into()])
     }
 
+    /// Commits the election of `leader` by a comparison of logs that may have lost records.
+    pub(crate) fn commit_best_available(&mut self, leader: i32) -> &mut Self {
+        let change = PartitionChangeRecord {
+            leader: Some(BrokerId(leader)),
+            comparison: metadata::record::LogComparison::Incomplete,
+            ..self.change(&[leader])
+        };
+        self.commit(vec![change.into()])
+    }
+
     pub(crate) fn apply_change_twice(&mut self, isr: &[i32]) -> &mut Self {
         let record = MetadataRecord::from(self.change(isr));
         self.image.replay(&record);

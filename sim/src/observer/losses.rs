@@ -6,9 +6,9 @@
 //! - An unclean election. `unclean-only-if-allowed` checks that it is allowed.
 //! - The election of the last known leader (KIP-966), if at least `min.insync.replicas` replicas
 //!   have shut down uncleanly since they were last in the ISR, and one of them may really have lost
-//!   data. Process kills alone must lose nothing. An election that stops waiting for a replica's log
-//!   counts as this kind. So does one whose leader lacks committed records because it took the log of a
-//!   former ELR member as complete, although that broker's disks were rolled back.
+//!   data. Process kills alone must lose nothing. An election counts as this kind if all logs together
+//!   show that committed records are lost. So does one whose leader lacks committed records because it
+//!   took the log of a former ELR member as complete, although that broker's disks were rolled back.
 //! - The election of the most complete log of all replicas, under the same condition. It loses only
 //!   records that no replica has any more, which `best-copy-leads` checks. The election of a disaster
 //!   recovery that has all reports is of this kind, if its leader lacks committed records.
@@ -31,8 +31,8 @@ pub(crate) enum Election {
     Eligible,
     /// The ISR and the ELR were empty, and the logs of all replicas were compared.
     MostComplete,
-    /// The ISR and the ELR had no candidate, and the last known leader was elected, or the best of some
-    /// logs.
+    /// The ISR and the ELR had no candidate, and the last known leader was elected, or the best of
+    /// logs that are all known to be incomplete.
     LastKnown,
     /// Any other replica was elected.
     Unclean,
@@ -54,6 +54,9 @@ pub(crate) struct Losses {
     pub(crate) void_before: LeaderEpoch,
     /// The brokers that a reassignment removed. Their failures excuse no loss.
     pub(crate) former_replicas: BTreeSet<BrokerId>,
+    /// The replicas that have been closed ever since the partition lost its leader. The controller
+    /// cannot know their logs.
+    pub(crate) unseen_replicas: BTreeSet<BrokerId>,
 }
 
 impl Losses {

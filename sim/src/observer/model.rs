@@ -706,6 +706,10 @@ impl Model {
         partition.replicas_decided(before.as_ref(), after);
         partition.elected.insert(after.leader_epoch, after.leader);
         self.coverage.reach_if(after.leader.is_none(), point::LEADERLESS);
+        if before.as_ref().is_none_or(|before| before.leader_epoch != after.leader_epoch) {
+            let closed = partition.replicas.iter().filter(|(_, replica)| !replica.is_open);
+            partition.losses.unseen_replicas = closed.map(|(broker, _)| *broker).collect();
+        }
         let Some(before) = before else { return };
         let (was, is) = (before.isr.len(), after.isr.len());
         self.coverage.reach_if(is < was, point::ISR_SHRUNK);
@@ -778,6 +782,7 @@ impl Model {
                 coverage.reach_if(lost, point::POWER_LOSS_TOOK_RECORDS);
                 let before = std::mem::take(&mut replica.log);
                 replica.opened(log, high_watermark);
+                partition.losses.unseen_replicas.remove(&id);
                 partition.forget_acks_by_leader(&before, id, coverage);
             }
             Event::Closed => {

@@ -270,12 +270,12 @@ pub(super) const BUGS: &[PlantedBug] = &[
         scenario: "move_waits_for_its_unregistered_source",
         properties: &[UNCLEAN_ONLY_IF_ALLOWED],
     },
-    // After a power loss, the broker with the most records may be the slowest to recover its logs.
+    // After a power loss, the broker with the most records may be the last to return.
     PlantedBug {
-        bug: Bug::RecoveringBrokerCountsAsAway,
-        title: "An election's time limit runs while a broker recovers its logs",
+        bug: Bug::ElectionSkipsFencedBroker,
+        title: "An election does not wait for a broker that is down",
         tier: Tier::A,
-        scenario: "election_waits_for_brokers_that_recover_their_logs",
+        scenario: "only_an_unclean_election_gives_up_stopped_brokers",
         properties: &[UNCLEAN_ONLY_IF_ALLOWED],
     },
     // A clean shutdown keeps the replica in the ELR, although its files were lost afterwards.

@@ -1,5 +1,5 @@
 //! Scenarios in which an election must wait for the broker with the best log: one that an operator
-//! has unregistered, or one that is slow to recover its logs.
+//! has unregistered, one that is down, or one that is slow to recover its logs.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ use crate::{
     world::World,
 };
 
-/// Longer than the time limit of an election in these clusters and a broker session together.
-const BEYOND_TIME_LIMIT: Duration = Duration::from_secs(45);
+/// How long a partition must stay offline: longer than every timeout of the controller.
+const OFFLINE_TIME: Duration = Duration::from_secs(90);
 
 /// Longer than any of these scenarios.
 const STALL_TIME: Duration = Duration::from_secs(3600);
@@ -77,8 +77,8 @@ pub(super) async fn unclean_election_gives_up_an_unregistered_broker(world: Worl
     fixture.expect_acked_records().await
 }
 
-/// The followers have all records, and need longer for their recovery than the election's time
-/// limit. For half of the seeds, the active controller changes meanwhile.
+/// The followers have all records, and their recovery is slow. For half of the seeds, the active
+/// controller changes meanwhile.
 pub(super) async fn election_waits_for_brokers_that_recover_their_logs(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let followers = restart_with_stalled_followers(&mut fixture).await?;
@@ -98,17 +98,18 @@ pub(super) async fn election_waits_for_brokers_that_recover_their_logs(world: Wo
     fixture.expect_acked_records().await
 }
 
-/// The recovery of the followers hangs. The operator stops them, and the time limit then applies.
-pub(super) async fn time_limit_starts_when_a_hung_broker_is_stopped(world: World) -> Result<()> {
+/// The recovery of the followers hangs. The operator stops them, and later gives up their records.
+pub(super) async fn only_an_unclean_election_gives_up_stopped_brokers(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
     let followers = restart_with_stalled_followers(&mut fixture).await?;
-    expect_to_stay_offline(&fixture).await?;
-
     for follower in &followers {
         follower.kill();
         follower.latency().reset();
     }
+
+    expect_to_stay_offline(&fixture).await?;
+    request_unclean_election(&world, &fixture.partition).await?;
     world.leader(&fixture.partition).await?;
 
     followers.iter().for_each(Machine::start);
@@ -172,7 +173,7 @@ async fn restart_with_stalled_followers(fixture: &mut PartitionFixture) -> Resul
 }
 
 async fn expect_to_stay_offline(fixture: &PartitionFixture) -> Result<()> {
-    sleep(BEYOND_TIME_LIMIT).await;
+    sleep(OFFLINE_TIME).await;
 
     let leader = fixture.world.view.leader_of(&fixture.partition);
     let details = format!("{leader:?} was elected without the log of an awaited broker");

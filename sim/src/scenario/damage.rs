@@ -9,7 +9,7 @@ use storage::{
     disk::{Disk, Mode},
     trash::TrashClass,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::{
     checks::as_violation,
@@ -19,6 +19,7 @@ use super::{
     reassignment::state,
     three_brokers,
     transaction_fixture::TransactionFixture,
+    unclean::request_unclean_election,
 };
 use crate::{
     cluster_spec::ClusterSpec,
@@ -44,9 +45,7 @@ const HANG_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Three brokers whose leaders would wait for a lagging follower far longer than any scenario takes.
 pub(super) fn three_brokers_with_long_lag() -> ClusterSpec {
-    three_brokers()
-        .with("replica.lag.time.max.ms=600000")
-        .with("ottla.unclean.recovery.timeout.ms=20000")
+    three_brokers().with("replica.lag.time.max.ms=600000")
 }
 
 /// A replica's files with this extension, in order.
@@ -94,8 +93,8 @@ pub(super) async fn most_complete_log_leads_after_power_loss(world: World) -> Re
     fixture.expect_acked_records().await
 }
 
-/// Only the last known leader returns in time, with a short log. The others keep the records that
-/// they must truncate beside their logs.
+/// Only the last known leader returns, with a short log, and an operator elects it. The others keep
+/// the records that they must truncate beside their logs.
 pub(super) async fn late_replica_sets_its_extra_records_aside(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
@@ -110,11 +109,11 @@ pub(super) async fn late_replica_sets_its_extra_records_aside(world: World) -> R
         follower.kill();
     }
     leader.start();
-    let since = Instant::now();
+    leader.wait_until_serving().await?;
+    request_unclean_election(&world, &fixture.partition).await?;
     let is_marked =
         || state(&world, &fixture.partition).is_some_and(|it| it.lossy_epoch == it.leader_epoch);
     world.wait_for("an election that may have lost records", is_marked).await?;
-    ensure!(since.elapsed() >= Duration::from_secs(20), "the election did not wait");
 
     start_in_any_order(&world).await?;
     let lost = fixture.take_lost_offsets().await?;

@@ -92,7 +92,7 @@ struct Comparison {
 impl Comparison {
     /// Says what the comparison lacks, and which brokers the elections will wait for.
     fn warn(&self, context: &mut Context, name: &TopicName) {
-        let Self { topic, survey, forecast } = self;
+        let Self { survey, forecast, .. } = self;
         survey.warn_of_gaps(context);
         if survey.entries.iter().any(|entry| entry.is_deleted_log() && !entry.is_verified()) {
             context
@@ -103,12 +103,10 @@ impl Comparison {
         if !awaited.is_empty() {
             context.warn(format_args!(
                 "even with --accept-loss, partitions may stay offline until broker {} returns, or \
-                 until `ottla topic elect {} --unclean` gives up its records",
+                 until `ottla topic elect {} --unclean` goes on without its logs",
                 ids_cell(&awaited),
                 shell_word(name.as_str())
             ));
-        } else if topic.partitions.iter().any(|partition| !partition.offline_replicas.is_empty()) {
-            context.note("a replica is offline, so its partition may have no leader for a minute");
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::{
     wait::WaitNotes,
 };
 
-/// The default limit of the whole command. An election waits a minute for a replica that is down.
+/// The default limit of the whole command.
 const TIME_MAX: Duration = Duration::from_secs(90);
 
 /// The limit for one round of ListOffsets requests.

@@ -1,4 +1,7 @@
-use protocol::{BrokerEpoch, ErrorCode};
+use protocol::{
+    BrokerEpoch, ErrorCode,
+    api::elect_leaders::{ELECTION_UNCLEAN, ElectLeadersRequest},
+};
 
 use super::*;
 use crate::{
@@ -53,7 +56,8 @@ impl Case {
     fn after_lossy_election() -> Self {
         let mut case = Self::after_power_loss("false", &[1]);
         case.report(1, &[(0, 0)], 20, 10);
-        assert_eq!(case.elect(true), Some((1, ElectionKind::BestAvailable)));
+        case.elect_uncleanly();
+        assert_eq!(case.partition().leader, Some(BrokerId(1)));
 
         case.cluster.fence(1);
         case.cluster.register(1, BrokerEpoch(-1)).unwrap();
@@ -113,12 +117,12 @@ impl Case {
         self.reports.insert(BrokerId(id), self.cluster.epoch(id), vec![log]);
     }
 
-    /// The election that the reports lead to, before or after the time limit.
+    /// The election that the reports lead to, before or after an unclean election's time limit.
     fn elect(&mut self, is_overdue: bool) -> Option<(i32, ElectionKind)> {
         let TestCluster { image, settings, .. } = &self.cluster;
         let mut decision = image.elect_from_reports(&self.reports, &BTreeSet::new(), settings);
         if is_overdue {
-            let overdue = decision.response.keys().copied().collect();
+            let overdue = decision.response;
             decision = image.elect_from_reports(&self.reports, &overdue, settings);
         }
         let mut image = image.clone();
@@ -130,6 +134,18 @@ impl Case {
         self.cluster.commit(decision.records);
         self.cluster.check();
         Some((leader.0, kind))
+    }
+
+    fn elect_uncleanly(&mut self) {
+        let request = ElectLeadersRequest {
+            election_type: ELECTION_UNCLEAN,
+            topic_partitions: None,
+            ..ElectLeadersRequest::default()
+        };
+        let reports = &self.reports;
+        self.cluster
+            .decide(|image, context| image.elect_leaders(&request, reports, context.settings));
+        self.cluster.check();
     }
 
     fn damage(&mut self, id: i32, kind: Option<DamageKind>) {
@@ -174,31 +190,36 @@ fn longest_log_wins_once_all_have_reported() {
 }
 
 #[test]
-fn time_limit_applies_only_once_the_last_known_leader_is_back() {
-    let mut case = Case::after_power_loss("false", &[2]);
-    case.report(2, &[(0, 0)], 20, 5);
+fn missing_replica_is_awaited_without_a_time_limit() {
+    let mut case = Case::after_power_loss("false", &[1, 2]);
+    (1..=2).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
     assert_eq!(case.elect(true), None);
-    case.cluster.unfence(1);
+
+    case.cluster.unfence(3);
+    case.report(3, &[(0, 0)], 30, 5);
+    assert_eq!(case.elect(false), Some((3, ElectionKind::MostComplete)));
+}
+
+#[test]
+fn requested_election_ends_the_wait_with_the_best_available_log() {
+    let mut case = Case::after_power_loss("false", &[1, 2]);
     case.report(1, &[(0, 0)], 10, 5);
-    assert_eq!(case.elect(false), None);
-    assert_eq!(case.elect(true), Some((2, ElectionKind::BestAvailable)));
+    case.report(2, &[(0, 0)], 20, 5);
+    case.elect_uncleanly();
+
+    assert_eq!(case.partition().leader, Some(BrokerId(2)));
     assert_eq!(case.partition().lossy_epoch, case.partition().leader_epoch);
 }
 
 #[test]
-fn broker_is_pending_until_it_has_reported_and_is_unfenced() {
-    let pending = |case: &Case| {
-        let TestCluster { image, settings, .. } = &case.cluster;
-        let waits = image.elect_from_reports(&case.reports, &BTreeSet::new(), settings).response;
-        waits.into_values().flatten().collect::<Vec<_>>()
-    };
-    let mut case = Case::after_power_loss("false", &[1]);
-    case.report(1, &[(0, 0)], 10, 5);
-    case.report(2, &[(0, 0)], 20, 5);
-    assert_eq!(pending(&case), brokers(&[2, 3]));
+fn unclean_topic_waits_for_an_available_replica_only_until_the_time_limit() {
+    let mut case = Case::new("true");
+    case.cluster.propose_isr("t", &[1]);
+    case.cluster.fence(1);
+    case.report(3, &[(0, 0)], 10, 5);
 
-    case.cluster.unfence(2);
-    assert_eq!(pending(&case), brokers(&[3]));
+    assert_eq!(case.elect(false), None);
+    assert_eq!(case.elect(true), Some((3, ElectionKind::Unclean)));
 }
 
 #[test]

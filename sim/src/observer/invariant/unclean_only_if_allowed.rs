@@ -1,19 +1,22 @@
 //! `unclean-only-if-allowed`: the controller elects only members of the ISR or the ELR, or, if both
 //! are empty, the last known leader or the winner of a comparison of logs (KIP-966), unless the topic
 //! currently allows unclean elections or an operator requested one. An unregistered former member of the
-//! ELR counts as a member.
+//! ELR counts as a member. A comparison needs the log of every replica, however long that takes.
 //!
-//! Planted bug `UncleanElectionWhileDisabled`.
+//! Planted bugs `UncleanElectionWhileDisabled` and `ElectionSkipsFencedBroker`.
 
-use super::Entry;
+use metadata::record::LogComparison;
+
+use super::{Entry, PartitionTransition};
 use crate::{
     observer::{losses::Election, partition::PartitionId},
-    property::{Finding, UNCLEAN_ONLY_IF_ALLOWED, demand},
+    property::{Finding, UNCLEAN_ONLY_IF_ALLOWED, Verdict, demand},
 };
 
 /// Checks the elections in an entry.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
     for step in entry.steps {
+        check_comparison(entry, step).map_err(|finding| (finding, Some(step.partition_id)))?;
         if step.election() != Some(Election::Unclean) {
             continue;
         }
@@ -38,6 +41,26 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             Ok(())
         };
         verdict().map_err(|finding| (finding, Some(step.partition_id)))?;
+    }
+    Ok(())
+}
+
+/// Checks that an election that compares logs has waited for every replica. In a disaster recovery, the
+/// operator may give up on some.
+fn check_comparison(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
+    let partition = entry.model.partitions.get(&step.partition_id);
+    let Some((partition, before)) = partition.zip(step.before.as_ref()) else { return Ok(()) };
+    if step.comparison == LogComparison::None || step.ends_recovery {
+        return Ok(());
+    }
+
+    for replica in &before.replicas {
+        demand!(
+            !partition.losses.unseen_replicas.contains(replica),
+            UNCLEAN_ONLY_IF_ALLOWED,
+            "an election has compared logs without that of broker {replica}: {before:?} becomes {:?}",
+            step.after
+        );
     }
     Ok(())
 }
@@ -87,6 +110,18 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.commit_former_elr(&[2], 1).commit_election_and_unregister(1, 2);
         assert_eq!(fixture.violated(), None);
+    }
+
+    #[test]
+    fn comparison_without_the_log_of_a_stopped_broker_is_detected() {
+        for (has_returned, violated) in [(false, Some(UNCLEAN_ONLY_IF_ALLOWED)), (true, None)] {
+            let mut fixture = Fixture::new();
+            fixture.kill(3).commit_last_known(1);
+            if has_returned {
+                fixture.opens(3);
+            }
+            assert_eq!(fixture.commit_best_available(1).violated(), violated);
+        }
     }
 
     #[test]

@@ -102,10 +102,9 @@ metadata::config_keys! {
     /// The duration of a small synced write, in milliseconds, below which a log directory never
     /// counts as slow.
     "ottla.slow.disk.latency.min.ms": Int = "10", at_least(1), cluster_wide;
-    /// How long an election without a complete replica waits for a broker that is down and may have
-    /// more records, in milliseconds, once the last known leader is back. The most complete log so far
-    /// then wins, and records may be lost.
-    "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
+    /// How long an election waits for a broker that is down, in milliseconds.
+    "ottla.unclean.recovery.timeout.ms": Long = null, at_least(0), cluster_wide,
+        ignored("an election waits for every replica that may have more records, until an unclean election ends the wait");
     /// Whether `metadata.version` rises by itself, seven days after all nodes run a new release. A rollback
     /// works until it has risen. If this is false for any node, only `ottla cluster upgrade` raises it.
     "ottla.metadata.version.auto.upgrade": Boolean = "true", cluster_wide;

@@ -207,11 +207,9 @@ fn clean_election(facts: &Facts, causes: &[Cause]) -> Option<Remedy> {
     }))
 }
 
-/// States which brokers an election that compares logs waits for, and for how long.
+/// States which brokers an election that compares logs waits for.
 fn log_comparison(causes: &[Cause]) -> Remedy {
-    use CauseKind::{
-        AwaitingElection, Damaged, NoCopy, NotEligible, NotRegistered, UncleanShutdown,
-    };
+    use CauseKind::{AwaitingElection, Damaged, NoCopy, NotEligible, UncleanShutdown};
     let is_awaited = |cause: &&Cause| {
         !matches!(cause.cause, UncleanShutdown | NotEligible | AwaitingElection | Damaged | NoCopy)
     };
@@ -225,19 +223,11 @@ fn log_comparison(causes: &[Cause]) -> Remedy {
     }
 
     let noun = if awaited.len() == 1 { "broker" } else { "brokers" };
-    text += &format!(" It waits for {noun} {}, which may have more records.", ids_cell(&awaited));
-
-    if let Some(last) = causes.iter().find(|it| it.last_known_leader && it.cause != NotRegistered) {
-        text += &format!(
-            " While the last known leader, broker {}, is up, it stops waiting for a broker that \
-             has been down for ottla.unclean.recovery.timeout.ms.",
-            last.broker
-        );
-    }
-    if causes.iter().any(|it| it.cause == NotRegistered) {
-        text += " The wait for an unregistered broker that had all committed records has no limit.";
-    }
-    text += " An unclean election stops the wait at once.";
+    text += &format!(
+        " It waits for {noun} {}, which may have more records. The wait has no time limit: only an \
+         unclean election ends it.",
+        ids_cell(&awaited)
+    );
     safe(text)
 }
 

@@ -40,8 +40,7 @@ pub(super) struct PartitionForecast {
     pub(super) missing_records: i64,
     /// The replicas whose broker did not describe its trash, and which may have a better log.
     pub(super) unknown_replicas: Vec<i32>,
-    /// The offline replicas that may have the missing records. The election may wait for them without
-    /// a time limit.
+    /// The offline replicas. The election compares all logs, so it waits for them.
     pub(super) awaited_replicas: Vec<i32>,
 }
 
@@ -198,11 +197,6 @@ impl PartitionForecast {
                 && logs.iter().all(|entry| entry.broker != **replica)
         };
 
-        let eligible: Vec<_> = partition.isr.iter().chain(&partition.elr).copied().collect();
-        let is_awaited = |replica: &&BrokerId| {
-            state != Completeness::Complete && (eligible.is_empty() || eligible.contains(*replica))
-        };
-        let awaited = partition.offline_replicas.iter().filter(is_awaited);
         Self {
             partition: partition.partition_index.0,
             state,
@@ -211,7 +205,7 @@ impl PartitionForecast {
             end_offset,
             missing_records,
             unknown_replicas: partition.replicas.iter().filter(is_unknown).map(|id| id.0).collect(),
-            awaited_replicas: awaited.map(|id| id.0).collect(),
+            awaited_replicas: partition.offline_replicas.iter().map(|id| id.0).collect(),
         }
     }
 }
@@ -282,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn offline_replica_is_awaited_unless_a_complete_log_is_left() {
+    fn offline_replicas_are_awaited() {
         let mut topic = topic(Vec::new());
         topic.partitions[0].offline_replicas = vec![BrokerId(2), BrokerId(3)];
         let forecast = |entries| {
@@ -291,9 +285,9 @@ mod tests {
         };
 
         let without_logs = forecast(Vec::new());
-        assert_eq!(without_logs.awaited_brokers(), [2]);
+        assert_eq!(without_logs.awaited_brokers(), [2, 3]);
         assert_eq!(without_logs.partitions[0].unknown_replicas, [2, 3]);
-        assert!(forecast(vec![log(1, 5, 10, 10)]).awaited_brokers().is_empty());
+        assert_eq!(forecast(vec![log(1, 5, 10, 10)]).awaited_brokers(), [2, 3]);
     }
 
     fn log(broker: i32, last_epoch: i32, high_watermark: i64, end: i64) -> Entry {

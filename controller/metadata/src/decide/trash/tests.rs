@@ -106,14 +106,13 @@ impl TestCluster {
         reports
     }
 
-    /// The election that these reports lead to, at the latest after the time limit.
+    /// The election that these reports lead to.
     fn elect(&mut self, id: TopicId, ends: &[(i32, i64)]) -> Option<(i32, ElectionKind)> {
         let reports = self.reports(id, ends);
-        let waits = self.image.elect_from_reports(&reports, &BTreeSet::new(), &self.settings);
-        let overdue = waits.response.into_keys().collect();
+        let decision = self.image.elect_from_reports(&reports, &BTreeSet::new(), &self.settings);
 
         let mut elected = None;
-        for record in self.image.elect_from_reports(&reports, &overdue, &self.settings).records {
+        for record in decision.records {
             let leader = self.image.leader_change(&record).and_then(|change| change.to);
             elected = elected.or(leader);
             self.commit(vec![record]);
@@ -297,16 +296,20 @@ fn erased_logs_do_not_end_the_wait_for_a_complete_replica() {
     let (mut cluster, id) = undeleted(&[("min.insync.replicas", "2"), ("flush.messages", "1")]);
     cluster.fence(3);
     assert_eq!(cluster.elect(id, &[(1, 0), (2, 0)]), None);
-    assert_eq!(cluster.elect(id, &[(1, 0), (2, 9)]), Some((2, ElectionKind::BestAvailable)));
+    assert_eq!(cluster.elect(id, &[(1, 0), (2, 9)]), None);
 }
 
 #[test]
-fn unregistered_leader_does_not_keep_the_partition_offline() {
+fn undeleted_partition_waits_for_its_unregistered_leader() {
     let mut cluster = TestCluster::with_brokers(3);
     let id = cluster.create_and_delete("t", &[]);
     cluster.unregister(1);
     cluster.undelete(id, None);
-    assert_eq!(cluster.elect(id, &[(2, 9), (3, 9)]), Some((2, ElectionKind::BestAvailable)));
+    assert_eq!(cluster.elect(id, &[(2, 9), (3, 9)]), None);
+
+    cluster.join(1);
+    let elected = cluster.elect(id, &[(1, 12), (2, 9), (3, 9)]);
+    assert_eq!(elected, Some((1, ElectionKind::MostComplete)));
 }
 
 #[test]

@@ -233,11 +233,8 @@ impl ClusterImage {
         (topic_id, index): (TopicId, PartitionIndex),
         partition: &Partition,
     ) -> PartitionRecord {
-        let former_elr = self.replicas_to_rely_on(partition);
-
-        // The election's time limit runs only while the last known leader is available.
-        let available = former_elr.iter().find(|id| self.may_lead(partition, **id));
-        let last_known = available.or_else(|| former_elr.first()).unwrap_or(&partition.replicas[0]);
+        let former_elr = complete_replicas(partition);
+        let last_known = *former_elr.first().unwrap_or(&partition.replicas[0]);
 
         // The bucket may have records that all brokers have erased.
         let leader_recovery_state = match self.remote_logs().trashed(topic_id) {
@@ -249,7 +246,7 @@ impl ClusterImage {
             leader: BrokerId::default(),
             isr: Vec::new(),
             elr: Vec::new(),
-            last_known_elr: vec![*last_known],
+            last_known_elr: vec![last_known],
             former_elr,
             leader_epoch: LeaderEpoch(partition.leader_epoch.0 + 1),
             partition_epoch: PartitionEpoch(partition.partition_epoch.0 + 1),
@@ -257,28 +254,24 @@ impl ClusterImage {
             ..partition.to_record(topic_id, index)
         }
     }
+}
 
-    /// The replicas that had all committed records at the deletion, the leader first. An election
-    /// waits for an unregistered one without a time limit, so those count only if no other remains.
-    fn replicas_to_rely_on(&self, partition: &Partition) -> Vec<BrokerId> {
-        let electable = partition.leader.iter().chain(&partition.isr).chain(&partition.elr);
-        let candidates: Vec<_> = if partition.has_no_complete_replica() {
-            partition.formerly_complete().collect()
-        } else {
-            electable.copied().collect()
-        };
+/// The replicas that had all committed records at the deletion, the leader first.
+fn complete_replicas(partition: &Partition) -> Vec<BrokerId> {
+    let electable = partition.leader.iter().chain(&partition.isr).chain(&partition.elr);
+    let candidates: Vec<_> = if partition.has_no_complete_replica() {
+        partition.formerly_complete().collect()
+    } else {
+        electable.copied().collect()
+    };
 
-        let is_registered = |id: BrokerId| self.brokers().get(id).is_some();
-        let has_registered = candidates.iter().any(|id| is_registered(*id));
-
-        let mut replicas = Vec::new();
-        for id in candidates {
-            if !replicas.contains(&id) && (is_registered(id) || !has_registered) {
-                replicas.push(id);
-            }
+    let mut replicas = Vec::new();
+    for id in candidates {
+        if !replicas.contains(&id) {
+            replicas.push(id);
         }
-        replicas
     }
+    replicas
 }
 
 /// The former names of a topic that comes back as `name`. None is dropped for the limit, because a

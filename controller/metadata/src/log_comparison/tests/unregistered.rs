@@ -1,7 +1,5 @@
 //! Only an unclean election gives up the records of a broker that was unregistered.
 
-use protocol::api::elect_leaders::{ELECTION_UNCLEAN, ElectLeadersRequest};
-
 use super::*;
 
 impl Case {
@@ -17,18 +15,6 @@ impl Case {
         case.cluster.unregister(1);
         case.report(2, &[(0, 0)], 10, 10);
         case
-    }
-
-    fn elect_uncleanly(&mut self) {
-        let request = ElectLeadersRequest {
-            election_type: ELECTION_UNCLEAN,
-            topic_partitions: None,
-            ..ElectLeadersRequest::default()
-        };
-        let reports = &self.reports;
-        self.cluster
-            .decide(|image, context| image.elect_leaders(&request, reports, context.settings));
-        self.cluster.check();
     }
 }
 
@@ -77,7 +63,7 @@ fn only_replica_that_is_gone_is_replaced_by_a_move_and_an_unclean_election() {
 }
 
 #[test]
-fn time_limit_does_not_give_up_an_unregistered_elr_member() {
+fn unregistered_elr_member_is_awaited() {
     for is_unregistered_first in [false, true] {
         let mut case = Case::new("false");
         [3, 2, 1].into_iter().for_each(|id| case.cluster.fence(id));
@@ -108,15 +94,16 @@ fn each_of_several_unregistered_brokers_that_was_complete_is_awaited() {
 }
 
 #[test]
-fn unregistered_broker_that_was_out_of_sync_is_awaited_until_the_time_limit() {
+fn unregistered_broker_that_was_out_of_sync_is_awaited_until_an_unclean_election() {
     let mut case = Case::new("false");
     case.cluster.unregister(3);
     [2, 1].into_iter().for_each(|id| case.cluster.fence(id));
     (1..=2).for_each(|id| case.cluster.join(id));
     (1..=2).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
 
-    assert_eq!(case.elect(false), None);
-    assert_eq!(case.elect(true), Some((1, ElectionKind::BestAvailable)));
+    assert_eq!(case.elect(true), None);
+    case.elect_uncleanly();
+    assert_eq!(case.partition().leader, Some(BrokerId(1)));
 }
 
 #[test]
