@@ -33,8 +33,7 @@ const BROKERS_MIN: u8 = 3;
 const CONTROLLERS_DEFAULT: u8 = 3;
 
 /// The keys that keep the product's default if the file lacks them, although the swarm has other values.
-const KEPT_DEFAULTS: [&str; 3] =
-    ["default.replication.factor", "min.insync.replicas", "broker.session.timeout.ms"];
+const KEPT_DEFAULTS: [&str; 1] = ["broker.session.timeout.ms"];
 
 /// The last value of each key of a file, without the empty ones.
 type File = BTreeMap<String, String>;

@@ -30,7 +30,7 @@ impl UserCluster {
         }
 
         spec.has_initial_controllers = !self.has_static_voters && !spec.is_single();
-        spec
+        spec.with_unset_replication()
     }
 
     /// The fixed value of a key, or else its default.
@@ -42,6 +42,11 @@ impl UserCluster {
     /// Like [`Self::value`], for a key that takes a number.
     pub(crate) fn number(&self, key: &str) -> i64 {
         self.value(key).parse().unwrap_or_default()
+    }
+
+    /// The fixed value of a key that takes a count. `None` if the cluster derives it.
+    pub(crate) fn fixed_count(&self, key: &str) -> Option<usize> {
+        self.settings.get(key)?.parse().ok()
     }
 
     /// Like [`Self::value`], for a key that takes a boolean.

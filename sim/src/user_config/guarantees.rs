@@ -1,6 +1,10 @@
 //! Derives from a user's settings which guarantees they keep, and so what the swarm may demand.
 //! `docs/reference/guarantees.md` has the rules.
 
+use metadata::replication::{
+    FULL_REPLICATION_FACTOR, default_replication_factor, min_insync_replicas,
+};
+
 use crate::schedule::UserCluster;
 
 pub(super) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
@@ -36,13 +40,31 @@ pub(super) const REPLICATED: [Replicated; 4] = [
 ];
 
 impl Replicated {
+    /// The replication factor and the minimum ISR of a new topic, by the controller's rules.
+    fn replication(&self, cluster: &UserCluster) -> [i64; 2] {
+        let brokers = usize::from(cluster.brokers);
+        let stated = cluster.fixed_count(self.factor_key);
+        let factor = stated.unwrap_or_else(|| default_replication_factor(brokers)).min(brokers);
+
+        // An internal topic with few replicas has no default of its own.
+        let mut configured = cluster.fixed_count(self.min_isr_key);
+        if configured.is_none() && factor < FULL_REPLICATION_FACTOR {
+            configured = cluster.fixed_count("min.insync.replicas");
+        }
+
+        let counts = [factor, min_insync_replicas(configured, factor)];
+        counts.map(|count| i64::try_from(count).expect("at most the number of brokers"))
+    }
+
     fn replicas(&self, cluster: &UserCluster) -> i64 {
-        cluster.number(self.factor_key).min(cluster.brokers.into())
+        let [replicas, _] = self.replication(cluster);
+        replicas
     }
 
     /// The fewest replicas that have an acknowledged write.
     fn min_isr(&self, cluster: &UserCluster) -> i64 {
-        cluster.number(self.min_isr_key).min(self.replicas(cluster))
+        let [_, min_isr] = self.replication(cluster);
+        min_isr
     }
 
     /// Why losing `lost` replicas at once can lose an acknowledged write, if it can.
@@ -59,7 +81,8 @@ impl Replicated {
         if cluster.brokers == 1 {
             return "there is one broker".to_owned();
         }
-        format!("{}, {}", setting(cluster, self.factor_key), setting(cluster, self.min_isr_key))
+        let [replicas, min_isr] = self.replication(cluster);
+        format!("{}={replicas}, {}={min_isr}", self.factor_key, self.min_isr_key)
     }
 }
 
@@ -137,14 +160,17 @@ pub(super) fn of(cluster: &UserCluster) -> Vec<Guarantee> {
         lost_quorum(cluster, 1),
     ));
 
-    all.extend(of_racks(cluster));
+    // A cluster without racks has none to lose.
+    if cluster.racks > 0 {
+        all.extend(of_racks(cluster));
+    }
     all.extend(of_single_keys(cluster));
     all
 }
 
 fn of_racks(cluster: &UserCluster) -> [Guarantee; 2] {
     let (loss, stop) = if cluster.racks < 2 {
-        let cause = "--racks is not 2 or more".to_owned();
+        let cause = "there is one rack".to_owned();
         (Some(cause.clone()), Some(cause))
     } else {
         let [records, ..] = &REPLICATED;

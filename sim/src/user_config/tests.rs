@@ -68,11 +68,22 @@ fn durability_follows_the_weakest_topic() {
 }
 
 #[test]
-fn missing_keys_have_the_defaults_of_the_product() {
-    let config = UserConfig::parse("process.roles=broker", None, None).unwrap();
-    assert_eq!(config.cluster.shape().nodes.len(), 6);
-    assert!(config.to_string().contains("  min.insync.replicas=1 (the default)\n"), "{config}");
-    assert_eq!(Durability::of(&config.cluster), Durability::WithIntactDisks);
+fn file_with_only_ids_and_addresses_gives_up_only_syncing() {
+    for (roles, nodes) in [("broker,controller", 3), ("broker", 6)] {
+        let text = format!(
+            "node.id=1\nprocess.roles={roles}\nlisteners=PLAINTEXT://a:9092\n\
+             controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093"
+        );
+        let config = UserConfig::parse(&text, None, None).unwrap();
+        assert_eq!(given_up(&config), ["records survive a power loss of all nodes"]);
+        assert_eq!(Durability::of(&config.cluster), Durability::WithinBudget);
+
+        // The simulated nodes leave replication to the product too.
+        let spec = config.cluster.shape();
+        assert_eq!(spec.nodes.len(), nodes);
+        assert_eq!(spec, spec.clone().with_unset_replication());
+        assert_eq!(Vec::from_iter(config.cluster.settings.keys()), KEPT_DEFAULTS);
+    }
 }
 
 #[test]

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
     use crate::user_config::UserConfig;
 
-    const DURABLE: &str = "default.replication.factor=3\nmin.insync.replicas=2";
+    const DURABLE: &str = "node.id=1";
 
     fn limits(text: &str) -> Limits {
         Limits(Some(UserConfig::parse(text, Some(3), None).unwrap().into_cluster()))
@@ -117,11 +117,14 @@ mod tests {
 
     #[test]
     fn few_replicas_lose_data_only_without_a_budget() {
-        let few = "default.replication.factor=3";
+        let few = "min.insync.replicas=1";
         assert!(permits(DURABLE, "Records Wipe PowerLoss"));
         assert!(permits(few, "Records Kill") && permits(few, "NoBudget Wipe"));
         assert!(!permits(few, "Records Wipe") && !permits(few, "Records PowerLoss"));
-        assert!(permits("log.flush.interval.messages=1", "Records Journal PowerLoss"));
+        assert!(permits(
+            &format!("{few}\nlog.flush.interval.messages=1"),
+            "Records Journal PowerLoss"
+        ));
     }
 
     #[test]
