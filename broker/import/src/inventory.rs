@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata::validate_topic_name;
+use metadata::{replication::default_replication_factor, validate_topic_name};
 use protocol::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use storage::formats::parse_partition_name;
 
@@ -119,11 +119,19 @@ pub(crate) fn topics(
     if replicas.is_empty() {
         findings.problems.push(Problem::NoTopics);
     }
+    let all_replicas = replicas.values().flat_map(|partitions| partitions.values().flatten());
+    let given_brokers = all_replicas.map(|replica| replica.broker).collect::<BTreeSet<_>>().len();
+    let default_factor = default_replication_factor(request.cluster.brokers().count());
+
     let mut names_by_id = BTreeMap::new();
     let mut topics = Vec::new();
     for (name, partitions) in replicas {
         match check_topic(&name, partitions, request) {
-            Ok(topic) => {
+            Ok(mut topic) => {
+                // Such a topic may have further replicas on brokers that were left out.
+                if request.topic_list.is_none() && topic.replication_factor == given_brokers {
+                    topic.replication_factor = given_brokers.max(default_factor);
+                }
                 if let Some(other) = topic.id.and_then(|id| names_by_id.insert(id, name.clone())) {
                     findings.problems.push(Problem::DuplicateTopicId(other, name));
                 }

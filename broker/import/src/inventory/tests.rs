@@ -60,6 +60,13 @@ fn counts_come_from_the_directories() {
 }
 
 #[test]
+fn topic_on_every_given_broker_has_at_least_the_default_factor() {
+    let request = Request { cluster: fixture::cluster(3), ..request(None) };
+    assert_eq!(check(found(&[(0, 1, 7)]), &request), Ok((1, 3)));
+    assert_eq!(check(found(&[(0, 1, 7), (1, 2, 7)]), &request), Ok((2, 1)));
+}
+
+#[test]
 fn missing_partition_is_refused() {
     let plain = request(None);
     assert_refused(found(&[(0, 1, 7), (i32::MAX, 1, 7)]), &plain, "t-1 has no replica");

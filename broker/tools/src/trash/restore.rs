@@ -31,8 +31,8 @@ Examples:
   ottla trash restore 4L6g3nShT-eMCtK--X86sw --as orders-lost --dry-run
   ottla trash restore 4L6g3nShT-eMCtK--X86sw --as orders-lost
 
-Each entry leaves the trash, and becomes a partition with one replica and unlimited retention.
-For a deleted topic, use `ottla topic undelete`.";
+Each entry leaves the trash, and becomes a partition with unlimited retention. It then grows to the
+default replication factor. For a deleted topic, use `ottla topic undelete`.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -339,6 +339,10 @@ impl ClusterImage {
 
         if let Some(state) = trashed {
             records.push(self.adopted_restoration(state, name)?.into());
+        } else if known.is_none() {
+            // The topic's replication factor is lost, and so may be some of its replicas.
+            let growth = self.growth_record(name.as_str(), topic_id, true);
+            records.extend(growth.map(MetadataRecord::from));
         }
         Ok(records)
     }

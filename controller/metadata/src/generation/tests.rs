@@ -386,6 +386,7 @@ fn adopted_topic_continues_the_generation_that_the_bucket_has() {
     assert!(enabled.is_some());
     assert_eq!(case.leader("u", 0), Some(1));
     assert!(has_unlimited_retention(&case, "u"));
+    assert_eq!(image.growth_target(image.topics().get("u").unwrap()), Some(3));
 }
 
 fn has_unlimited_retention(case: &Recovered, topic: &str) -> bool {

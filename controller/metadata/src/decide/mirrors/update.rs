@@ -259,22 +259,32 @@ impl Update {
             } else {
                 let factor = config.replication_factor.unwrap_or_else(|| self.kept_factor(source));
                 request.topics.push(creatable(source, factor));
-                sources.insert(name, (source.source_topic_id, epoch));
+                sources.insert(name, (source, epoch));
                 continue;
             };
             self.report(name, refusal.error, Some(refusal.message));
         }
 
-        let Decision { records, response } = self.image.create_topics(&request, context);
+        let Decision { mut records, response } = self.image.create_topics(&request, context);
         let mut states = BTreeMap::new();
         for result in response.topics {
             if result.error_code.is_none() {
-                let (source_topic_id, first_local_epoch) = sources[&result.name];
+                let (source, first_local_epoch) = sources[&result.name];
+
+                // A copy that is short of brokers gets its further replicas when more join.
+                if config.replication_factor.is_none()
+                    && result.replication_factor < source.replication_factor
+                {
+                    let growth =
+                        self.image.growth_record(result.name.as_str(), result.topic_id, true);
+                    records.extend(growth.map(MetadataRecord::from));
+                }
+
                 let state = MirrorTopicRecord {
                     topic_id: result.topic_id,
                     mirror: mirror.name.clone(),
                     mirror_id: mirror.id,
-                    source_topic_id,
+                    source_topic_id: source.source_topic_id,
                     first_local_epoch,
                     created_at: now,
                     is_stopped: false,
@@ -292,9 +302,8 @@ impl Update {
         if source.replication_factor < 1 {
             return -1;
         }
-        let brokers =
-            self.image.brokers().iter().filter(|broker| !self.image.is_cordoned(broker.id));
-        source.replication_factor.min(brokers.count().try_into().unwrap_or(i16::MAX)).max(1)
+        let brokers = i16::try_from(self.image.usable_brokers()).unwrap_or(i16::MAX);
+        source.replication_factor.min(brokers.max(1))
     }
 
     fn add(&mut self, records: Vec<MetadataRecord>) {

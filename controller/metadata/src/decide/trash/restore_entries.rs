@@ -1,7 +1,8 @@
 //! Creates a topic whose partitions are trash entries, so that their records can be read.
 //!
 //! The controller knows no entries. It places each partition on the entry's broker and directory, and
-//! records the entry's id, by which that broker adopts it.
+//! records the entry's id, by which that broker adopts it. An entry does not know its topic's
+//! replication factor, so the new topic then grows to the default one.
 
 use std::collections::BTreeSet;
 
@@ -72,6 +73,7 @@ impl ClusterImage {
         let restored =
             RestoredTopicRecord { topic_id, restored_at, partitions, ..Default::default() };
         records.push(restored.into());
+        records.extend(self.growth_record(name.as_str(), topic_id, true).map(MetadataRecord::from));
         Ok(Decision { records, response: ManageTrashResponse { topic_id, ..Default::default() } })
     }
 

@@ -571,6 +571,7 @@ fn entries_become_partitions_on_their_brokers() {
     let partition = cluster.partition("r", 0);
     assert_eq!((partition.leader, partition.leader_epoch), (Some(BrokerId(2)), LeaderEpoch(42)));
     assert_eq!(cluster.image.restorations().partition(id, FIRST).unwrap().entry_id, Uuid([7; 16]));
+    assert_eq!(cluster.image.growth_target(cluster.image.topics().by_id(id).unwrap()), Some(3));
     assert_eq!(
         cluster.image.configs().get(&ConfigResource::topic("r"), "retention.ms"),
         Some("-1")

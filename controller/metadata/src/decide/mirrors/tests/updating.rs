@@ -164,9 +164,15 @@ fn stored_differences_keep_the_epoch_outlast_a_failover_and_end_with_the_mirror(
 #[test]
 fn new_topic_keeps_the_factor_of_its_source_unless_the_mirror_states_one() {
     // A source factor of 0 is unknown.
-    for (stated, of_source, expected) in
-        [("null", 1, 1), ("null", 2, 2), ("null", 4, 4), ("null", 5, 4), ("2", 3, 2), ("3", 0, 3)]
-    {
+    for (stated, of_source, expected) in [
+        ("null", 1, 1),
+        ("null", 2, 2),
+        ("null", 4, 4),
+        ("null", 5, 4),
+        ("2", 3, 2),
+        ("-1", 4, 3),
+        ("null", 0, 3),
+    ] {
         let mut cluster = TestCluster::with_brokers(4);
         cluster.fence(4);
         cluster.succeed(&creation(&[("mirror.replication.factor", stated)]));
@@ -175,4 +181,16 @@ fn new_topic_keeps_the_factor_of_its_source_unless_the_mirror_states_one() {
         assert_eq!(cluster.copy(vec![topic]), []);
         assert_eq!(cluster.partition("a", 0).replicas.len(), expected, "{stated}, {of_source}");
     }
+}
+
+#[test]
+fn copy_that_is_short_of_brokers_grows_with_the_cluster() {
+    let mut cluster = TestCluster::with_brokers(1);
+    cluster.succeed(&creation(&[]));
+    let with_factor =
+        |name, replication_factor| SourceTopic { replication_factor, ..source(name, 1, 5) };
+    assert_eq!(cluster.copy(vec![with_factor("one", 1), with_factor("three", 3)]), []);
+
+    let target = |name| cluster.image.growth_target(cluster.image.topics().get(name).unwrap());
+    assert_eq!((target("one"), target("three")), (None, Some(3)));
 }
