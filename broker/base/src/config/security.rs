@@ -65,7 +65,7 @@ impl Security {
 }
 
 /// A plaintext controller listener lets anyone who reaches it administer a cluster whose clients need a
-/// login. It stops the start only where it would silently take the place of a ZooKeeper.
+/// login. It stops the start unless the operator has listed it.
 pub(super) fn check_open_controllers(
     config: &BrokerConfig,
     settings: &mut Settings,
@@ -83,7 +83,7 @@ pub(super) fn check_open_controllers(
          with a login in listener.security.protocol.map",
         open.name
     );
-    if settings.names_zookeeper && settings.has_implied_controller_listener {
+    if settings.has_implied_controller_listener {
         return Err(ConfigError::Rule(format!(
             "{message}, or accept this by adding it to listeners"
         )));

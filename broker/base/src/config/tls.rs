@@ -233,6 +233,17 @@ impl TlsListener {
                 self.name
             ));
         }
+
+        let asks_for_certificates = settings.client_auth() != tls::ClientAuth::None;
+        if self.is_served && asks_for_certificates && !settings.has_trust_store() {
+            return Err(format!(
+                "listener {} has no trust store, so any public CA could issue a client certificate \
+                 for one of your users; set ssl.truststore.location to your CA's certificate, or to \
+                 the system's bundle if you do trust all of those",
+                self.name
+            ));
+        }
+
         let mut warnings: Vec<_> = settings.warnings().iter().map(|it| self.explain(it)).collect();
         if self.is_served
             && !self.values.contains_key(CLIENT_AUTH)
@@ -243,14 +254,6 @@ impl TlsListener {
                 "{CLIENT_AUTH} does not apply to the SASL_SSL listener {}; set {}{CLIENT_AUTH}",
                 self.name,
                 self.prefix()
-            ));
-        }
-        let asks_for_certificates = settings.client_auth() != tls::ClientAuth::None;
-        if self.is_served && asks_for_certificates && !settings.has_trust_store() {
-            warnings.push(format!(
-                "listener {} has no trust store, so it accepts a client certificate of any CA that \
-                 this system trusts; set ssl.truststore.location",
-                self.name
             ));
         }
         Ok(warnings)

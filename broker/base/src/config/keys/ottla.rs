@@ -112,8 +112,8 @@ metadata::config_keys! {
     /// in milliseconds. It goes sooner only if the disk would stop writes. -1 keeps them all, even then.
     "ottla.set.aside.retention.ms": Long = "604800000", at_least(-1);
     /// The trash keeps deleted topics only while their volume is less full than this, in percent, as `df`
-    /// measures it. The oldest go first.
-    "ottla.trash.volume.percent.max": Int = "67", between(0, 100);
+    /// measures it. The oldest go first. The default is where `OttlaDiskSpaceLow` fires.
+    "ottla.trash.volume.percent.max": Int = "85", between(0, 100);
     /// The ids of directories that are gone from `log.dirs` for good. Their replicas start empty, even if no
     /// other replica has their records. The broker logs the id of such a directory.
     "ottla.lost.log.dirs": List = "";

@@ -4,11 +4,12 @@ use metadata::config::Overrides;
 
 use super::*;
 
-const TLS: [(&str, &str); 4] = [
+const TLS: [(&str, &str); 5] = [
     ("KAFKA_LISTENERS", "SASL_SSL://:9092"),
     ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "SASL_SSL:SSL,CONTROLLER:PLAINTEXT"),
     ("KAFKA_INTER_BROKER_LISTENER_NAME", "SASL_SSL"),
     ("KAFKA_SSL_KEYSTORE_LOCATION", "node.p12"),
+    ("KAFKA_SSL_TRUSTSTORE_LOCATION", "ca.pem"),
 ];
 
 fn sources(variables: &[(&str, &str)]) -> Sources {
@@ -22,6 +23,24 @@ fn with_tls(variable: (&str, &str)) -> Result<Loaded, ConfigError> {
 
 fn tls_settings(variable: (&str, &str)) -> Result<::tls::Settings, impl std::fmt::Debug> {
     with_tls(variable).unwrap().config.tls.listeners["SASL_SSL"].settings(&Overrides::new())
+}
+
+#[test]
+fn open_controller_listener_beside_logins_must_be_asked_for() {
+    let load = |listeners| {
+        let own = [
+            ("KAFKA_LISTENERS", listeners),
+            ("KAFKA_SSL_CLIENT_AUTH", "required"),
+            ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@here:9093"),
+        ];
+        BrokerConfig::load(&sources(&[&TLS[1..], &own[..]].concat()))
+    };
+
+    let implied = load("SASL_SSL://:9092").err().unwrap().to_string();
+    assert!(implied.contains("can administer the cluster"), "{implied}");
+
+    let listed = load("SASL_SSL://:9092,CONTROLLER://:9093").unwrap();
+    assert!(listed.warnings.iter().any(|warning| warning.contains("can administer the cluster")));
 }
 
 #[test]

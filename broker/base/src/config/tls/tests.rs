@@ -100,6 +100,16 @@ fn dynamic_location_stays_in_the_allowed_directories() {
 }
 
 #[test]
+fn client_certificates_need_a_trust_store() {
+    assert!(load(&["ssl.truststore.location="]).is_ok());
+
+    for mode in ["ssl.client.auth=required", "ssl.client.auth=requested"] {
+        let error = load(&["ssl.truststore.location=", mode]).err().unwrap().to_string();
+        assert!(error.contains("has no trust store"), "{error}");
+    }
+}
+
+#[test]
 fn dynamic_value_cannot_fall_back_on_the_systems_roots() {
     let emptied = dynamic("listener.name.a.ssl.truststore.location", " ");
     assert!(listener(&[], "A").settings(&emptied).unwrap_err().contains("can't be emptied"));
