@@ -8,6 +8,7 @@
 
 mod certificates;
 mod clock;
+mod cluster;
 mod controllers;
 mod directory;
 mod file_system;
@@ -20,6 +21,7 @@ mod object_store;
 mod rehearsal;
 mod resolver;
 mod schema_registry;
+mod upgrade;
 
 use std::{io, time::Duration};
 
@@ -33,6 +35,7 @@ use controller::join::join_all;
 use tokio::time::timeout;
 
 use self::{
+    cluster::OwnBroker,
     directory::Directory,
     finding::{Finding, Report},
 };
@@ -123,20 +126,24 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     let last_write = inspected.iter().filter_map(|dir| dir.last_write).max();
 
     let peers = Box::pin(PeerNets::for_command(config, &client::Env::system())).await;
-    let (syncs, listeners, (controllers, skews), store, registry, losses) = tokio::join!(
+    let broker = peers.as_ref().ok().and_then(|peers| OwnBroker::find(config, &node, peers));
+    let (syncs, listeners, (controllers, skews), store, registry, losses, changes) = tokio::join!(
         join_all(inspected.iter().map(|dir| fsync::check(dir))),
         listeners::check(config, &node, peers.as_ref().ok()),
         controllers::check(config, &node, peers.as_ref()),
         Box::pin(object_store::check(config, &node)),
         Box::pin(schema_registry::check(config)),
-        Box::pin(rehearsal::check(config, &node, peers.as_ref().ok())),
+        Box::pin(rehearsal::check(config.node_id, broker.as_ref())),
+        Box::pin(upgrade::check(config, broker.as_ref())),
     );
+
     let mut findings = check_configuration(loaded);
     if base::config::is_container(environment) {
         let about = Finding::of("configuration", "");
         let warning = |text| about.warning(text, "ignore this only if the data may be lost");
         findings.extend(base::config::volume_warnings(config).iter().map(warning));
     }
+
     findings.extend(limits::check(config, pid));
     for (directory, sync) in inspected.iter().zip(syncs) {
         findings.extend(directory.findings(config, &node).into_iter().chain(sync));
@@ -145,7 +152,7 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     findings.extend(clock::check(last_write, environment, &skews));
     findings.extend(Box::pin(certificates::check(config)).await);
     findings.extend(listeners.into_iter().chain(controllers).chain(store).chain(registry));
-    findings.extend(losses);
+    findings.extend(losses.into_iter().chain(changes));
     findings
 }
 

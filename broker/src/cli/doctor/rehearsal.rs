@@ -1,59 +1,24 @@
 //! Checks that the cluster of a running broker would survive the loss of that node, and of its zone.
 //! The findings are those of `ottla cluster rehearse`.
 
-use std::{sync::Arc, time::Duration};
-
-use base::{cluster::PeerNets, config::BrokerConfig};
-use client::{Cluster, ClusterOptions, Endpoint, Env};
-use controller::{
-    blocking,
-    rehearsal::{GatherError, gather_metadata},
-};
+use controller::{blocking, rehearsal::gather_metadata};
 use metadata::rehearsal::{Inputs, Plan, Target, rehearse};
 use protocol::BrokerId;
-use tokio::time::timeout;
 
-use super::{NodeState, finding::Finding};
+use super::{cluster::OwnBroker, finding::Finding};
 
 const CHECK: &str = "rehearsal";
 
-/// The limit on reading the cluster's state.
-const READ_TIME_MAX: Duration = Duration::from_secs(8);
+pub(super) async fn check(id: BrokerId, broker: Option<&OwnBroker>) -> Vec<Finding> {
+    let Some(broker) = broker else { return Vec::new() };
 
-pub(super) async fn check(
-    config: &BrokerConfig,
-    node: &NodeState,
-    peers: Option<&PeerNets>,
-) -> Vec<Finding> {
-    // The configuration does not have a port that the system has chosen.
-    let mut listeners = config.advertised_listeners.iter().filter(|listener| listener.port != 0);
-    let own = listeners.find(|listener| listener.name == config.inter_broker_listener_name);
-    let is_running_broker = node.is_running && config.roles.broker;
-    let (Some(own), Some(peers), true) = (own, peers, is_running_broker) else { return Vec::new() };
-
-    let endpoint = Endpoint { host: own.host.clone(), port: own.port };
-    let inconclusive = |reason: String| {
-        vec![Finding::of(CHECK, "").warning(reason, "run `ottla cluster rehearse` as an operator")]
-    };
-    let inputs = match timeout(READ_TIME_MAX, Box::pin(read(endpoint, peers))).await {
-        Ok(Ok(inputs)) => inputs,
-        Ok(Err(error)) => return inconclusive(error.to_string()),
-        Err(_) => return inconclusive(format!("no verdict in {} s", READ_TIME_MAX.as_secs())),
-    };
-
-    let id = config.node_id;
-    blocking::run(move || judge(&inputs, id)).await
-}
-
-async fn read(endpoint: Endpoint, peers: &PeerNets) -> Result<Inputs, GatherError> {
-    let env = Env { net: Arc::clone(&peers.brokers), ..Env::system() };
-    let options = ClusterOptions {
-        retry_for: Duration::ZERO,
-        allow_auto_topic_creation: false,
-        ..ClusterOptions::default()
-    };
-    let cluster = Box::pin(Cluster::connect(env, vec![endpoint], options)).await?;
-    gather_metadata(&cluster).await
+    match broker.read(gather_metadata).await {
+        Ok(inputs) => blocking::run(move || judge(&inputs, id)).await,
+        Err(reason) => {
+            let remedy = "run `ottla cluster rehearse` as an operator";
+            vec![Finding::of(CHECK, "").warning(reason, remedy)]
+        }
+    }
 }
 
 fn judge(inputs: &Inputs, id: BrokerId) -> Vec<Finding> {
