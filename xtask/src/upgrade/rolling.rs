@@ -16,7 +16,7 @@ use crate::verify::Verify;
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::Instant;
-use testkit::{Cli, Cluster, Layout};
+use testkit::{Cli, Cluster, Layout, Process};
 
 const WORKLOADS: &str = "--workload assign,subscribe,offsets,configs,transactions --rate 100";
 
@@ -40,6 +40,7 @@ pub(super) fn check(
     tiering::offload(&run.nodes, &run.cli, &run.load)?;
     let source = mirror::start(&run.cli, &builds.released, &directory.join("source"))?;
     run.use_features().context("before the upgrade")?;
+    run.check_doctor_names_changes()?;
 
     trash::plant_stray_log(&run.cli, run.nodes.node(1), &source)?;
     run.roll_forward().context("in the upgrade")?;
@@ -120,6 +121,19 @@ impl<'a> Run<'a> {
         let users = self.cli.run("user list")?;
         let has_all = (0..round).all(|earlier| users.contains(&format!("user-{earlier}")));
         ensure!(has_all, "an earlier user is lost: {users}");
+        Ok(())
+    }
+
+    /// This build's `doctor` must read a cluster of the release. Its other findings depend on the machine.
+    fn check_doctor_names_changes(&self) -> Result<()> {
+        let mut doctor = Cli::binary(&self.builds.current);
+        doctor.args(["doctor", "--config"]).arg(self.nodes.node(1).properties_file());
+        let output = Process::output(&mut doctor, b"", WAIT_MAX)?;
+
+        let report = String::from_utf8_lossy(&output.stdout);
+        for change in ["from the restart: share groups", "from metadata.version"] {
+            ensure!(report.contains(change), "the doctor's report lacks {change:?}: {report}");
+        }
         Ok(())
     }
 
