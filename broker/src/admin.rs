@@ -25,5 +25,6 @@ mod docs;
 mod monitoring_files;
 
 pub(crate) use health::{NodePhase, Phase};
+pub(crate) use login::LOGIN_FEATURE;
 pub(crate) use registry_port::serve_registry;
 pub(crate) use server::AdminPort;

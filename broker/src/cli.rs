@@ -13,6 +13,7 @@ mod doctor;
 mod error;
 mod exit;
 mod fallback;
+mod file_modes;
 mod format;
 mod host_name;
 mod import;
@@ -197,7 +198,10 @@ impl Cli {
             Command::Completions(completions) => completions.run(process),
             Command::Kafka(script) => Box::pin(script.run(process)).await,
             Command::ManPages(pages) => pages.run(process),
-            Command::Tool(tool) => return Ok(tool.run(process.into_tool_context()).await),
+            Command::Tool(tool) => {
+                file_modes::restrict_umask_by_default(&process.environment, &[]);
+                return Ok(tool.run(process.into_tool_context()).await);
+            }
         };
         result.map(Ok)
     }

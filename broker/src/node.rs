@@ -37,7 +37,7 @@ use base::{
     network::Acceptor,
     remote_storage,
     runtime::{Env, Shutdown, blocking},
-    security::{Audit, Authenticator, NodeTls},
+    security::{Audit, Authenticator, NodeTls, acl_fence},
 };
 use controller::Controller;
 use futures_util::future::BoxFuture;
@@ -253,6 +253,7 @@ impl Node {
                 node.background_tasks.push(admin.attach(Arc::clone(&node.broker)));
             }
             node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
+            node.background_tasks.extend(authorizers::follow_controller(&node.broker));
             let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
             node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
             node.background_tasks.extend(tls.start(&supervisor));
@@ -270,6 +271,9 @@ impl Node {
             let controller = node.controller.clone();
             let critical_tasks = node.critical_tasks.clone();
             let starting = async {
+                if let Some(controller) = &node.controller {
+                    acl_fence::check_start(&node.broker.config, &controller.image())?;
+                }
                 if node.broker.config.roles.broker {
                     return Box::pin(node.start_broker(bound.brokers, registry_listener)).await;
                 }
@@ -363,6 +367,7 @@ impl Node {
             Arc::clone(&broker.config),
             Arc::clone(&broker.cluster),
             Arc::clone(&broker.replicas.log_dirs),
+            Arc::clone(&broker.acl_fence),
             registration,
             broker.shutdown.controlled.clone(),
             self.replaced.clone(),
@@ -521,6 +526,8 @@ async fn wait_until_unfenced(
     let mut deadline = Instant::now() + start_time_max;
 
     while timeout(check_interval, unfenced.notified()).await.is_err() {
+        acl_fence::check_start(&broker.config, &broker.image())?;
+
         if broker.cluster.position.is_controller_stale() {
             // Only the operator can resolve a stale controller. Restarting this broker would not
             // help, so the timeout is suspended.

@@ -80,7 +80,8 @@ properties! {
     ACLS_ENFORCED: "acls-enforced",
     /// A connection whose SASL session has expired is served only after it re-authenticates.
     SESSIONS_EXPIRE: "sessions-expire",
-    /// A node that has applied the deletion or change of a credential never accepts it again.
+    /// A node that has applied the deletion or change of a credential never accepts it again. A
+    /// deletion also ends its sessions.
     CREDENTIALS_REVOKED: "credentials-revoked",
 
     // Consumer groups

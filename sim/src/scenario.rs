@@ -375,6 +375,7 @@ scenarios! {
     }
     CREDENTIALS on (credentials::scram_between_brokers) {
         credentials::revoked_credential_stays_revoked,
+        credentials::deleted_user_loses_its_sessions,
     }
     ACLS on (acls::separate_controllers) {
         acls::revoked_acl_stays_revoked,

@@ -23,6 +23,7 @@ expect "$(ottla consume greetings --group readers --from-beginning --max-message
 ottla probe ready --wait
 pid=$(property MainPID)
 expect "$(stat --format=%U "/proc/$pid")" ottla
+expect "$(stat --format='%U:%G %a' /etc/ottla/server.properties)" "root:ottla 640"
 
 echo "== neither SIGHUP nor an upgrade restarts the node"
 systemctl kill --signal=HUP ottla

@@ -137,6 +137,9 @@ pub struct BrokerConfig {
     pub request_slow_time: Option<Duration>,
     /// The settings of the web console on the admin port.
     pub console: ConsoleSettings,
+    /// `ottla.admin.login.required`, if it is set.
+    #[doc(hidden)]
+    pub admin_requires_login: Option<bool>,
     /// The listeners to bind.
     pub listeners: Vec<Listener>,
     /// The endpoints advertised to clients and other brokers.
@@ -155,6 +158,9 @@ pub struct BrokerConfig {
     pub peers: PeerSettings,
     /// The authorizer's settings. `None` if everything is allowed.
     pub authorizer: Option<AuthorizerSettings>,
+    /// `ottla.acls.ignore`.
+    #[doc(hidden)]
+    pub may_ignore_acls: bool,
     /// `ottla.mirror.config.providers`.
     pub mirror_providers: Providers,
     /// The configured voters or bootstrap servers.
@@ -178,6 +184,9 @@ pub struct BrokerConfig {
     pub log_dirs: Vec<PathBuf>,
     /// The directory of the metadata log. It may be one of `log_dirs`.
     pub metadata_log_dir: PathBuf,
+    /// `ottla.files.private.enable`.
+    #[doc(hidden)]
+    pub has_private_files: bool,
     /// The free disk space below which produce requests are rejected. The default scales down on a
     /// small volume.
     pub log_dir_free_bytes_min: u64,
@@ -375,7 +384,7 @@ impl BrokerConfig {
         let config = Self::from_settings(&mut settings, sources, logins, &memory);
         let config = config.map_err(|error| settings.redact(error))?;
         security::check_open_controllers(&config, &mut settings)?;
-        console::warn_of_open_names(&config, &mut settings);
+        console::check_admin_login(&config, &mut settings);
         Ok(Loaded { config, warnings: settings.warnings })
     }
 
@@ -420,9 +429,6 @@ impl BrokerConfig {
         let node = security::Node { roles, is_quorum_of_one, environment: &sources.environment };
         let Security { tls, sasl, peers, authorizer } =
             Security::from_settings(settings, &endpoints, node, logins)?;
-        if authorizer.is_none() && admin_listener.is_some() {
-            console.warn_of_open_actions(settings);
-        }
         let (advertised_controller_listeners, advertised_listeners) = endpoints
             .advertised
             .iter()
@@ -441,6 +447,9 @@ impl BrokerConfig {
             // The only negative value is -1.
             request_slow_time: settings.millis("ottla.request.slow.ms").ok(),
             console,
+            admin_requires_login: settings
+                .value("ottla.admin.login.required")
+                .map(|value| value.boolean()),
             listeners: endpoints.listeners,
             advertised_listeners,
             advertised_controller_listeners,
@@ -450,6 +459,7 @@ impl BrokerConfig {
             sasl,
             peers,
             authorizer,
+            may_ignore_acls: settings.boolean("ottla.acls.ignore"),
             mirror_providers: settings.mirror_providers.clone(),
             quorum,
             is_quorum_of_one,
@@ -461,6 +471,7 @@ impl BrokerConfig {
 
             log_dirs,
             metadata_log_dir,
+            has_private_files: settings.boolean("ottla.files.private.enable"),
             log_dir_free_bytes_min: non_negative(settings, "ottla.log.dir.free.bytes.min"),
             metadata_snapshot_entries: non_negative(settings, "ottla.metadata.snapshot.entries"),
             metadata_log_entries_kept: non_negative(settings, "ottla.metadata.log.entries.kept"),

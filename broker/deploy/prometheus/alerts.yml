@@ -472,8 +472,8 @@ groups:
           severity: warning
         annotations:
           summary: >-
-            The oldest unfinished record of share group {{ $labels.consumergroup }} in {{ $labels.topic }} is
-            {{ $value | humanizeDuration }} old
+            The oldest unfinished record of {{ with $labels.consumergroup }}share group {{ . }} in {{ $labels.topic }}{{
+            else }}a share group{{ end }} is {{ $value | humanizeDuration }} old
           description: >-
             The group has too few consumers, or one record keeps failing. The group's page in the console shows
             its members, and links to the record.
@@ -485,7 +485,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Dead letters stop share group {{ $labels.consumergroup }} on {{ $labels.topic }}"
+          summary: >-
+            Dead letters stop {{ with $labels.consumergroup }}share group {{ . }} on {{ $labels.topic }}{{
+            else }}a share group{{ end }}
           description: >-
             A partition delivers no new record until its dead letters are written. Its leader logs the cause, in
             the line "dead-letter write keeps failing".

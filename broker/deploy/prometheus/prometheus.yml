@@ -9,6 +9,8 @@ rule_files:
 
 scrape_configs:
   # The rules select `job="ottla"`, and group by `cluster`: give each cluster's targets its own name.
+  # If clients must log in, so must Prometheus for the series of topics and groups: add `basic_auth`.
+  # The alerts work without it.
   - job_name: ottla
     static_configs:
       - targets: ["127.0.0.1:9644", "127.0.0.1:9645", "127.0.0.1:9646"]

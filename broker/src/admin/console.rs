@@ -41,7 +41,7 @@ use base::{
         build_info,
         offload::{self, Lane},
     },
-    security::{Operation, Resource},
+    security::{Operation, Principal, Resource},
 };
 use hyper::{
     Method, StatusCode,
@@ -223,8 +223,10 @@ impl Console {
     fn node(&self, source: &Source<'_>, request: &Request) -> Value {
         let access = self.broker.config.console.actions_access;
         let viewer = &source.viewer;
+        let has_user =
+            self.broker.authorizer.is_enabled() || viewer.principal != Principal::anonymous();
         json!({
-            "user": self.broker.authorizer.is_enabled().then(|| viewer.principal.as_str()),
+            "user": has_user.then(|| viewer.principal.as_str()),
             "sees_cluster": viewer.sees_cluster(),
             "sees_configs": viewer.sees_configs(),
             "has_mirrors": !source.image.mirrors().is_empty() && viewer.sees_cluster(),

@@ -92,6 +92,7 @@ pub(super) struct Family<'a> {
     filter: Option<&'a dyn LabelFilter>,
     name: String,
     labels: &'static [&'static str],
+    has_withheld: bool,
 }
 
 impl Exposition {
@@ -109,7 +110,9 @@ impl Exposition {
         let family = if self.format == Format::OpenMetrics { metric.name } else { &name };
         let (help, kind) = (metric.help, metric.kind.name());
         write!(self.text, "# HELP {family} {help}\n# TYPE {family} {kind}\n").expect(INFALLIBLE);
-        Family { text: &mut self.text, filter: self.filter.as_deref(), name, labels: metric.labels }
+
+        let filter = self.filter.as_deref();
+        Family { text: &mut self.text, filter, name, labels: metric.labels, has_withheld: false }
     }
 
     pub(super) fn finish(mut self) -> String {
@@ -121,6 +124,11 @@ impl Exposition {
 }
 
 impl Family<'_> {
+    /// Whether the filter has left out a sample.
+    pub(super) fn has_withheld(&self) -> bool {
+        self.has_withheld
+    }
+
     /// Writes a sample, with one value for each of the metric's labels, in their declared order.
     pub(super) fn sample(&mut self, label_values: &[&str], value: impl Into<i128>) {
         debug_assert_eq!(label_values.len(), self.labels.len(), "labels of {}", self.name);
@@ -170,6 +178,7 @@ impl Family<'_> {
         let labels = self.labels.iter().copied().zip(label_values.iter().copied());
         if self.filter.is_some_and(|it| !labels.clone().all(|(label, text)| it.shows(label, text)))
         {
+            self.has_withheld = true;
             return;
         }
         self.text.extend([self.name.as_str(), suffix]);

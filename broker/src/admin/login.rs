@@ -9,9 +9,10 @@ mod limiter;
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use base::{
+    config::SecurityProtocol,
     network::ListenerKind,
     runtime::blocking,
-    security::{FailedLogin, Principal},
+    security::{FailedLogin, Principal, acl_fence},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use hyper::{
     StatusCode,
     header::{AUTHORIZATION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE},
 };
+use metadata::BrokerRegistration;
 use protocol::{Secret, sync::Mutex};
 use sasl::scram::{self, Algorithm, Credential};
 use tokio::time::Instant;
@@ -33,11 +35,19 @@ use crate::api::Broker;
 /// The limit on the users whose passwords are recognized without a derivation.
 const VERIFIED_MAX: usize = 1024;
 
+/// The feature in the registration of a broker whose clients must log in.
+pub(crate) const LOGIN_FEATURE: &str = "ottla.login";
+
 /// The reason that a request has no user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum LoginError {
-    #[error("log in as a PLAIN or SCRAM user of this node, or with a client certificate")]
+    #[error(
+        "log in as a PLAIN or SCRAM user of this node, with an OAuth token, or with a client \
+         certificate; if it has none of these, see docs/operate/console.md#access"
+    )]
     Missing,
+    #[error("{}", acl_fence::REASON)]
+    AclsIgnored,
     /// One text for an unknown user and for a wrong password.
     #[error("invalid user name or password")]
     Invalid,
@@ -68,6 +78,7 @@ impl LoginError {
             }
             // Without a challenge, a browser does not prompt for a password that it would expose.
             Self::Unencrypted | Self::NotBroker => (StatusCode::FORBIDDEN, None),
+            Self::AclsIgnored => (StatusCode::SERVICE_UNAVAILABLE, None),
             Self::TooMany => (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, "1"))),
         };
         let mut response = http::text(status, &self.to_string());
@@ -90,31 +101,69 @@ impl Logins {
         Self { broker, limiter: Mutex::default(), verified: Mutex::default() }
     }
 
-    /// The request's user, or else `User:ANONYMOUS`. Without an authorizer, credentials are ignored.
+    /// The viewer of metrics and probes: the request's user, or else `User:ANONYMOUS`. Credentials
+    /// are ignored where they would change nothing.
     pub(super) async fn viewer(&self, request: &Request) -> Result<Viewer, LoginError> {
-        let principal = match self.broker.authorizer.is_enabled() {
-            true => self.identify(request).await?,
-            false => None,
-        };
-        Ok(self.viewer_as(principal.unwrap_or_else(Principal::anonymous), request))
+        let stranger = || Viewer::stranger(Arc::clone(&self.broker), request.peer.ip());
+        if self.check_serving().is_err() {
+            return Ok(stranger());
+        }
+
+        let has_authorizer = self.broker.authorizer.is_enabled();
+        if !has_authorizer && !self.requires_login() {
+            return Ok(self.viewer_as(Principal::anonymous(), request));
+        }
+        Ok(match self.identify(request).await? {
+            Some(principal) => self.viewer_as(principal, request),
+            None if has_authorizer => self.viewer_as(Principal::anonymous(), request),
+            None => stranger(),
+        })
     }
 
-    /// Like [`Self::viewer`], but with an authorizer the request must have a user. So must one from
-    /// another machine, if clients need a login and the operator has not opened the console.
+    /// The viewer of the console. It must have logged in if there is an authorizer, or if clients need
+    /// a login and no key has opened this part of the console to all.
     #[cfg(feature = "cli")]
     pub(super) async fn user(&self, request: &Request) -> Result<Viewer, LoginError> {
+        self.check_serving()?;
+
         let config = &self.broker.config;
-        let is_trusted = config.console.is_open() || request.peer.ip().to_canonical().is_loopback();
-        if !self.broker.authorizer.is_enabled() && (is_trusted || !config.requires_login()) {
+        let is_opened = match request.head.uri.path() {
+            _ if config.admin_requires_login.is_some() => false,
+            "/api/records" => config.console.records_access == base::config::RecordsAccess::All,
+            _ if request.head.method.is_safe() => config.console.is_open(),
+            _ => config.console.actions_access == base::config::RecordsAccess::All,
+        };
+        if !self.broker.authorizer.is_enabled() && (is_opened || !self.requires_login()) {
             return Ok(self.viewer_as(Principal::anonymous(), request));
         }
         Ok(self.viewer_as(self.require(request).await?, request))
+    }
+
+    /// Whether the admin port needs a login, apart from any ACL. A node that is only a controller
+    /// shows the brokers' data, so their listeners count too.
+    fn requires_login(&self) -> bool {
+        let Broker { config, controller, .. } = &*self.broker;
+        let by_brokers = || {
+            let dedicated = controller.as_ref().filter(|_| !config.roles.broker);
+            dedicated.is_some_and(|own| own.image().brokers().iter().any(requires_login))
+        };
+        config.admin_requires_login.unwrap_or_else(|| config.requires_login() || by_brokers())
+    }
+
+    /// Fails while the node refuses clients, because it would ignore the cluster's ACLs.
+    pub(super) fn check_serving(&self) -> Result<(), LoginError> {
+        match self.broker.refuses_clients(listener_kind(&self.broker)) {
+            true => Err(LoginError::AclsIgnored),
+            false => Ok(()),
+        }
     }
 
     /// Like [`Self::user`], for a change of users, ACLs or quotas. A new password is a way into the
     /// cluster, so unless the change needs an ACL, it needs the login that a Kafka client needs.
     #[cfg(feature = "cli")]
     pub(super) async fn security_admin(&self, request: &Request) -> Result<Viewer, LoginError> {
+        self.check_serving()?;
+
         let config = &self.broker.config;
         let needs_acl = config.authorizer.as_ref().is_some_and(|acls| !acls.allows_without_acls);
         if !needs_acl && !config.roles.broker {
@@ -234,10 +283,7 @@ impl Logins {
 
     /// The user's credential, if any, for each SCRAM mechanism that a listener enables.
     fn scram_credentials(&self, name: &str) -> Vec<(Algorithm, Option<Credential>)> {
-        let logins = self.broker.stored_logins(match self.broker.config.roles.broker {
-            true => ListenerKind::Broker,
-            false => ListenerKind::Controller,
-        });
+        let logins = self.broker.stored_logins(listener_kind(&self.broker));
         let enabled = Algorithm::ALL.into_iter().filter(|algorithm| {
             let mut listeners = self.broker.config.sasl.listeners.values();
             listeners.any(|listener| listener.mechanisms.contains_key(&algorithm.mechanism()))
@@ -282,6 +328,19 @@ impl Logins {
         verified.insert(name.to_owned(), fingerprint);
         Ok(true)
     }
+}
+
+/// The role whose metadata the admin port uses.
+pub(super) fn listener_kind(broker: &Broker) -> ListenerKind {
+    if broker.config.roles.broker { ListenerKind::Broker } else { ListenerKind::Controller }
+}
+
+/// Whether a broker's clients must log in. One of 0.4.0 shows only its listeners' protocols.
+fn requires_login(broker: &BrokerRegistration) -> bool {
+    let sasl =
+        [SecurityProtocol::SaslPlaintext, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
+    broker.features.iter().any(|feature| feature.name == LOGIN_FEATURE)
+        || broker.endpoints.iter().any(|endpoint| sasl.contains(&endpoint.security_protocol))
 }
 
 /// The credential, if it is that of the password. A missing one costs a derivation too, so that the

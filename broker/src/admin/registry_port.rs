@@ -137,6 +137,9 @@ impl RegistryPort {
     }
 
     async fn principal(&self, request: &Request) -> Result<Principal, Error> {
+        // A client tries the registry's next URL after a server error.
+        self.logins.check_serving().map_err(|error| Code::NoLeader.error(error.to_string()))?;
+
         if !self.requires_login {
             return Ok(request.principal.clone().unwrap_or_else(Principal::anonymous));
         }

@@ -11,7 +11,7 @@ use super::{
     collectors::{Leaders, scrape},
     exposition::{Format, LabelFilter},
     http::{self, Request, Response},
-    login::Logins,
+    login::{LoginError, Logins},
 };
 use crate::api::Broker;
 
@@ -58,7 +58,7 @@ impl Routes {
             Ok(viewer) => viewer,
             Err(error) => return error.response(),
         };
-        let is_filtered = self.broker.authorizer.is_enabled();
+        let is_filtered = viewer.is_stranger || self.broker.authorizer.is_enabled();
         let filter = is_filtered.then(|| -> Box<dyn LabelFilter> { Box::new(viewer) });
         let format = Format::negotiate(request.header(&ACCEPT).unwrap_or_default());
         let page = scrape(&self.broker, &self.leaders, format, filter).await;
@@ -71,6 +71,9 @@ impl Routes {
         match self.logins.viewer(request).await {
             Ok(viewer) if viewer.allows(describe, cluster) => {
                 super::client_metrics::respond(&self.broker).await
+            }
+            Ok(viewer) if viewer.is_stranger => {
+                self.logins.check_serving().err().unwrap_or(LoginError::Missing).response()
             }
             Ok(viewer) => http::text(StatusCode::FORBIDDEN, &viewer.lacks(describe, cluster)),
             Err(error) => error.response(),

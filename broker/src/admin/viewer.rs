@@ -8,27 +8,34 @@ use protocol::TopicName;
 use super::exposition::LabelFilter;
 use crate::api::Broker;
 
-/// Without an authorizer, a viewer sees everything.
+/// Without an authorizer, a viewer sees everything, unless it is a stranger.
 pub(super) struct Viewer {
     pub(super) broker: Arc<Broker>,
     /// `User:ANONYMOUS` for a request without credentials.
     pub(super) principal: Principal,
     pub(super) host: IpAddr,
+    /// Whether the viewer has no right at all, whatever the authorizer says.
+    pub(super) is_stranger: bool,
 }
 
 impl Viewer {
     pub(super) fn new(broker: Arc<Broker>, principal: Principal, host: IpAddr) -> Self {
-        Self { broker, principal, host }
+        Self { broker, principal, host, is_stranger: false }
+    }
+
+    /// A viewer that lacks the login that the port requires. It sees only totals.
+    pub(super) fn stranger(broker: Arc<Broker>, host: IpAddr) -> Self {
+        Self { broker, principal: Principal::anonymous(), host, is_stranger: true }
     }
 
     /// Whether the operation is allowed. A denial goes to the audit log.
     pub(super) fn allows(&self, operation: Operation, on: Resource<'_>) -> bool {
-        self.authorizer().allows(&self.principal, self.host, operation, on)
+        !self.is_stranger && self.authorizer().allows(&self.principal, self.host, operation, on)
     }
 
     /// Like [`Self::allows`], but without the audit log, for filtering.
     pub(super) fn may_see(&self, operation: Operation, on: Resource<'_>) -> bool {
-        self.authorizer().may_see(&self.principal, self.host, operation, on)
+        !self.is_stranger && self.authorizer().may_see(&self.principal, self.host, operation, on)
     }
 
     pub(super) fn sees_cluster(&self) -> bool {

@@ -40,6 +40,7 @@ pub(crate) struct Broker {
     pub(crate) authorizer: Arc<Authorizer>,
     /// The authorizer of the controller listeners.
     pub(crate) controller_authorizer: Arc<Authorizer>,
+    pub(crate) acl_fence: Arc<base::security::acl_fence::AclFence>,
     pub(crate) tls: Arc<base::security::NodeTls>,
     pub(crate) socket_server: SocketServer,
     pub(crate) quotas: Arc<QuotaManager>,

@@ -11,13 +11,15 @@ use base::{
     security::{Operation, Resource},
 };
 use protocol::{
-    BrokerId, ErrorCode, Offset, TopicName, TopicPartition,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicName, TopicPartition,
     api::describe_replicas::{
         DescribeReplicasRequest, DescribeReplicasResponse, DescribedRemoteLog, DescribedReplica,
         PARTITIONS_MAX,
     },
 };
-use replica_manager::partition::{Partition, ReplicaStatus};
+use replica::ServedBy;
+use replica_manager::partition::{FetchIsolation, OffsetSpec, Partition, ReplicaStatus};
+use tokio::time::Instant;
 
 use crate::api::{Broker, RequestContext};
 
@@ -61,14 +63,22 @@ pub(super) async fn handle(
     }
 
     let shows_cause = context.may_see(&broker, Operation::Describe, Resource::Cluster);
-    let mut budget = YieldBudget::start();
+    let (started_at, mut budget) = (Instant::now(), YieldBudget::start());
     let mut replicas = Vec::with_capacity(request.partitions.len());
     for partition_index in request.partitions {
         budget.maybe_yield().await;
         let partition = broker.replicas.partitions.by_id(&image, topic.id, partition_index);
+        let max_timestamp = match &partition {
+            Ok(partition) if request.include_max_timestamp => {
+                max_timestamp(partition, started_at).await
+            }
+            _ => Timestamp(-1),
+        };
+
         let described = partition.and_then(|partition| {
             let remote_log = remote_log(&partition, shows_cause);
-            Ok(DescribedReplica { remote_log, ..partition.describe(request.include_epochs)? })
+            let described = partition.describe(request.include_epochs)?;
+            Ok(DescribedReplica { remote_log, max_timestamp, ..described })
         });
         replicas.push(described.unwrap_or_else(|error_code| DescribedReplica {
             partition_index,
@@ -77,6 +87,19 @@ pub(super) async fn handle(
         }));
     }
     DescribeReplicasResponse { replicas, ..Default::default() }
+}
+
+/// The largest timestamp in this replica's log; -1 if it is empty or unreadable.
+async fn max_timestamp(partition: &Arc<Partition>, started_at: Instant) -> Timestamp {
+    let finding = partition.find_offset(
+        OffsetSpec::MaxTimestamp,
+        FetchIsolation::LogEnd,
+        ServedBy::AnyReplica,
+        LeaderEpoch(-1),
+        started_at,
+        None,
+    );
+    finding.await.ok().flatten().map_or(Timestamp(-1), |found| found.timestamp)
 }
 
 fn remote_log(partition: &Partition, shows_cause: bool) -> Option<DescribedRemoteLog> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use base::{
+    config::BrokerConfig,
     runtime::offload::{self, Lane},
     security::{Operation, Resource},
 };
@@ -10,9 +11,10 @@ use protocol::{
     ErrorCode,
     api::describe_user_scram_credentials::{
         DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-        DescribeUserScramCredentialsResult, UserName,
+        DescribeUserScramCredentialsResult, OtherLogin, UserName,
     },
 };
+use sasl::Mechanism;
 use tokio::time::Instant;
 
 use crate::api::{Broker, RequestContext};
@@ -36,5 +38,36 @@ pub(super) async fn handle(
     let _ = broker.read_barrier.wait(Instant::now()).await;
 
     offload::leave_worker(Lane::Listings).await;
-    broker.image().describe_user_scram_credentials(&request)
+    let mut response = broker.image().describe_user_scram_credentials(&request);
+    if request.lists_other_logins {
+        // Only for stored users, so that a request cannot multiply its own size.
+        for result in response.results.iter_mut().filter(|result| result.error_code.is_none()) {
+            result.other_logins = other_logins(&broker.config, &result.user);
+        }
+    }
+    response
+}
+
+/// The logins of this node's listeners that admit a name, or may, without a SCRAM credential.
+fn other_logins(config: &BrokerConfig, user: &str) -> Vec<OtherLogin> {
+    let mut logins = Vec::new();
+    for (name, listener) in &config.sasl.listeners {
+        for &mechanism in listener.mechanisms.keys() {
+            let is_certain = mechanism == Mechanism::Plain;
+            let admits = match is_certain {
+                true => listener.plain_users.contains(user),
+                false => mechanism.scram().is_none(),
+            };
+            if admits {
+                let mechanism = mechanism.name().to_owned();
+                logins.push(OtherLogin { listener: name.clone(), mechanism, is_certain });
+            }
+        }
+    }
+
+    let by_certificate = config.tls.listeners.values().filter(|tls| tls.logs_in_by_certificate());
+    logins.extend(
+        by_certificate.map(|tls| OtherLogin { listener: tls.name.clone(), ..Default::default() }),
+    );
+    logins
 }

@@ -10,7 +10,7 @@
 
 use std::{
     fmt::Display,
-    future::{poll_fn, ready},
+    future::{pending, poll_fn, ready},
     pin::Pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -233,6 +233,16 @@ impl Handler for RequestHandler {
         }
     }
 
+    fn revoked(&self) -> BoxFuture<'static, ()> {
+        let state = Arc::clone(&self.state);
+        Box::pin(async move {
+            match &state.login {
+                Some(login) => login.revoked().await,
+                None => pending().await,
+            }
+        })
+    }
+
     fn recognise_replication(&self) -> bool {
         let Self { broker, connection, state } = self;
         let is_replication =
@@ -348,6 +358,7 @@ impl Call {
         }
 
         self.context.check_acls_loaded(&self.broker, api.key)?;
+        self.context.check_acls_enforced(&self.broker, api)?;
 
         self.broker.metrics.requests.record(api.key);
         let summary = RequestSummary {

@@ -3,7 +3,11 @@
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
-use base::{metrics::Waits, runtime::YieldBudget, security::Operation};
+use base::{
+    metrics::Waits,
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
@@ -44,6 +48,11 @@ pub(super) async fn handle(
             FetchIsolation::for_request(request.replica_id, request.isolation_level)
         }
     };
+    // Only a replica sees uncommitted records. As in Fetch, it needs no right on the topic.
+    let is_replica = isolation == FetchIsolation::LogEnd;
+    let is_node =
+        is_replica && context.allows(&broker, Operation::ClusterAction, Resource::Cluster);
+
     let remote_timeout =
         u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let duplicates = duplicate_partitions(&request);
@@ -52,7 +61,10 @@ pub(super) async fn handle(
     let (mut topics, mut lookups) = (Vec::with_capacity(request.topics.len()), Vec::new());
     for (position, ListOffsetsTopic { name, partitions }) in request.topics.into_iter().enumerate()
     {
-        let authorized = topic_access::authorize(broker, context, Operation::Describe, &name);
+        let authorized = match is_replica {
+            true => is_node.then_some(()).ok_or(ErrorCode::TopicAuthorizationFailed),
+            false => topic_access::authorize(broker, context, Operation::Describe, &name),
+        };
         lookups.extend(partitions.into_iter().map(|it| (position, name.clone(), authorized, it)));
         topics.push(ListOffsetsTopicResponse { name, partitions: Vec::new() });
     }

@@ -287,6 +287,11 @@ impl Api {
         })
     }
 
+    /// Whether only nodes send it, to a controller.
+    pub(super) fn is_for_controllers_only(&self) -> bool {
+        self.listeners == Listeners::Controllers
+    }
+
     pub(super) fn find(kind: ListenerKind, key: i16) -> Option<&'static Self> {
         Self::on(kind).find(|api| api.key as i16 == key)
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use base::config::{BrokerConfig, ConfigError, Loaded, Logins, Sources, read_text};
 use clap::Args;
 
-use super::{Process, cgroup, host_name};
+use super::{Process, cgroup, file_modes, host_name};
 
 /// The sources of a node's configuration.
 #[derive(Debug, Args)]
@@ -33,6 +33,7 @@ impl Configuration {
         self.load_with(process, Logins::Required)
     }
 
+    /// Also applies `ottla.files.private.enable` to the process, so that no command can forget it.
     pub(super) fn load_with(
         &self,
         process: &Process,
@@ -41,6 +42,10 @@ impl Configuration {
         let sources = self.sources(process)?;
         let memory = cgroup::own_memory();
         let loaded = BrokerConfig::load_within(&sources, logins, memory)?;
+        if loaded.config.has_private_files {
+            file_modes::restrict_umask();
+        }
+
         match host_name::to_advertise(&loaded.config, &sources.hostname, host_name::canonical) {
             Some(hostname) => {
                 BrokerConfig::load_within(&Sources { hostname, ..sources }, logins, memory)

@@ -102,6 +102,8 @@ enum Format {
 
 impl Dev {
     pub(super) async fn run(self, mut process: Process, log: Option<String>) -> Result<(), Error> {
+        super::file_modes::restrict_umask_by_default(&process.environment, &self.sets);
+
         let temp_dir = self.ephemeral.then(|| TempDir::create(&random_name())).transpose();
         let temp_dir = temp_dir.map_err(failed)?;
         let dir = temp_dir.as_ref().map_or(&*self.dir, TempDir::path);

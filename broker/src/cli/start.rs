@@ -16,8 +16,8 @@ use tracing::{info, warn};
 use crate::{Node, node::advertised_check};
 
 use super::{
-    Error, Process, attached, configuration::Configuration, fallback::Fallback, kafka_data,
-    logging::LogFormat, slow_build, systemd::Systemd, unwritable,
+    Error, Process, attached, configuration::Configuration, fallback::Fallback, file_modes,
+    kafka_data, logging::LogFormat, slow_build, systemd::Systemd, unwritable,
 };
 
 const EXAMPLES: &str = "\
@@ -95,6 +95,7 @@ impl Start {
         }
 
         systemd.starting();
+        file_modes::close_node_directories(&config);
         let env = Env::production(process.quorum_runtime.clone());
         let explain = |error| unwritable::explain(error, &config, &process.environment);
         let node = tokio::select! {
@@ -109,6 +110,7 @@ impl Start {
         if let Some(fallback) = fallback.take() {
             fallback.save();
         }
+        file_modes::close_store(&config, node.cluster_id());
         systemd.ready(config.node_id, node.cluster_id());
         if is_image_node {
             // Testcontainers' modules and many scripts wait for one of these phrases of Kafka's log.

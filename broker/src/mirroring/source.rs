@@ -223,7 +223,7 @@ pub(super) async fn list_offsets(
     let (timestamp, replica_id) = match bound {
         Bound::Start => (EARLIEST, BrokerId(-1)),
         Bound::HighWatermark => (LATEST, BrokerId(-1)),
-        // Kafka's debugging replica sees the whole log, and needs only Describe.
+        // The debugging replica sees the whole log. Up to Kafka 4.4, it needs only Describe.
         Bound::LogEnd => (LATEST, BrokerId(-2)),
     };
     let mut topics: Vec<ListOffsetsTopic> = Vec::new();

@@ -8,10 +8,13 @@ use std::{
     time::Duration,
 };
 
-use client::Endpoint;
+use client::{Connection, Endpoint};
 use futures_util::future::try_join_all;
 use metadata::{ClusterImage, Topic};
-use protocol::{LeaderEpoch, Offset, TopicName, TopicPartition};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
+    api::describe_replicas::{DescribeReplicasRequest, PARTITIONS_MAX},
+};
 use tokio::time::timeout;
 
 use super::{
@@ -43,7 +46,7 @@ pub(super) async fn confirm(
     for (leader, partitions) in &queries {
         let Some(leader) = leader else { continue };
         let connection = mirror.source.connection(leader).await?;
-        let log_ends = source::list_offsets(&connection, Bound::LogEnd, partitions).await?;
+        let log_ends = log_ends(&connection, image, partitions).await?;
         for (name, committed) in
             source::list_offsets(&connection, Bound::HighWatermark, partitions).await?
         {
@@ -70,6 +73,53 @@ pub(super) async fn confirm(
         }
     }
     Ok(unconfirmed)
+}
+
+/// The log end offset of each partition on one broker of the source.
+///
+/// Ottla's ListOffsets shows it only with ClusterAction, and its DescribeReplicas with Describe. That
+/// checks no leader epoch, but the request for the high watermark does.
+async fn log_ends(
+    connection: &Connection,
+    image: &ClusterImage,
+    partitions: &BTreeMap<TopicPartition, LeaderEpoch>,
+) -> Result<BTreeMap<TopicPartition, Result<Offset, ErrorCode>>, Problem> {
+    if connection.version_of::<DescribeReplicasRequest>().is_err() {
+        return source::list_offsets(connection, Bound::LogEnd, partitions).await;
+    }
+
+    let mut ends = BTreeMap::new();
+    let mut topics = BTreeMap::<&TopicName, Vec<PartitionIndex>>::new();
+    for name in partitions.keys() {
+        // A partition that no response lists is tried again.
+        ends.insert(name.clone(), Err(ErrorCode::NotLeaderOrFollower));
+        topics.entry(&name.topic).or_default().push(name.partition);
+    }
+
+    for (topic, indexes) in topics {
+        let copy = image.topics().get(topic.as_str());
+        let Some(mirrored) = copy.and_then(|copy| image.mirrors().topic(copy.id)) else { continue };
+        for chunk in indexes.chunks(PARTITIONS_MAX) {
+            let request = DescribeReplicasRequest {
+                topic_id: mirrored.source_topic_id,
+                partitions: chunk.to_vec(),
+                ..DescribeReplicasRequest::default()
+            };
+            let response =
+                connection.call(&request).await.map_err(|error| source::failed(&error))?;
+
+            for replica in response.replicas {
+                let name =
+                    TopicPartition { topic: topic.clone(), partition: replica.partition_index };
+                let end = match replica.error_code {
+                    ErrorCode::None => Ok(replica.log_end_offset),
+                    error => Err(error),
+                };
+                ends.entry(name).and_modify(|known| *known = end);
+            }
+        }
+    }
+    Ok(ends)
 }
 
 /// Looks for records above the high watermarks that stand still in these topics, for the status.

@@ -149,6 +149,7 @@ pub(super) fn assemble(
         authenticator,
         authorizer,
         controller_authorizer,
+        acl_fence: Arc::default(),
         socket_server: SocketServer::new(
             Arc::clone(&config),
             Arc::clone(&dynamic_config),

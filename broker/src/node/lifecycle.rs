@@ -1,7 +1,8 @@
 //! Broker registration, heartbeats and controlled shutdown, like Kafka's `BrokerLifecycleManager`.
 //!
 //! The task runs on the quorum runtime and does no disk I/O, so a stalled disk does not get the
-//! broker fenced. It asks to be fenced if a file system blocks the appends, and with them all requests.
+//! broker fenced. It asks to be fenced if a file system blocks the appends, and with them all requests,
+//! and if the broker would ignore the cluster's ACLs.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -10,6 +11,7 @@ use base::{
     config::BrokerConfig,
     error::Error,
     runtime::Shutdown,
+    security::acl_fence::{self, AclFence},
 };
 use client::warnings::Warnings;
 use controller::upgrade::MIGRATION_ADVICE;
@@ -86,6 +88,7 @@ pub(crate) struct Lifecycle {
     config: Arc<BrokerConfig>,
     cluster: Arc<ClusterView>,
     log_dirs: Arc<LogManager>,
+    acl_fence: Arc<AclFence>,
     controlled_shutdown: Shutdown,
     /// Requested here when another process has registered with this broker's id.
     replaced: Shutdown,
@@ -128,6 +131,7 @@ impl Lifecycle {
         config: Arc<BrokerConfig>,
         cluster: Arc<ClusterView>,
         log_dirs: Arc<LogManager>,
+        acl_fence: Arc<AclFence>,
         registration_info: RegistrationInfo,
         controlled_shutdown: Shutdown,
         replaced: Shutdown,
@@ -143,6 +147,7 @@ impl Lifecycle {
             config,
             cluster,
             log_dirs,
+            acl_fence,
             controlled_shutdown,
             replaced,
             channel,
@@ -322,6 +327,15 @@ impl Lifecycle {
         self.was_blocked
     }
 
+    /// Whether the broker must not serve, because it would ignore the ACLs. One that is starting has
+    /// no clients to keep, so it does not wait for another broker.
+    fn is_fenced_by_acls(&self) -> bool {
+        match self.was_unfenced {
+            true => self.acl_fence.is_withdrawn(),
+            false => acl_fence::would_ignore(&self.config, &self.cluster.metadata.image()),
+        }
+    }
+
     async fn heartbeat(&mut self) -> HeartbeatResult {
         // Read first: the logs of this index are open, so their losses are known.
         let current_metadata_offset = Offset(self.cluster.metadata.index());
@@ -339,7 +353,7 @@ impl Lifecycle {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),
             current_metadata_offset,
-            want_fence: self.are_appends_blocked() || must_report,
+            want_fence: self.are_appends_blocked() || must_report || self.is_fenced_by_acls(),
             want_shut_down: self.state == State::ShuttingDown,
             offline_log_dirs: self.log_dirs.offline(),
             cordoned_log_dirs: self.log_dirs.cordoned(),
@@ -453,6 +467,8 @@ impl Lifecycle {
         for (name, is_set) in [
             (metadata::REGISTRY_FEATURE, self.config.registry_listener.is_some()),
             (auto_upgrade::HOLD_FEATURE, auto_upgrade::is_held_by(&static_config)),
+            (acl_fence::FEATURE, acl_fence::serves_with_acls(&self.config)),
+            (crate::admin::LOGIN_FEATURE, self.config.requires_login()),
         ] {
             settings.extend(is_set.then(|| name.to_owned()));
         }

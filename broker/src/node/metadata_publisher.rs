@@ -5,7 +5,9 @@ mod remote_log_search;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use base::{cluster::MetadataPublisher, runtime::blocking::preemption_point};
+use base::{
+    cluster::MetadataPublisher, network::ListenerKind, runtime::blocking::preemption_point,
+};
 use metadata::ClusterImage;
 use replica_manager::KeptLogs;
 use tokio::sync::Mutex;
@@ -76,6 +78,15 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         // First, so that a revocation does not wait for the logs of the same image.
         self.broker.authorizer.publish_topics(&image);
         self.broker.authorizer.publish(image.acls());
+        self.broker.acl_fence.update(&self.broker.config, &image);
+        let has_same_credentials = image.shares_credentials_with(&cluster.metadata.image());
+        let end_revoked_sessions = || {
+            if !has_same_credentials {
+                self.broker.end_revoked_sessions(ListenerKind::Broker, &image);
+            }
+        };
+        end_revoked_sessions();
+
         let _changing = self.changing.lock().await;
         replicas.log_dirs.update_cordons(&image);
         super::dynamic_config::apply(&self.broker, &image);
@@ -98,6 +109,8 @@ impl MetadataPublisher for BrokerMetadataPublisher {
             groups.deleted_topics_changed(&deleted);
         }
 
-        cluster.metadata.publish(image, index);
+        cluster.metadata.publish(Arc::clone(&image), index);
+        // Until now, logins were checked against the previous image.
+        end_revoked_sessions();
     }
 }

@@ -26,6 +26,7 @@ mod dev;
 mod doctor;
 mod exit_codes;
 mod explain;
+mod file_modes;
 mod groups;
 mod help;
 mod import;

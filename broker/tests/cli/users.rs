@@ -25,6 +25,35 @@ fn users_are_set_listed_and_deleted() {
 }
 
 #[test]
+fn deletion_names_the_logins_that_remain() {
+    let plain =
+        "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"a\";";
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+    let mut node = testkit::Node::single(crate::node::binary(), &data, [""; 0]).unwrap();
+    let open = node.bootstrap().to_string();
+    let controller = node.address(testkit::Listener::Controller).to_string();
+    node.properties.extend([
+        format!("listeners=PLAINTEXT://{open},CONTROLLER://{controller},USERS://127.0.0.1:0").as_str(),
+        &format!("advertised.listeners=PLAINTEXT://{open},USERS://127.0.0.1:0"),
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        &format!("listener.name.users.plain.sasl.jaas.config={plain}"),
+    ]);
+    node.start().unwrap();
+
+    let mut session = Session::at(&open);
+    session.run_with_input("user set alice", "a").run_with_input("user set bob", "b");
+    let warnings = |line| String::from_utf8(session.output(line, "").stderr).unwrap();
+
+    let partly = warnings("user delete alice -m SCRAM-SHA-256");
+    assert!(partly.contains("alice can still log in with SCRAM-SHA-512"), "{partly}");
+    let wholly = warnings("user delete alice bob");
+    assert!(wholly.contains("alice can still log in with PLAIN on listener USERS"), "{wholly}");
+    assert!(!wholly.contains("SCRAM") && !wholly.contains("bob"), "{wholly}");
+}
+
+#[test]
 fn invalid_initial_user_is_refused_without_quoting_it() {
     let directory = tempfile::tempdir().unwrap();
     let mut format = ottla();

@@ -13,6 +13,9 @@ use protocol::{
         create_acls::CreateAclsRequest,
         delete_acls::DeleteAclsRequest,
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
+        describe_replicas::DescribeReplicasRequest,
+        list_offsets::MAX_TIMESTAMP,
+        metadata::MetadataRequest,
     },
 };
 
@@ -20,8 +23,9 @@ use crate::{
     client::Client,
     cluster::{self, wait_for},
     node::TestNode,
+    operators::{http, open_admin_port},
     records::batch,
-    security_fixture::{ADMIN, AUTHORIZER, start_secured, start_three_secured},
+    security_fixture::{ADMIN, AUTHORIZER, secure, start_secured, start_three_secured},
 };
 
 async fn admin(node: &TestNode) -> Admin {
@@ -156,4 +160,82 @@ async fn a_restarted_controller_serves_only_super_users_until_it_has_caught_up()
     let _stale = starting.await.unwrap();
     let first = wait_for("the ACLs to load", alices_result).await;
     assert_eq!(first, ErrorCode::ClusterAuthorizationFailed);
+}
+
+#[tokio::test]
+async fn node_that_would_ignore_the_acls_starts_only_if_a_key_allows_it() {
+    let node = start_secured(&[AUTHORIZER]).await;
+    create(&admin(&node).await, &[Acl::deny("User:alice", Read, Topic, "t")]).await;
+    let mut host = node.stop().await;
+
+    host.set("authorizer.class.name=");
+    let Err((mut host, error)) = host.try_start().await else { panic!("the node has started") };
+    assert!(error.to_string().contains("ottla.acls.ignore=true"), "{error}");
+
+    host.set("ottla.acls.ignore=true");
+    host.start().await.connect_as("alice").await.create_topic("t", 1, &[]).await;
+}
+
+/// Node 3 is the last of a rolling restart that turns ACLs on, and the first ACL comes too early.
+#[tokio::test]
+async fn running_node_without_an_authorizer_withdraws_while_there_are_acls() {
+    let mut hosts = cluster::three_hosts(&[]);
+    for (host, authorizer) in
+        hosts.iter_mut().zip([AUTHORIZER, AUTHORIZER, "authorizer.class.name="])
+    {
+        secure(host, &[authorizer]);
+    }
+    let admin_port = open_admin_port(&mut hosts[2]);
+    cluster::format(&hosts);
+    let mut nodes = cluster::start(hosts).await;
+    if cluster::active_controller(&nodes[0]).await == 3 {
+        let restarted = nodes.remove(2).restart().await;
+        nodes.push(restarted);
+    }
+    cluster::wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
+
+    // Node 3 would refuse the ACL APIs, so they go to node 1.
+    let acl = Acl::deny("User:alice", Read, Topic, "t");
+    let mut root = nodes[0].connect().await;
+    let created = root.call(3, &CreateAclsRequest { creations: vec![acl.clone().into()] }).await;
+    assert_eq!(created.results[0].error_code, ErrorCode::None);
+    cluster::wait_for_brokers(&nodes[0], &[1, 2]).await;
+
+    let mut alice = nodes[2].connect_as("alice").await;
+    alice.send(12, &MetadataRequest::default()).await;
+    assert!(alice.is_closed().await);
+    let mut alice = Client::connect_as(nodes[2].host().controller_port(), "alice").await;
+    nodes[2].log().wait_for_line(&["this controller refuses administration"]).await;
+    alice.send(3, &describe_all()).await;
+    assert!(alice.is_closed().await);
+    for path in ["/readyz", "/api/topics"] {
+        let response =
+            http(admin_port, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n")).await;
+        assert!(response.starts_with("HTTP/1.1 503") && response.contains("ACLs"), "{response}");
+    }
+
+    root.call(3, &DeleteAclsRequest { filters: vec![AclFilter::from(acl).into()] }).await;
+    cluster::wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
+    nodes[2].connect_as("alice").await.create_topic("t", 1, &[]).await;
+}
+
+#[tokio::test]
+async fn describe_shows_the_log_end_and_the_newest_timestamp_of_a_replica() {
+    let node = start_secured(&[AUTHORIZER]).await;
+    let mut root = node.connect().await;
+    let topic = root.create_topic("t", 1, &[]).await;
+    root.append(&topic, batch(&["a", "b"])).await;
+    create(&admin(&node).await, &[Acl::allow("User:alice", Describe, Topic, "t")]).await;
+
+    let request = DescribeReplicasRequest {
+        topic_id: topic.id,
+        partitions: vec![protocol::PartitionIndex(0)],
+        include_max_timestamp: true,
+        ..Default::default()
+    };
+    let replica = node.connect_as("alice").await.call(0, &request).await.replicas.remove(0);
+
+    let newest = root.list_offset(11, &topic, MAX_TIMESTAMP).await.timestamp;
+    assert!(newest.0 >= 0);
+    assert_eq!((replica.log_end_offset.0, replica.max_timestamp), (2, newest));
 }

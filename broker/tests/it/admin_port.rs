@@ -3,6 +3,7 @@
 
 pub(crate) mod actions;
 mod group_types;
+mod logins;
 
 use std::time::Duration;
 

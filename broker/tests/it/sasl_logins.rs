@@ -180,18 +180,49 @@ async fn tokens_are_bare_after_a_handshake_of_version_0() {
 }
 
 #[tokio::test]
-async fn a_deleted_credential_fails_the_next_login_and_reauthentication() {
+async fn a_new_password_fails_the_next_reauthentication_but_ends_no_session() {
     let node = start_secured(&[NO_DELAY, "connections.max.reauth.ms=600000"]).await;
     let dave = Login::scram(Algorithm::Sha256, "dave", "pencil");
     alter_dave(&node, Some("pencil")).await;
     let mut session = wait_for_login(&node, &dave, ErrorCode::None).await;
     assert_eq!(log_in(&mut session, &dave).await.session_lifetime_ms, 600_000);
 
-    alter_dave(&node, None).await;
+    alter_dave(&node, Some("pen")).await;
     wait_for_login(&node, &dave, ErrorCode::SaslAuthenticationFailed).await;
     session.assert_served().await;
     assert_eq!(log_in(&mut session, &dave).await.error_code, ErrorCode::SaslAuthenticationFailed);
     assert!(session.is_closed().await);
+}
+
+#[tokio::test]
+async fn deleting_a_user_ends_its_parked_fetch_its_tokens_and_their_sessions() {
+    let node = start_secured(&[NO_DELAY, "delegation.token.secret.key=key"]).await;
+    let topic = node.connect().await.create_topic("t", 1, &[]).await;
+    let dave = Login::scram(Algorithm::Sha256, "dave", "pencil");
+    alter_dave(&node, Some("pencil")).await;
+
+    let mut parked = wait_for_login(&node, &dave, ErrorCode::None).await;
+    let fetch = crate::client::fetch_request(&topic, &[(0, 0)]);
+    let fetch = protocol::api::fetch::FetchRequest { min_bytes: 1, max_wait_ms: 600_000, ..fetch };
+    parked.send(12, &fetch).await;
+
+    let cluster = node.cluster_with(client::Sasl::scram_sha_256("dave", "pencil")).await.unwrap();
+    let admin = client::Admin::new(cluster);
+    let new_token = client::admin::NewDelegationToken::default();
+    let token = admin.create_delegation_token(&new_token).await.unwrap();
+    let by_token =
+        client::Sasl::delegation_token(client::Scram::Sha256, &token.id, token.hmac.expose());
+    let holder = node.cluster_with(by_token.clone()).await.unwrap().any().await.unwrap();
+    let mut bystander = node.connect_as("alice").await;
+
+    // A user that deletes itself still gets that response.
+    admin.delete_scram_credential("dave", protocol::ScramMechanism::Sha256).await.unwrap();
+
+    assert!(parked.is_closed().await);
+    let request = protocol::api::metadata::MetadataRequest::default();
+    assert!(holder.call(&request).await.is_err());
+    assert!(!crate::scram_users::accepts(&node, by_token).await);
+    bystander.assert_served().await;
 }
 
 #[tokio::test]

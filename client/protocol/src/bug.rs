@@ -86,6 +86,8 @@ bugs! {
     SnapshotKeepsRevokedAcls,
     /// A controller that knows no leader accepts the SCRAM users that it was formatted with.
     LeaderlessControllerAcceptsInitialUsers,
+    /// A SASL session lasts as long as its user's name has any credential.
+    SessionOutlivesRecreatedUser,
     /// A restarted controller votes while the leader's lease may still rely on it.
     VoteImmediatelyAfterRestart,
     /// A broker that restarts quickly is taken for its previous incarnation.

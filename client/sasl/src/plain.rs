@@ -25,6 +25,12 @@ impl Users {
         self.0.is_empty()
     }
 
+    /// Whether a user has this name.
+    #[must_use]
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
     /// Checks a name and a password. An unknown user costs the same work as a wrong password.
     ///
     /// # Errors

@@ -64,7 +64,10 @@ impl Admin {
         names.sort_unstable();
         names.dedup();
         let names = names.into_iter().map(|name| UserName { name: name.to_owned() });
-        let request = DescribeUserScramCredentialsRequest { users: Some(names.collect()) };
+        let request = DescribeUserScramCredentialsRequest {
+            users: Some(names.collect()),
+            ..Default::default()
+        };
         let describe = || async {
             let response = self.call(&request).await?;
             let message = response.error_message.as_deref();
@@ -134,8 +137,8 @@ impl Admin {
         self.cluster.retry(|| self.alter_scram_user(user, &request)).await
     }
 
-    /// Deletes a user's credential for one mechanism. Connections that have already logged in stay
-    /// open, and the user's delegation tokens stay valid.
+    /// Deletes a user's credential for one mechanism. Ottla closes the connections that have logged in
+    /// with it, and deletes the user's delegation tokens with its last credential. Kafka does neither.
     ///
     /// # Errors
     /// RESOURCE_NOT_FOUND if there is no such credential, CLUSTER_AUTHORIZATION_FAILED without

@@ -38,6 +38,7 @@ mod topic;
 
 pub use broker::{BrokerRegistration, Brokers};
 pub use config::{ConfigResource, Configs, ResourceType};
+pub use credentials::ScramLogin;
 pub use deleted_topic::{DeletedTopic, DeletedTopics, TopicState};
 pub use feature::Features;
 pub use mirror::Mirrors;

@@ -61,7 +61,7 @@ pub use history::HistoryPosition;
 pub use image::{
     BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, DeletedTopic,
     DeletedTopics, Features, Mirrors, Partition, PartitionCounts, RemoteLogs, ResourceType,
-    Restorations, Topic, TopicState, Topics,
+    Restorations, ScramLogin, Topic, TopicState, Topics,
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};

@@ -55,6 +55,19 @@ impl Controller {
         }
     }
 
+    /// Waits until [`Controller::applied_index`] exceeds `index`.
+    pub async fn wait_for_entry_after(&self, index: i64) {
+        self.published.wait_for_entry_after(index).await;
+    }
+
+    /// Lets the other voters elect another active controller, if there are enough of them. This one
+    /// goes on if they do not.
+    pub async fn resign(&self) {
+        if self.quorum.may_be_replaced() {
+            self.quorum.resign().await;
+        }
+    }
+
     async fn read_index(&self) -> Option<i64> {
         let (_, _, leader) = self.quorum.leader()?;
         let request = MetadataPollRequest {

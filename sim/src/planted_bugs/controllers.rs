@@ -109,6 +109,15 @@ pub(super) const BUGS: &[PlantedBug] = &[
         scenario: "revoked_credential_stays_revoked",
         properties: &[CREDENTIALS_REVOKED],
     },
+    // A node ends a session only if its image lacks the user. A broker that applies the deletion and a
+    // new user of that name in one step then keeps the sessions of the leaked password.
+    PlantedBug {
+        bug: Bug::SessionOutlivesRecreatedUser,
+        title: "A session outlives the deletion of a user that is created again",
+        tier: Tier::Canary,
+        scenario: "deleted_user_loses_its_sessions",
+        properties: &[CREDENTIALS_REVOKED],
+    },
     // The leader stays active while a quorum has responded within an election timeout, because those
     // voters vote for no other candidate during that time. A voter that restarts does not remember its
     // last response. If it votes at once, two controllers are active, and the first serves metadata

@@ -10,7 +10,7 @@ use client::{
     Admin, Connection, ConnectionOptions, Sasl,
     admin::{NewDelegationToken, NewScramCredential},
 };
-use protocol::ScramMechanism;
+use protocol::{ScramMechanism, api::api_versions::ApiVersionsRequest};
 use tokio::time::{sleep, timeout};
 
 use super::{group_fixture::require, partition_fixture::sleep_up_to};
@@ -106,6 +106,48 @@ pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()>
         machine.start();
     }
     expect_revoked_everywhere(&world, &current, &revoked).await
+}
+
+/// Alice is deleted and created again while a broker is isolated, so that it applies both at once.
+/// Her sessions end on every listener.
+pub(super) async fn deleted_user_loses_its_sessions(world: World) -> Result<()> {
+    world.start().await?;
+    let alice = Sasl::scram_sha_256("alice", "first");
+    let mut sessions = Vec::new();
+    for (machine, port) in listeners(&world) {
+        sessions.push((machine, port, open_session(&world, machine, port, &alice).await?));
+    }
+
+    let (reachable, isolated) = (&world.machines()[0], &world.machines()[1]);
+    let isolation = world.isolate_from_nodes(isolated);
+    let has_fenced = || !world.view.image().brokers().is_active(isolated.id());
+    world.wait_for("the isolated broker to be fenced", has_fenced).await?;
+
+    let admin = Admin::new(world.client_of(reachable).await?);
+    admin.delete_scram_credential("alice", MECHANISM).await.or_else(already_deleted)?;
+    admin.set_scram_credential(&NewScramCredential::new("alice", MECHANISM, "second")).await?;
+    drop(isolation);
+
+    let current = Sasl::scram_sha_256("alice", "second");
+    for (machine, port, session) in sessions {
+        wait_until_accepted(&world, machine, port, &current).await?;
+        let response = timeout(PROBE_TIME_MAX, session.call(&ApiVersionsRequest::default())).await;
+        let kept = format!("port {port} of node {} kept a deleted user's session", machine.id());
+        require(!matches!(response, Ok(Ok(_))), CREDENTIALS_REVOKED, &kept)?;
+    }
+    Ok(())
+}
+
+async fn open_session(
+    world: &World,
+    machine: &Machine,
+    port: u16,
+    login: &Sasl,
+) -> Result<Connection> {
+    wait_until_accepted(world, machine, port, login).await?;
+
+    let (net, host) = (world.client_net_with(login.clone()), machine.address().to_string());
+    Ok(Connection::open(&*net, &host, port, &ConnectionOptions::default()).await?)
 }
 
 /// A broker repeats a forwarded request if the controller fails before its response.

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    Address, BrokerConfig, ConfigError, endpoints::Endpoints, quorum::is_loopback,
-    sources::Settings,
-};
+use super::{Address, BrokerConfig, ConfigError, endpoints::Endpoints, sources::Settings};
 
 const ACTIONS_ACCESS: &str = "ottla.console.actions.access";
+const RECORDS_ACCESS: &str = "ottla.console.records.access";
+const LOGIN_REQUIRED: &str = "ottla.admin.login.required";
 
 /// The settings of the web console on the admin port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +72,7 @@ impl ConsoleSettings {
         };
         Ok(Self {
             is_enabled: settings.boolean("ottla.console.enable"),
-            records_access: access("ottla.console.records.access"),
+            records_access: access(RECORDS_ACCESS),
             actions_access: access(ACTIONS_ACCESS),
             search_bytes_per_second_max: settings
                 .number("ottla.console.search.bytes.per.second")
@@ -92,27 +91,36 @@ impl ConsoleSettings {
     pub fn is_open(&self) -> bool {
         [self.records_access, self.actions_access].contains(&RecordsAccess::All)
     }
-
-    /// Warns if anyone may act, on a node without an authorizer.
-    pub(super) fn warn_of_open_actions(&self, settings: &mut Settings) {
-        if self.is_enabled && self.actions_access == RecordsAccess::All {
-            let warning = "without an authorizer, anyone who reaches the admin port can produce \
-                           records, delete topics and reset offsets; set authorizer.class.name, \
-                           or use loopback";
-            settings.warn(ACTIONS_ACCESS, warning);
-        }
-    }
 }
 
-/// Warns if clients need a login, but the admin port shows names to the network without one.
-pub(super) fn warn_of_open_names(config: &BrokerConfig, settings: &mut Settings) {
-    let is_exposed = config.admin_listener.as_ref().is_some_and(|it| !is_loopback(&it.host));
-    if is_exposed && config.authorizer.is_none() && config.requires_login() {
-        let shown = match config.console.is_enabled && config.console.is_open() {
-            true => "the console shows the whole cluster",
-            false => "the metrics show the names of topics and groups",
-        };
-        settings.warn("ottla.admin.listener", &format!("clients need a login, but {shown} without one; set authorizer.class.name, or restrict the port"));
+/// Warns if the keys open the console to anyone, or if `ottla.admin.login.required` has no effect.
+pub(super) fn check_admin_login(config: &BrokerConfig, settings: &mut Settings) {
+    if config.authorizer.is_some() {
+        if config.admin_requires_login == Some(false) {
+            settings.warn(LOGIN_REQUIRED, "no effect with an authorizer, whose ACLs decide");
+        }
+        return;
+    }
+
+    let console = &config.console;
+    let is_served = console.is_enabled && config.admin_listener.is_some();
+    if !is_served || config.admin_requires_login == Some(true) {
+        return;
+    }
+
+    if console.actions_access == RecordsAccess::All {
+        let warning = format!(
+            "anyone who reaches the admin port can produce records, delete topics and reset \
+             offsets; set authorizer.class.name or {LOGIN_REQUIRED}=true, or use loopback"
+        );
+        settings.warn(ACTIONS_ACCESS, &warning);
+    }
+    if console.records_access == RecordsAccess::All && config.requires_login() {
+        let warning = format!(
+            "clients need a login, but the console shows the whole cluster without one; set \
+             authorizer.class.name or {LOGIN_REQUIRED}=true"
+        );
+        settings.warn(RECORDS_ACCESS, &warning);
     }
 }
 

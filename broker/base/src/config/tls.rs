@@ -347,6 +347,15 @@ impl TlsListener {
             .is_some_and(|it| it.expose().trim().eq_ignore_ascii_case("required"))
     }
 
+    /// Whether a client's certificate can name its principal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn logs_in_by_certificate(&self) -> bool {
+        let client_auth = self.values.get(CLIENT_AUTH).map(|value| value.expose().trim());
+        let asks_for_one = client_auth.is_some_and(|value| !value.eq_ignore_ascii_case("none"));
+        self.is_served && self.names_principal && asks_for_one
+    }
+
     pub(crate) fn allows_dn_changes(&self) -> bool {
         self.is_true(ALLOW_DN_CHANGES)
     }

@@ -21,7 +21,7 @@ use std::{
 
 use client::net::{FileSender, Stream};
 use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::{limit, variation::Limit};
+use protocol::{ApiKey, limit, variation::Limit};
 use tokio::{
     io::{ReadHalf, WriteHalf},
     time::{Instant, sleep},
@@ -38,7 +38,7 @@ use crate::{
     metrics::{OpenConnection, RequestTrace},
     runtime::{
         Shutdown, Timer,
-        log::{debug, warn},
+        log::{debug, info, warn},
         watchdog::WatchedRequest,
     },
 };
@@ -168,7 +168,7 @@ impl<H: Handler> Connection<H> {
     /// already read.
     pub(super) async fn run(mut self, shutdown: Shutdown, open: OpenConnection) {
         let peer = self.peer;
-        match self.serve(&shutdown).await {
+        match self.serve_until_revoked(&shutdown).await {
             Ok(()) => debug!(%peer, "connection closed"),
             // Clients may disconnect at any time, even in the middle of a request.
             Err(CloseReason::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
@@ -194,12 +194,34 @@ impl<H: Handler> Connection<H> {
                 open.record_failure();
                 warn!(%peer, reason, "closing connection");
             }
+            Err(CloseReason::Revoked) => {
+                info!(%peer, "closing connection: its credential was deleted");
+            }
             Err(CloseReason::Io(error)) => debug!(%peer, %error, "connection lost"),
         }
 
         let closed = self.close();
         drop(open);
         Box::pin(closed.finish(&shutdown)).await;
+    }
+
+    /// Serves the connection. If its credential is deleted, no request gets its response, except the
+    /// one by which a user may be deleting itself.
+    async fn serve_until_revoked(&mut self, shutdown: &Shutdown) -> Result<(), CloseReason> {
+        let revoked = self.handler.revoked();
+        tokio::select! {
+            biased;
+            () = revoked => {}
+            served = self.serve(shutdown) => return served,
+        }
+
+        self.is_reading = false;
+        self.read_ahead.clear();
+        let running = self.starting.as_ref().map(|request| request.trace.request.kind.key());
+        if running == Some(ApiKey::AlterUserScramCredentials) {
+            self.serve(shutdown).await?;
+        }
+        Err(CloseReason::Revoked)
     }
 
     /// Closes the socket, and reports the started requests that end with it.
@@ -510,6 +532,7 @@ enum CloseReason {
     Frame(FrameError),
     Refused(String),
     LoginTimeout,
+    Revoked,
     Io(std::io::Error),
 }
 

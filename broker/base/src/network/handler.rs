@@ -33,6 +33,9 @@ pub trait Handler: Send + Sync + 'static {
     /// Called when the node closes a connection that has yet to log in.
     fn login_aborted(&self, reason: &dyn Display);
 
+    /// Completes when the credential of the connection's login has been deleted.
+    fn revoked(&self) -> BoxFuture<'static, ()>;
+
     /// Called between the requests of a connection that has logged in, until it returns true. The
     /// connection's further requests then have a memory budget that no client shares.
     fn recognise_replication(&self) -> bool;

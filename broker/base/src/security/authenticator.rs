@@ -8,7 +8,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::jwks::JwksCache;
+use super::{Principal, Sessions, jwks::JwksCache};
 use crate::{
     config::{BrokerConfig, ConfigError, SaslListener},
     metrics::Counter,
@@ -26,6 +26,7 @@ pub struct ListenerAuthenticator {
     /// Present if OAUTHBEARER is enabled.
     pub jwks: Option<Arc<JwksCache>>,
     pub metrics: LoginMetrics,
+    pub sessions: Sessions,
     /// One expensive check at a time for first logins, so that a flood takes at most one core.
     login_checks: Arc<Semaphore>,
     /// Connected clients have their own queue, or a flood would make their sessions expire.
@@ -69,6 +70,7 @@ impl Authenticator {
             }
             let logins = settings.mechanisms.keys().map(|it| (*it, Counter::default())).collect();
             let listener = ListenerAuthenticator {
+                sessions: Sessions::default(),
                 settings,
                 jwks,
                 metrics: LoginMetrics { logins, ..LoginMetrics::default() },
@@ -94,6 +96,14 @@ impl Authenticator {
         let caches = self.0.values().filter_map(|listener| listener.jwks.clone());
         caches.map(|it| supervisor.spawn("JWKS refresh", move || Arc::clone(&it).run())).collect()
     }
+}
+
+/// The principal with which this node connects to controllers, if it logs in with a user name.
+pub fn node_principal(config: &BrokerConfig) -> Option<Principal> {
+    let mechanism = config.static_overrides.get("sasl.mechanism.controller.protocol")?;
+    let listener = config.controller_listener_names.first()?;
+    let login = config.sasl.node_jaas(listener, Mechanism::from_name(mechanism)?).ok()?;
+    login.option("username").map(Principal::user)
 }
 
 impl ListenerAuthenticator {

@@ -26,10 +26,7 @@ use protocol::{
 };
 
 use super::{Audit, Principal, Resource};
-use crate::{
-    config::AuthorizerSettings,
-    runtime::log::{info, warn},
-};
+use crate::{config::AuthorizerSettings, runtime::log::info};
 
 /// The name with which Kafka's `authorizeByResourceType` first tries an ordinary authorization.
 const ARBITRARY_NAME: &str = "hardcode";
@@ -82,14 +79,8 @@ impl Authorizer {
 
     /// Puts the ACLs of a broker's new image in force.
     pub fn publish(&self, acls: &Arc<Acls>) {
-        let Source::Broker(published) = &self.source else { return };
-        let previous = published.swap(Some(Arc::clone(acls)));
-        if !self.is_enabled() && !acls.is_empty() && previous.is_none_or(|it| it.is_empty()) {
-            warn!(
-                acls = acls.len(),
-                "the cluster has ACLs, but this broker allows everything: authorizer.class.name \
-                 is not set"
-            );
+        if let Source::Broker(published) = &self.source {
+            published.store(Some(Arc::clone(acls)));
         }
     }
 

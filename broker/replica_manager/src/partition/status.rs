@@ -207,7 +207,7 @@ impl Partition {
             followers: followers.collect(),
             cleaned_end: state.log.cleaned_end(),
             size_bytes: i64::try_from(state.log.size_in_bytes()).unwrap_or(i64::MAX),
-            remote_log: None,
+            ..DescribedReplica::default()
         })
     }
 }

@@ -73,6 +73,10 @@ impl ShareMetrics {
                 with_labels(group, at, |labels| ages.sample_seconds(labels, *age));
             }
         }
+        // The alerts on this metric and on `stopped` must also fire for a scraper that sees no names.
+        if ages.has_withheld() {
+            ages.seconds(self.ages.iter().flatten().copied().max().unwrap_or_default());
+        }
         let waiting =
             || self.backlogs.iter().zip(&self.dead_letters).filter(|(_, (count, _))| *count > 0);
         let mut pending = page.family(&catalog::DEAD_LETTERS_PENDING);
@@ -82,6 +86,9 @@ impl ShareMetrics {
         let mut stopped = page.family(&catalog::SHARE_GROUP_STOPPED);
         for (Backlog { group, at, .. }, (_, is_stopped)) in waiting() {
             with_labels(group, at, |labels| stopped.sample(labels, i64::from(*is_stopped)));
+        }
+        if stopped.has_withheld() {
+            stopped.value(i64::from(waiting().any(|(_, (_, is_stopped))| *is_stopped)));
         }
         let mut unfinished = page.family(&catalog::SHARE_UNFINISHED);
         for (group, at, offsets) in broker.shares.unfinished().iter().take(SERIES_MAX) {

@@ -9,13 +9,13 @@
 
 use std::time::Duration;
 
-use base::{cluster::STALE_CONTROLLER, config::Roles};
+use base::{cluster::STALE_CONTROLLER, config::Roles, security::acl_fence};
 use metadata::IsrRejoin;
 use protocol::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::{ActiveQuorum, is_online};
-use crate::api::Broker;
+use crate::{admin::login::listener_kind, api::Broker};
 
 /// How often a voter that is catching up checks its progress.
 const VOTER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -70,7 +70,11 @@ impl Readiness {
         };
         let is_cut_off = (broker.replicas.cut_off.count() > 0)
             .then(|| "the broker is cut off from the quorum and from its followers".to_owned());
-        [fenced, is_cut_off, is_stale, is_lagging, views, self.voter.get(), self.replicas.get()]
+        let ignores_acls =
+            broker.refuses_clients(listener_kind(broker)).then(|| acl_fence::REASON.to_owned());
+
+        let (voter, replicas) = (self.voter.get(), self.replicas.get());
+        [fenced, ignores_acls, is_cut_off, is_stale, is_lagging, views, voter, replicas]
             .into_iter()
             .flatten()
             .collect()

@@ -2,11 +2,23 @@
 
 use base::{
     network::ListenerKind,
-    security::{Authorizer, Operation, Resource, ResourceType},
+    security::{Authorizer, Operation, Resource, ResourceType, acl_fence},
 };
 use protocol::ApiKey;
 
-use crate::api::{Broker, RequestContext};
+use crate::api::{Broker, RequestContext, table::Api};
+
+impl Broker {
+    /// Whether the role of a listener refuses clients, because it would ignore the cluster's ACLs.
+    pub(crate) fn refuses_clients(&self, kind: ListenerKind) -> bool {
+        match (kind, &self.controller) {
+            (ListenerKind::Controller, Some(controller)) => {
+                acl_fence::would_ignore(&self.config, &controller.image())
+            }
+            _ => self.acl_fence.is_withdrawn(),
+        }
+    }
+}
 
 impl RequestContext {
     /// The authorizer of the request's listener.
@@ -51,6 +63,24 @@ impl RequestContext {
     /// The bit field of the operations that are allowed on a resource (KIP-430).
     pub(in crate::api) fn authorized_operations(&self, broker: &Broker, on: Resource<'_>) -> i32 {
         self.authorizer(broker).authorized_operations(&self.principal, self.client_address, on)
+    }
+
+    /// Admits only the requests that keep a node in its cluster while it refuses clients. The error
+    /// is the reason to close the connection, after which a client tries another node.
+    pub(in crate::api) fn check_acls_enforced(
+        &self,
+        broker: &Broker,
+        api: &Api,
+    ) -> Result<(), String> {
+        use ApiKey::{ApiVersions, ProbeBroker, SaslAuthenticate, SaslHandshake};
+        let is_always_served = api.is_for_controllers_only()
+            || matches!(api.key, ApiVersions | SaslHandshake | SaslAuthenticate | ProbeBroker)
+            || api.key == ApiKey::QuorumGeneration;
+
+        if is_always_served || !broker.refuses_clients(self.connection.kind) {
+            return Ok(());
+        }
+        Err(format!("{} refused: {}", api.key.name(), acl_fence::REASON))
     }
 
     /// Admits only super users until the listener's ACLs are loaded. The error is the reason to

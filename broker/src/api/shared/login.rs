@@ -12,8 +12,9 @@ use std::{
 };
 
 use base::{
-    network::{ConnectionContext, LoginLimits},
-    security::{FailedLogin, ListenerAuthenticator, Principal},
+    network::{ConnectionContext, ListenerKind, LoginLimits},
+    runtime::Shutdown,
+    security::{FailedLogin, ListenerAuthenticator, Principal, SessionCredential, node_principal},
 };
 use bytes::Bytes;
 use protocol::{ApiKey, Secret, sync::Mutex};
@@ -21,9 +22,13 @@ use sasl::{
     Mechanism, Nonce, Reason,
     session::{Now, Response, Session, Violation},
 };
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
 use tracing::debug;
 
+use self::accounts::Checked;
 use crate::api::Broker;
 
 /// The login of one connection.
@@ -37,6 +42,9 @@ pub(in crate::api) struct Login {
     /// Set by the first login. A re-authentication cannot change it.
     principal: OnceLock<Principal>,
     is_token_login: AtomicBool,
+    /// Requested when the stored credential of the last login is deleted.
+    revocation: Mutex<Shutdown>,
+    revocation_replaced: Notify,
 }
 
 impl Login {
@@ -52,6 +60,8 @@ impl Login {
             session: Mutex::default(),
             principal: OnceLock::new(),
             is_token_login: AtomicBool::new(false),
+            revocation: Mutex::default(),
+            revocation_replaced: Notify::new(),
         })
     }
 
@@ -63,6 +73,33 @@ impl Login {
     /// Whether the last login used a delegation token.
     pub(in crate::api) fn is_token_login(&self) -> bool {
         self.is_token_login.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the credential of the last login is deleted.
+    pub(in crate::api) async fn revoked(&self) {
+        loop {
+            let revocation = self.revocation.lock().clone();
+            tokio::select! {
+                biased;
+                () = self.revocation_replaced.notified() => {}
+                () = revocation.requested() => return,
+            }
+        }
+    }
+
+    /// Ties the session to the stored credential with which `user` has just logged in.
+    fn watch_credential(&self, broker: &Broker, user: &str, credential: SessionCredential) {
+        // Without the sessions of the nodes' own user, no quorum would remain to create it again.
+        let kind = self.connection.kind;
+        if kind == ListenerKind::Controller
+            && node_principal(&broker.config).is_some_and(|node| node.name() == user)
+        {
+            return;
+        }
+
+        let current_image = || broker.stored_logins(kind).into_image();
+        *self.revocation.lock() = self.listener.sessions.open(credential, current_image);
+        self.revocation_replaced.notify_one();
     }
 
     /// The limits that apply until the first login has succeeded.
@@ -120,10 +157,17 @@ impl Login {
         let response = match exchange {
             Err(response) => *response,
             Ok(server) => {
-                let (server, step) = self.check_token(broker, server, token).await?;
+                let Checked { server, step, credential } =
+                    self.check_token(broker, server, token).await?;
                 let lifetime_max = self.listener.settings.mechanisms.get(&server.mechanism());
                 let now = Now { monotonic: self.opened_at.elapsed(), wall: broker.env.clock.now() };
-                self.session.lock().finish_step(server, step, lifetime_max.copied().flatten(), now)
+                let lifetime_max = lifetime_max.copied().flatten();
+                let response = self.session.lock().finish_step(server, step, lifetime_max, now);
+
+                if let (Some(identity), Some(credential)) = (&response.identity, credential) {
+                    self.watch_credential(broker, &identity.name, credential);
+                }
+                response
             }
         };
         let response = self.conclude(broker, self.mechanism_name(), response).await;

@@ -36,6 +36,15 @@ impl Broker {
         };
         StoredLogins { broker: self, image, is_loaded }
     }
+
+    /// Ends the sessions on one kind of listener whose credential `image` lacks.
+    pub(crate) fn end_revoked_sessions(&self, kind: ListenerKind, image: &ClusterImage) {
+        for (name, listener) in self.authenticator.listeners() {
+            if self.config.is_controller_listener(name) == (kind == ListenerKind::Controller) {
+                listener.sessions.end_revoked(image);
+            }
+        }
+    }
 }
 
 impl StoredLogins<'_> {
@@ -43,6 +52,14 @@ impl StoredLogins<'_> {
     /// connection must be closed without SASL_AUTHENTICATION_FAILED, which clients do not retry.
     pub(crate) fn is_loaded(&self) -> bool {
         self.is_loaded
+    }
+
+    pub(crate) fn image(&self) -> &ClusterImage {
+        &self.image
+    }
+
+    pub(crate) fn into_image(self) -> Arc<ClusterImage> {
+        self.image
     }
 
     /// A user's credential.

@@ -166,11 +166,17 @@ async fn users_acls_and_quotas_need_the_login_that_the_listeners_demand() {
             anonymous.refuses(action, &user, 401, "to change users, ACLs or quotas, log in").await;
         }
         dave.refuses("set-user", &user, 401, "invalid user name or password").await;
-        assert_eq!(anonymous.get("users").await["total"], 0);
+        assert_eq!(alice.get("users").await["total"], 0);
 
         alice.act("set-user", &user).await;
         node.log().wait_for_line(&["User:alice", "set-user", "outcome=done"]).await;
-        anonymous.act("create-topic", &json!({ "topic": "open", "replicas": 1 })).await;
+
+        let create = json!({ "topic": "open", "replicas": 1 });
+        if access == ACTIONS_ON {
+            anonymous.refuses("create-topic", &create, 401, "log in").await;
+        } else {
+            anonymous.act("create-topic", &create).await;
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! DescribeReplicas (key 10007, an Ottla extension): the offsets and leader epochs of a broker's own
 //! replicas, whether they lead or follow. Two logs can be compared by their epochs (KIP-101).
 
-use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
 /// The maximum number of partitions in a request. A larger one gets INVALID_REQUEST.
 pub const PARTITIONS_MAX: usize = 2000;
@@ -19,6 +19,8 @@ crate::api! {
         include_epochs: bool { 0.. },
         /// Requests only `tiering_problems`, for all topics, `clock_skew_ms` and `network_problems`.
         lists_tiering_problems: bool { 0.., tag 0 },
+        /// Requests each replica's `max_timestamp`, which reads from its disk.
+        include_max_timestamp: bool { 0.., tag 1 },
     }
 
     /// One result for each partition.
@@ -59,6 +61,8 @@ crate::api! {
         size_bytes: i64 { 0.., tag 1 },
         /// Only from the leader, or the elected replica, of a tiered partition.
         remote_log: Option<DescribedRemoteLog> { 0.., tag 2 },
+        /// The largest timestamp up to the log end offset; -1 = not requested, or not found.
+        max_timestamp: Timestamp { 0.., tag 3 },
     }
 
     struct DescribedRemoteLog {

@@ -10,6 +10,8 @@ crate::api! {
     request DescribeUserScramCredentialsRequest {
         /// Null or empty for all users.
         users: Option<Vec<UserName>> { 0.. },
+        /// Ottla's extension: requests each user's `other_logins`.
+        lists_other_logins: bool { 0.., tag 10000 },
     }
 
     /// One result for each user.
@@ -31,6 +33,17 @@ crate::api! {
         error_code: ErrorCode { 0.. },
         error_message: Option<String> { 0.. },
         credential_infos: Vec<CredentialInfo> { 0.. },
+        /// Ottla's extension: the ways other than SCRAM to log in to this broker with that name.
+        other_logins: Vec<OtherLogin> { 0.., tag 10000 },
+    }
+
+    /// A login that does not depend on the metadata.
+    struct OtherLogin {
+        listener: String { 0.. },
+        /// A SASL mechanism, or empty for a client certificate.
+        mechanism: String { 0.. },
+        /// Whether the broker has the name. Otherwise an issuer outside the cluster decides.
+        is_certain: bool { 0.. },
     }
 
     /// The public part of a credential.

@@ -35,7 +35,7 @@ crate::api! {
 
     /// Looks up one offset in each partition.
     request ListOffsetsRequest {
-        /// -1 = a consumer.
+        /// -1 = a consumer. A follower's id, and -2 for a debugging client, need ClusterAction.
         replica_id: BrokerId { 1.. },
         /// 0 = up to the high watermark, 1 = up to the last stable offset.
         isolation_level: i8 { 2.. },

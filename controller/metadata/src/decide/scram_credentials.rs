@@ -2,7 +2,7 @@
 
 mod restore;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use protocol::{
@@ -22,7 +22,7 @@ use protocol::{
 use super::{Decision, Refusal};
 use crate::{
     ClusterImage, MetadataRecord,
-    record::{RemoveScramCredentialRecord, ScramCredentialRecord},
+    record::{RemoveDelegationTokenRecord, RemoveScramCredentialRecord, ScramCredentialRecord},
 };
 
 /// The most changes in one request, as in Kafka.
@@ -89,8 +89,32 @@ impl ClusterImage {
             let user = name.clone();
             results.push(AlterUserScramCredentialsResult { user, error_code, error_message });
         }
+        records.extend(self.remove_tokens_of_deleted_users(&records));
+
         let response = AlterUserScramCredentialsResponse { results, ..Default::default() };
         Decision { records, response }
+    }
+
+    /// Removes the tokens of the users whose last credential `changes` delete. A token's requester
+    /// has its HMAC, so the tokens that a user has created for others go too.
+    fn remove_tokens_of_deleted_users(&self, changes: &[MetadataRecord]) -> Vec<MetadataRecord> {
+        let deleted: BTreeSet<String> = changes
+            .iter()
+            .filter_map(|change| match change {
+                MetadataRecord::RemoveScramCredential(removal) => Some(&removal.name),
+                _ => None,
+            })
+            .filter(|name| self.scram_credentials(name).count() == 1)
+            .map(|name| format!("User:{name}"))
+            .collect();
+        if deleted.is_empty() {
+            return Vec::new();
+        }
+
+        self.delegation_tokens()
+            .filter(|token| deleted.contains(&token.owner) || deleted.contains(&token.requester))
+            .map(|token| RemoveDelegationTokenRecord { token_id: token.token_id.clone() }.into())
+            .collect()
     }
 
     fn delete_scram_credential(
@@ -138,6 +162,7 @@ impl ClusterImage {
                 error_code,
                 error_message: problem.map(|problem| format!("{problem}: {name}")),
                 credential_infos,
+                other_logins: Vec::new(),
             }
         };
         let results = is_duplicate.into_iter().map(result).collect();

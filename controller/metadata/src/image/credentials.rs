@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use protocol::{ScramMechanism, Secret};
+use protocol::{ScramMechanism, Secret, bug};
 
 use crate::{
     ClusterImage, MetadataRecord,
@@ -14,7 +14,37 @@ use crate::{
 };
 
 /// A user's credentials by mechanism code. Never empty.
-type UserCredentials = BTreeMap<i8, ScramCredentialRecord>;
+type UserCredentials = BTreeMap<i8, ScramLogin>;
+
+/// A SCRAM credential, as a session remembers it.
+///
+/// A node may apply a user's deletion and its creation in one step, which must not look like a new
+/// password. So a credential has an identity in memory, which a new password keeps.
+#[derive(Clone, Debug)]
+pub struct ScramLogin {
+    record: Arc<ScramCredentialRecord>,
+    identity: Arc<()>,
+}
+
+impl ScramLogin {
+    /// Whether a session of `earlier` may go on. A snapshot gives each credential a new identity,
+    /// and then only an unchanged password shows that the user was not deleted.
+    #[must_use]
+    pub fn continues(&self, earlier: &Self) -> bool {
+        Arc::ptr_eq(&self.identity, &earlier.identity)
+            || self.record == earlier.record
+            || bug!(SessionOutlivesRecreatedUser)
+    }
+}
+
+/// The identity is not metadata: it differs between nodes.
+impl PartialEq for ScramLogin {
+    fn eq(&self, other: &Self) -> bool {
+        self.record == other.record
+    }
+}
+
+impl Eq for ScramLogin {}
 
 /// Users by name, and tokens by id. A change copies only the map that it affects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,7 +64,10 @@ impl Credentials {
             ..record.clone()
         };
         let user = Arc::make_mut(&mut self.users).entry(record.name.as_str().into()).or_default();
-        Arc::make_mut(user).insert(record.mechanism, credential);
+        let earlier = user.get(&record.mechanism);
+        let identity = earlier.map_or_else(|| Arc::new(()), |login| Arc::clone(&login.identity));
+        let login = ScramLogin { record: Arc::new(credential), identity };
+        Arc::make_mut(user).insert(record.mechanism, login);
     }
 
     pub(super) fn remove_scram(&mut self, record: &RemoveScramCredentialRecord) {
@@ -58,7 +91,8 @@ impl Credentials {
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
-        let users = self.users.values().flat_map(|user| user.values().cloned());
+        let logins = self.users.values().flat_map(|user| user.values());
+        let users = logins.map(|login| ScramCredentialRecord::clone(&login.record));
         let tokens = self.tokens.values().map(|token| DelegationTokenRecord::clone(token));
         users.map(MetadataRecord::from).chain(tokens.map(MetadataRecord::from))
     }
@@ -72,7 +106,21 @@ impl ClusterImage {
         name: &str,
         mechanism: ScramMechanism,
     ) -> Option<&ScramCredentialRecord> {
+        self.scram_login(name, mechanism).map(|login| &*login.record)
+    }
+
+    /// The same credential, with its identity.
+    #[must_use]
+    pub fn scram_login(&self, name: &str, mechanism: ScramMechanism) -> Option<&ScramLogin> {
         self.credentials.users.get(name)?.get(&mechanism.code())
+    }
+
+    /// Whether no user or token has changed since an earlier image, in constant time. A snapshot
+    /// counts as a change.
+    #[must_use]
+    pub fn shares_credentials_with(&self, earlier: &Self) -> bool {
+        Arc::ptr_eq(&self.credentials.users, &earlier.credentials.users)
+            && Arc::ptr_eq(&self.credentials.tokens, &earlier.credentials.tokens)
     }
 
     /// The names of the users that have a SCRAM credential, in order.
@@ -82,13 +130,15 @@ impl ClusterImage {
 
     /// A user's credentials, in the order of their mechanisms.
     pub fn scram_credentials(&self, name: &str) -> impl Iterator<Item = &ScramCredentialRecord> {
-        self.credentials.users.get(name).into_iter().flat_map(|user| user.values())
+        let logins = self.credentials.users.get(name).into_iter().flat_map(|user| user.values());
+        logins.map(|login| &*login.record)
     }
 
     /// The records of all SCRAM credentials, without their salts and keys.
     pub(crate) fn redacted_scram_records(&self) -> impl Iterator<Item = MetadataRecord> {
-        self.credentials.users.values().flat_map(|user| user.values()).map(|it| {
-            let (name, mechanism, iterations) = (it.name.clone(), it.mechanism, it.iterations);
+        self.credentials.users.values().flat_map(|user| user.values()).map(|login| {
+            let ScramCredentialRecord { ref name, mechanism, iterations, .. } = *login.record;
+            let name = name.clone();
             ScramCredentialRecord { name, mechanism, iterations, ..Default::default() }.into()
         })
     }

@@ -5,8 +5,18 @@ metadata::config_keys! {
     pub(crate) OTTLA;
 
     /// The `host:port` of the admin port, which serves metrics, health checks and the console.
-    /// Without ACLs, only the console may need a login. The port is off unless this is set.
+    /// The port is off unless this is set.
     "ottla.admin.listener": String = null;
+    /// Whether the admin port needs a login for the console, and for the names of topics and groups in
+    /// metrics and probes. If unset, it does if a listener for clients requires one. With an
+    /// authorizer, the ACLs decide instead.
+    "ottla.admin.login.required": Boolean = null;
+    /// Whether a node without `authorizer.class.name` starts and serves although the cluster has ACLs.
+    /// It then allows everything, as in Kafka.
+    "ottla.acls.ignore": Boolean = "false";
+    /// Whether files are closed to other users: the umask is at least 027, and the start closes the
+    /// node's existing directories. If not, the inherited umask applies, as in Kafka.
+    "ottla.files.private.enable": Boolean = "true";
     /// The `host:port` of the schema registry, which has the admin port's TLS settings. The registry
     /// is off unless a broker has this key.
     "ottla.registry.listener": String = null;

@@ -1,8 +1,12 @@
 //! Checks a SASL token against the node's current credentials.
 
-use std::sync::Arc;
+use std::{cell::Cell, sync::Arc};
 
-use base::{network::ListenerKind, runtime::blocking, security::ListenerAuthenticator};
+use base::{
+    network::ListenerKind,
+    runtime::blocking,
+    security::{ListenerAuthenticator, SessionCredential},
+};
 use bytes::Bytes;
 use protocol::Secret;
 use sasl::{
@@ -14,6 +18,14 @@ use tracing::debug;
 use super::Login;
 use crate::api::{Broker, shared::stored_logins::StoredLogins};
 
+/// The result of one step of an exchange.
+pub(super) struct Checked {
+    pub(super) server: Server,
+    pub(super) step: ServerStep,
+    /// The stored credential that the step has used, if any.
+    pub(super) credential: Option<SessionCredential>,
+}
+
 impl Login {
     /// Runs one step of an exchange. `None` if it has no result, and the client should reconnect.
     pub(super) async fn check_token(
@@ -21,7 +33,7 @@ impl Login {
         broker: &Arc<Broker>,
         server: Server,
         token: Secret<Bytes>,
-    ) -> Option<(Server, ServerStep)> {
+    ) -> Option<Checked> {
         // A password takes a few hashes: no more time than any other small request.
         if !server.is_expensive(token.expose()) {
             return step(broker, &self.listener, self.connection.kind, server, &token);
@@ -36,7 +48,7 @@ impl Login {
         // Clients retry a closed connection, but not a refused login.
         let keys = jwks.keys()?;
         let checked = self.expensive_step(broker, server.clone(), token.clone()).await?;
-        if matches!(&checked.1, ServerStep::Failure(it, _) if it.reason == Reason::UnknownSigningKey)
+        if matches!(&checked.step, ServerStep::Failure(it, _) if it.reason == Reason::UnknownSigningKey)
         {
             jwks.refresh_for_unknown_key().await;
             if jwks.keys().is_some_and(|newer| !Arc::ptr_eq(&keys, &newer)) {
@@ -52,7 +64,7 @@ impl Login {
         broker: &Arc<Broker>,
         server: Server,
         token: Secret<Bytes>,
-    ) -> Option<(Server, ServerStep)> {
+    ) -> Option<Checked> {
         let permit = self.listener.check_permit(self.principal().is_some()).await;
         let (broker, listener) = (Arc::clone(broker), Arc::clone(&self.listener));
         let kind = self.connection.kind;
@@ -70,8 +82,9 @@ fn step(
     kind: ListenerKind,
     mut server: Server,
     token: &Secret<Bytes>,
-) -> Option<(Server, ServerStep)> {
-    let accounts = NodeAccounts { broker, listener, stored: broker.stored_logins(kind) };
+) -> Option<Checked> {
+    let stored = broker.stored_logins(kind);
+    let accounts = NodeAccounts { broker, listener, stored, used: Cell::default() };
     let step = server.step(token.expose(), &accounts);
     if server.mechanism().scram().is_some()
         && matches!(step, ServerStep::Failure(..))
@@ -80,13 +93,14 @@ fn step(
         debug!("closing a SCRAM login: the node has not loaded its credentials yet");
         return None;
     }
-    Some((server, step))
+    Some(Checked { server, step, credential: accounts.used.take() })
 }
 
 struct NodeAccounts<'a> {
     broker: &'a Broker,
     listener: &'a ListenerAuthenticator,
     stored: StoredLogins<'a>,
+    used: Cell<Option<SessionCredential>>,
 }
 
 impl Accounts for NodeAccounts<'_> {
@@ -95,10 +109,12 @@ impl Accounts for NodeAccounts<'_> {
     }
 
     fn scram_credential(&self, algorithm: Algorithm, name: &str) -> Option<Credential> {
+        self.used.set(SessionCredential::user(self.stored.image(), algorithm, name));
         self.stored.scram_credential(algorithm, name)
     }
 
     fn delegation_token(&self, algorithm: Algorithm, id: &str) -> Option<(Credential, Identity)> {
+        self.used.set(Some(SessionCredential::token(id)));
         self.stored.delegation_token(algorithm, id)
     }
 

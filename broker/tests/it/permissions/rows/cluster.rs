@@ -167,8 +167,9 @@ pub(super) fn alter_client_quotas() -> Vec<Row> {
 
 pub(super) fn describe_user_scram_credentials() -> Vec<Row> {
     use api::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
-    let all =
-        |users| row("", DescribeUserScramCredentialsRequest { users }).needs(Describe, Cluster);
+    let all = |users| {
+        row("", new!(DescribeUserScramCredentialsRequest { users })).needs(Describe, Cluster)
+    };
     // Kafka 4.4 fails to build its refusal of a null list, and never responds.
     vec![all(Some(Vec::new())), all(None).unlike_kafka()]
 }

@@ -77,7 +77,19 @@ pub(super) fn list_offsets(world: &World) -> Vec<Row> {
     use api::list_offsets::{LATEST, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
     let partitions = vec![new!(ListOffsetsPartition { partition_index: FIRST, timestamp: LATEST })];
     let topics = vec![ListOffsetsTopic { name: world.topic.name.clone(), partitions }];
-    vec![row("", new!(ListOffsetsRequest { topics })).needs(Describe, Topic)]
+    let as_replica = |case, id| {
+        let replica_id = protocol::BrokerId(id);
+        row(case, new!(ListOffsetsRequest { replica_id, topics: topics.clone() })).needs_or(
+            ClusterAction,
+            Cluster,
+            ErrorCode::TopicAuthorizationFailed,
+        )
+    };
+    vec![
+        row("", new!(ListOffsetsRequest { topics: topics.clone() })).needs(Describe, Topic),
+        as_replica("as a follower", 2),
+        as_replica("as the debugging replica", -2),
+    ]
 }
 
 pub(super) fn metadata(world: &World) -> Vec<Row> {

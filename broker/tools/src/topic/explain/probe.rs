@@ -26,7 +26,8 @@ use tokio::time::timeout;
 
 use super::facts::{EpochOffset, GroupOffset, Log, LogSource};
 
-/// The replica id with which a follower serves ListOffsets too, up to its log end.
+/// The replica id with which a follower serves ListOffsets too, up to its log end. It is for brokers
+/// whose DescribeReplicas lacks the value, because newer ones demand ClusterAction.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
 
 /// The first ListOffsets version with [`MAX_TIMESTAMP`].
@@ -190,17 +191,34 @@ impl Probe {
 
     /// Finds the newest record of this broker's first offline partitions.
     pub(super) async fn read_max_timestamps(&mut self) {
-        if !self
-            .connection
-            .version_of::<ListOffsetsRequest>()
-            .is_ok_and(|it| it >= MAX_TIMESTAMP_FROM)
-        {
-            return;
-        }
         // For an empty log, Ottla would wait for the controller to confirm that nothing is found.
         let has_records = |index: &PartitionIndex| matches!(self.readings.get(index), Some(Ok(it)) if it.log.end > it.log.start);
         let offline = self.hosted.offline.iter().copied();
         let first: Vec<_> = offline.filter(has_records).take(TIMESTAMP_LOOKUPS_MAX).collect();
+        if first.is_empty() {
+            return;
+        }
+
+        let request = DescribeReplicasRequest {
+            topic_id: self.hosted.topic_id,
+            partitions: first.clone(),
+            include_max_timestamp: true,
+            ..Default::default()
+        };
+        if self.connection.version_of::<DescribeReplicasRequest>().is_ok()
+            && let Ok(response) = self.connection.call(&request).await
+        {
+            let found = response.replicas.iter().filter(|replica| replica.max_timestamp.0 >= 0);
+            self.max_timestamps =
+                found.map(|replica| (replica.partition_index, replica.max_timestamp.0)).collect();
+        }
+
+        // Kafka and Ottla 0.4.0 report it only in ListOffsets.
+        let version = self.connection.version_of::<ListOffsetsRequest>();
+        let lists_it = version.is_ok_and(|version| version >= MAX_TIMESTAMP_FROM);
+        if !lists_it || !self.max_timestamps.is_empty() {
+            return;
+        }
         for found in self.list_offsets(&first, MAX_TIMESTAMP).await.unwrap_or_default() {
             if found.error_code.is_none() && found.timestamp.0 >= 0 {
                 self.max_timestamps.insert(found.partition_index, found.timestamp.0);

@@ -39,7 +39,7 @@ fn alter(
 
 fn describe(cluster: &TestCluster, names: &[&str]) -> Vec<(String, ErrorCode, Vec<i8>)> {
     let users = names.iter().map(|name| UserName { name: (*name).to_owned() }).collect();
-    let request = DescribeUserScramCredentialsRequest { users: Some(users) };
+    let request = DescribeUserScramCredentialsRequest { users: Some(users), ..Default::default() };
     let results = cluster.image.describe_user_scram_credentials(&request).results.into_iter();
     let mechanisms = |infos: &[CredentialInfo]| infos.iter().map(|it| it.mechanism).collect();
     results.map(|it| (it.user, it.error_code, mechanisms(&it.credential_infos))).collect()
@@ -137,4 +137,33 @@ fn snapshot_has_the_credentials_and_nothing_prints_them() {
     for text in [format!("{rebuilt:?} {batch:?}"), String::from_utf8_lossy(&served).into_owned()] {
         assert!(!text.contains("hunter2") && !text.contains("pepper"), "{text}");
     }
+}
+
+#[test]
+fn last_credential_takes_the_tokens_that_its_user_owns_or_requested() {
+    let mut cluster = TestCluster::with_brokers(1);
+    alter(&mut cluster, &[], &[upsertion("alice", SHA_256, "a"), upsertion("bob", SHA_256, "b")]);
+    alter(&mut cluster, &[], &[upsertion("alice", SHA_512, "a")]);
+    for (id, owner, requester) in [
+        ("both", "alice", "bob"),
+        ("other", "carol", "carol"),
+        ("own", "alice", "carol"),
+        ("requested", "carol", "alice"),
+    ] {
+        let token = crate::record::DelegationTokenRecord {
+            token_id: id.to_owned(),
+            owner: format!("User:{owner}"),
+            requester: format!("User:{requester}"),
+            renewers: vec!["User:alice".to_owned()],
+            ..Default::default()
+        };
+        cluster.decide(|_, _| Decision { records: vec![token.into()], response: () });
+    }
+
+    alter(&mut cluster, &[deletion("alice", SHA_256)], &[]);
+    assert_eq!(cluster.image.delegation_tokens().len(), 4);
+
+    alter(&mut cluster, &[deletion("alice", SHA_512), deletion("bob", SHA_256)], &[]);
+    let left: Vec<_> = cluster.image.delegation_tokens().map(|token| &token.token_id).collect();
+    assert_eq!(left, ["other"]);
 }

@@ -48,7 +48,7 @@ export function deleteUser(user) {
   }
   openDialog(['Delete ', name(user.name)], {
     content: [
-      notice('warning', 'The user cannot log in again. Its open connections, ACLs, quotas and delegation tokens remain.'),
+      notice('warning', 'Its connections close, and its delegation tokens are deleted. Its ACLs and quotas remain.'),
       stored.length > 1 && field('Mechanism', mechanism),
       confirmed.element,
     ],
