@@ -157,7 +157,7 @@ impl ClusterImage {
     }
 
     /// The records that make broker `id` the last known leader of the offline partitions whose only
-    /// ELR member it is, because elections wait for the last known leader.
+    /// ELR member it is, so that a reassignment keeps its replica.
     fn last_known_leader_changes(&self, id: BrokerId) -> Vec<MetadataRecord> {
         let needs_change = |partition: &Partition| {
             partition.isr.is_empty()
