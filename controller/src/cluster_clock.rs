@@ -27,7 +27,10 @@ mod steady;
 mod suspension;
 mod votes;
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicI64, Ordering},
+};
 
 use client::env::Clock;
 use protocol::{Timestamp, sync::Mutex};
@@ -45,6 +48,8 @@ use crate::metadata_poll::MetadataPollResponse;
 pub struct ClusterClock {
     local: Arc<dyn Clock>,
     state: Mutex<NodeTime>,
+    /// The skew at the last message, if it was large, or else 0.
+    large_skew_ms: AtomicI64,
     suspensions: SuspensionWatch,
 }
 
@@ -54,7 +59,7 @@ impl ClusterClock {
     pub fn new(local: Arc<dyn Clock>) -> Self {
         let state = Mutex::new(NodeTime::new(read(&*local)));
         let suspensions = SuspensionWatch::new(Arc::clone(&local));
-        Self { local, state, suspensions }
+        Self { local, state, large_skew_ms: AtomicI64::new(0), suspensions }
     }
 
     /// When this node last noticed that its machine may have been suspended. The monotonic clock does not count
@@ -77,6 +82,22 @@ impl ClusterClock {
     #[must_use]
     pub fn stamp_time(&self) -> Timestamp {
         self.state.lock().stamp_time(read(&*self.local))
+    }
+
+    /// A reading of the local clock, or the majority's time at that moment if the two were far apart at
+    /// the last message. It takes no lock and reads no clock, so each append can afford it.
+    #[must_use]
+    pub fn corrected(&self, local: Timestamp) -> Timestamp {
+        Timestamp(local.0.saturating_sub(self.large_skew_ms.load(Ordering::Relaxed)))
+    }
+
+    /// Like [`Self::corrected`] for the present, and also right after a step of the local clock. `None`
+    /// until the majority's time is known.
+    #[must_use]
+    pub fn corrected_now(&self) -> Option<Timestamp> {
+        let local = read(&*self.local);
+        let skew_ms = self.state.lock().large_skew_ms(local)?;
+        Some(Timestamp(local.time.0.saturating_sub(skew_ms)))
     }
 
     /// The time that this node sends to the active controller: the local clock's, without a recent
@@ -113,6 +134,7 @@ impl ClusterClock {
         let local = read(&*self.local);
         let change = state.follow(majority, local);
         let seconds = state.skew_ms(local).unsigned_abs() / 1000;
+        self.large_skew_ms.store(state.large_skew_ms(local).unwrap_or(0), Ordering::Relaxed);
         drop(state);
 
         match change {

@@ -287,6 +287,7 @@ scenarios! {
     FREEING_SPACE on (freeing_space::three_brokers_with_small_reserve) {
         freeing_space::tail_larger_than_the_free_space_is_set_aside,
         freeing_space::deleted_topic_yields_to_a_full_disk,
+        freeing_space::lowered_retention_fills_the_trash_until_the_disk_is_full,
         freeing_space::delete_records_frees_the_active_segment,
     }
     FAIR_BUDGETS on (fair_budgets::small_node) {

@@ -56,8 +56,9 @@ pub struct Metrics {
     /// The damaged indexes, snapshots and checkpoints that checks have rebuilt.
     pub rebuilt_files: Counter,
     pub scrubbed_bytes: Counter,
-    /// The entries that have left the trash early: deleted topics' logs, and possible last copies.
+    /// The entries that have left the trash early, by their class.
     pub evicted_deleted_logs: Counter,
+    pub evicted_changed_retention: Counter,
     pub evicted_last_copies: Counter,
     /// The result of the last complete check for hanging transactions.
     pub hanging_transactions: AtomicU64,

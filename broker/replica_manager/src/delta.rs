@@ -493,7 +493,7 @@ struct ResolvedTopic {
 impl<'a> ChangedConfigs<'a> {
     fn new(config: &'a BrokerConfig, image: &'a ClusterImage, delta: &'a Delta) -> Self {
         let affects_all = |resource| affects_all_topics(resource, config.node_id);
-        let all_topics = delta.configs.keys().any(affects_all);
+        let all_topics = delta.configs.keys().any(affects_all) || delta.features.is_some();
         Self { config, image, delta, all_topics, last: None }
     }
 

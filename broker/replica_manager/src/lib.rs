@@ -48,6 +48,7 @@ use fetch_session::FetchSessionCache;
 pub use kept_logs::KeptLogs;
 use log_dirs::LogManager;
 pub use partitions::Partitions;
+pub use remote_log::BucketEntry;
 use remote_log::RemoteLogManager;
 pub use replica_fetcher::session::{FetchSessionHandler, PartitionResponse};
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};

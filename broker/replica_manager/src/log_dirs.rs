@@ -225,6 +225,9 @@ impl LogManager {
 
     /// Replaces the local clock with the node's, which follows the cluster's majority.
     pub(crate) fn with_clock(self, clock: Arc<ClusterClock>) -> Self {
+        for handle in &self.dirs {
+            handle.clock.get_or_init(|| Arc::clone(&clock));
+        }
         Self { clock, ..self }
     }
 

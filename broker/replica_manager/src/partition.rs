@@ -100,7 +100,7 @@ pub struct Partition {
     is_sync_waiting: AtomicBool,
     traffic: Traffic,
     /// The broker-wide metrics.
-    metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 /// The locked state of a partition.

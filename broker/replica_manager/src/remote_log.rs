@@ -10,6 +10,7 @@ mod registration;
 mod rollback;
 mod sweeper;
 mod takeover;
+mod trash;
 mod truncation;
 mod upload;
 
@@ -31,7 +32,7 @@ use base::{
 use bytes::Bytes;
 use client::env::Entropy;
 use futures_util::FutureExt as _;
-use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, limit, variation::Limit};
+use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, limit, sync::Mutex, variation::Limit};
 use registration::Registrar;
 use replica::{Term, TierUpdate};
 use tiering::{ObjectId, StoreError, StoreErrorKind};
@@ -39,6 +40,8 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep},
 };
+
+pub use trash::BucketEntry;
 
 use super::partition::{Partition, TierSignals};
 use crate::alter_partition::AlterPartitionManager;
@@ -92,7 +95,10 @@ pub(crate) struct RemoteLogManager {
     manifest_requests: Slots,
     copiers: Slots,
     sweepers: Slots,
+    trash_downloads: Slots,
     copy_pace: Pace,
+    /// When the store last refused a write of any partition for a lack of space.
+    store_full_at: Mutex<Option<Instant>>,
 }
 
 impl RemoteLogManager {
@@ -114,7 +120,9 @@ impl RemoteLogManager {
             manifest_requests: Slots::default(),
             copiers: Slots::default(),
             sweepers: Slots::default(),
+            trash_downloads: Slots::default(),
             copy_pace: Pace::default(),
+            store_full_at: Mutex::default(),
         })
     }
 
@@ -222,11 +230,19 @@ impl Context {
         self.check_has_taken_over()?;
         let on_failure = || self.has_failed_write.store(true, Ordering::Relaxed);
         let written = self.storage().bucket.put_observed(key, pieces, on_failure).await;
-        self.is_store_full.store(
-            written.as_ref().is_err_and(|it| it.kind == StoreErrorKind::Full),
-            Ordering::Relaxed,
-        );
+
+        let is_full = written.as_ref().is_err_and(|error| error.kind == StoreErrorKind::Full);
+        self.is_store_full.store(is_full, Ordering::Relaxed);
+        if is_full {
+            *self.manager.store_full_at.lock() = Some(Instant::now());
+        }
         written
+    }
+
+    /// Whether the store was full so recently that this task may not have had a round since.
+    fn must_trash_yield(&self) -> bool {
+        let limit = 2 * self.storage().config.task_interval;
+        self.manager.store_full_at.lock().is_some_and(|at| at.elapsed() <= limit)
     }
 
     /// See [`RemoteStorage::in_store`]. Writes whose check fails may have left orphans.

@@ -224,13 +224,13 @@ metrics! {
         TOPIC_SIZE: Gauge = "kafka_log_log_size" { topic };
         /// The time of each sync of a segment, an index, a checkpoint or a directory, by log directory.
         FSYNC_DURATION: Histogram = "ottla_fsync_duration_seconds" { path };
-        /// Bytes in a log directory's trash. `class` is `deleted_topic`, `possible_last_copy` or
-        /// `until_command`.
+        /// Bytes in a log directory's trash. `class` is `deleted_topic`, `changed_retention`,
+        /// `possible_last_copy` or `until_command`.
         TRASH_BYTES: Gauge = "ottla_trash_bytes" { path, class };
         /// Logs and tails of logs in a log directory's trash.
         TRASH_ENTRIES: Gauge = "ottla_trash_entries" { path, class };
-        /// Entries that left the trash before their expiry, for lack of space. `class` is `deleted_topic` or
-        /// `possible_last_copy`.
+        /// Entries that left the trash before their expiry, for lack of space. `class` is `deleted_topic`,
+        /// `changed_retention` or `possible_last_copy`.
         TRASH_EVICTIONS: Counter = "ottla_trash_evictions" { class };
         /// Bytes in closed segments of compacted logs that have not been compacted yet.
         CLEANER_BACKLOG: Gauge = "ottla_log_cleaner_backlog_bytes";

@@ -11,14 +11,17 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp, TopicId, Uuid,
     api::{
         describe_trash::{
-            DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse, POSSIBLE_LAST_COPY,
-            RECORDED, SCANNED, TrashDirectory, TrashEntryDescription, TrashTotal,
-            TrashedTransaction, UNTIL_COMMAND, UNVERIFIED,
+            CHANGED_RETENTION, DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse,
+            POSSIBLE_LAST_COPY, RECORDED, SCANNED, TrashDirectory, TrashEntryDescription,
+            TrashTotal, TrashedTransaction, UNTIL_COMMAND, UNVERIFIED,
         },
         purge_trash::{PurgeTrashRequest, PurgeTrashResponse, PurgedEntry},
     },
 };
-use replica_manager::log_dirs::{self, ListedEntry, PurgeError};
+use replica_manager::{
+    BucketEntry,
+    log_dirs::{self, ListedEntry, PurgeError},
+};
 use storage::trash::{Certainty, TrashClass, TrashEntry};
 
 use super::{Broker, RequestContext};
@@ -37,7 +40,9 @@ impl Selection {
     }
 
     fn needs_scan(&self, entry: &TrashEntry) -> bool {
-        self.scan && entry.certainty == Certainty::Unverified && self.contains(entry)
+        // An undelete has no use for the entries of a changed retention.
+        let is_wanted = entry.class() != TrashClass::ChangedRetention || !self.entry_ids.is_empty();
+        self.scan && is_wanted && entry.certainty == Certainty::Unverified && self.contains(entry)
     }
 }
 
@@ -60,7 +65,35 @@ pub(super) async fn describe(
     for path in &broker.config.log_dirs {
         directories.push(describe_directory(&broker, path, &selection).await);
     }
+    add_bucket_entries(&broker, &selection, &mut directories);
     DescribeTrashResponse { error_code: ErrorCode::None, directories }
+}
+
+/// Adds each entry in the bucket to the directory of its partition, unless its download is listed. It is
+/// not part of that directory's totals.
+fn add_bucket_entries(broker: &Broker, selection: &Selection, directories: &mut [TrashDirectory]) {
+    let local = directories.iter().flat_map(|directory| &directory.entries);
+    let local: BTreeSet<_> = local.map(|entry| entry.entry_id).collect();
+    let mut in_bucket = broker.replicas.trash_in_bucket();
+    in_bucket.retain(|BucketEntry { entry, .. }| {
+        selection.contains(entry) && !local.contains(&entry.id)
+    });
+
+    let listed = broker.replicas.list_bucket_entries(&in_bucket);
+    for (source, listed) in in_bucket.into_iter().zip(listed) {
+        let id = source.partition.log_dir().id();
+        if let Some(directory) =
+            directories.iter_mut().find(|directory| directory.directory_id == id)
+        {
+            let path = format!("bucket:{}", listed.entry.path.display());
+            directory.entries.push(TrashEntryDescription { path, ..describe_entry(listed) });
+        }
+
+        // A download is too costly for a scan of a whole topic's entries.
+        if selection.scan && !selection.entry_ids.is_empty() {
+            broker.replicas.download_trash_entry(source);
+        }
+    }
 }
 
 async fn describe_directory(broker: &Broker, path: &Path, selection: &Selection) -> TrashDirectory {
@@ -176,7 +209,7 @@ async fn purge_and_audit(
             Err(PurgeError::NotFound) => result.error_code = ErrorCode::ResourceNotFound,
             Err(error) => {
                 result.error_code = match error {
-                    PurgeError::Storage(_) => ErrorCode::KafkaStorageError,
+                    PurgeError::Storage(_) | PurgeError::Bucket => ErrorCode::KafkaStorageError,
                     _ => ErrorCode::InvalidRequest,
                 };
                 result.error_message = Some(error.to_string());
@@ -196,6 +229,7 @@ async fn purge_and_audit(
 fn class_code(class: TrashClass) -> i8 {
     match class {
         TrashClass::DeletedTopic => DELETED_TOPIC,
+        TrashClass::ChangedRetention => CHANGED_RETENTION,
         TrashClass::PossibleLastCopy => POSSIBLE_LAST_COPY,
         TrashClass::UntilCommand => UNTIL_COMMAND,
     }

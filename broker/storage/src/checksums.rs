@@ -10,7 +10,10 @@ use std::path::Path;
 use bytes::Bytes;
 use protocol::{Offset, Stored as _, Timestamp, TopicId, records::crc32c};
 
-use crate::{Error, LogDir, disk::write_temporary, error::is_resource_exhausted};
+use crate::{
+    Error, LogDir, disk::write_temporary, error::is_resource_exhausted,
+    retention_record::RetentionRecord,
+};
 
 pub(crate) const FILE_NAME: &str = "partition.checksums";
 
@@ -29,6 +32,8 @@ protocol::stored! {
         segments: Vec<SegmentChecksums> { 0.. },
         /// Whether the owner acknowledges only synced records, and has all that it has acknowledged.
         is_synced_before_acks: bool { 0.., tag 0 },
+        /// Null if neither arrival times nor the trash apply to the log.
+        retention: Option<RetentionRecord> { 0.., tag 1 },
     }
 }
 

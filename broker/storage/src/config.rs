@@ -20,6 +20,10 @@ pub struct LogConfig {
     pub retention_ms: Option<i64>,
     /// If the topic was restored from a backup: the time from which `retention_ms` counts for older records.
     pub restored_at: Option<Timestamp>,
+    /// Whether a segment's age counts from its arrival at the leader, if that is later than its timestamps.
+    pub ages_from_arrival: bool,
+    /// For how long after a stricter setting the removed records go to the trash; 0 if they never do.
+    pub trash_ms: i64,
     /// `retention.bytes`: the log size to retain. `None` is unlimited.
     pub retention_bytes: Option<u64>,
     /// Whether `cleanup.policy` includes `compact`. A compacted log may have offset gaps.
@@ -81,6 +85,8 @@ impl Default for LogConfig {
             index_interval_bytes: 4096,
             retention_ms: Some(WEEK_MS),
             restored_at: None,
+            ages_from_arrival: false,
+            trash_ms: 0,
             retention_bytes: None,
             compact: false,
             delete: true,

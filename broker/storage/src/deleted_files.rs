@@ -2,13 +2,16 @@
 //! (`file.delete.delay.ms`). Leftovers are removed when the log is opened.
 
 use std::{
+    ops::Range,
     path::{Path, PathBuf},
     sync::{Arc, Weak},
 };
 
+use protocol::Offset;
+
 use crate::{
     Error, LogDir,
-    segment::{LOG, Segment},
+    segment::{LOG, Segment, parse_file_name},
     segment_file::SegmentFile,
 };
 
@@ -22,8 +25,18 @@ pub struct DeletedFiles {
     dir: Arc<LogDir>,
     paths: Vec<PathBuf>,
     handles: Vec<Weak<SegmentFile>>,
-    /// The entry of the trash that takes the `.log` files instead.
-    entry: Option<PathBuf>,
+    entry: Option<Destination>,
+}
+
+/// The entry of the trash that takes `.log` files instead.
+#[derive(Debug)]
+struct Destination {
+    path: PathBuf,
+    /// The base offsets of the segments that it takes.
+    base_offsets: Range<Offset>,
+    /// Whether a file is deleted if the disk is too full for its move.
+    is_optional: bool,
+    bytes: u64,
 }
 
 impl DeletedFiles {
@@ -32,25 +45,59 @@ impl DeletedFiles {
     }
 
     /// Makes [`DeletedFiles::rename`] move `.log` files into the directory of an entry of the trash.
-    pub(crate) fn keep_logs_in(&mut self, entry: Option<PathBuf>) {
-        self.entry = entry;
+    pub(crate) fn keep_logs_in(&mut self, entry: &Path) {
+        let (path, base_offsets) = (entry.to_owned(), Offset(0)..Offset(i64::MAX));
+        self.entry = Some(Destination { path, base_offsets, is_optional: false, bytes: 0 });
+    }
+
+    /// Like [`DeletedFiles::keep_logs_in`], for these segments only, and unless the disk is full.
+    pub(crate) fn keep_logs_if_possible(&mut self, entry: &Path, base_offsets: Range<Offset>) {
+        let path = entry.to_owned();
+        self.entry = Some(Destination { path, base_offsets, is_optional: true, bytes: 0 });
+    }
+
+    /// The size of the files that have entered the trash.
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        self.entry.as_ref().map_or(0, |entry| entry.bytes)
+    }
+
+    /// Moves a file into the entry, if that takes it. Returns whether it did.
+    fn keep(&mut self, path: &Path) -> Result<bool, Error> {
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let (Some(entry), Some((base_offset, LOG))) = (&mut self.entry, parse_file_name(name))
+        else {
+            return Ok(false);
+        };
+
+        // A file of that name is the original of a segment that is compacted a second time.
+        let (dir, to) = (&self.dir, entry.path.join(name));
+        if !entry.base_offsets.contains(&base_offset) || dir.check(&to, dir.disk().exists(&to))? {
+            return Ok(false);
+        }
+
+        let bytes = dir.check(path, dir.disk().file_len(path))?;
+        match dir.check(path, dir.disk().rename(path, &to)) {
+            Err(error) if entry.is_optional && error.is_resource_exhausted() => Ok(false),
+            renamed => {
+                renamed?;
+                entry.bytes += bytes;
+                Ok(true)
+            }
+        }
     }
 
     /// Renames a file to `.deleted`, if it exists. On a disk too full for the longer name, the file
     /// is unlinked instead.
     pub(crate) fn rename(&mut self, path: &Path) -> Result<(), Error> {
-        let dir = &self.dir;
-        if !dir.check(path, dir.disk().exists(path))? {
+        if !self.dir.check(path, self.dir.disk().exists(path))? {
             return Ok(());
         }
-        dir.before_write()?;
-
-        if let Some((entry, name)) = self.entry.as_ref().zip(path.file_name())
-            && path.extension().is_some_and(|extension| extension == LOG)
-        {
-            return dir.check(path, dir.disk().rename(path, &entry.join(name)));
+        self.dir.before_write()?;
+        if self.keep(path)? {
+            return Ok(());
         }
 
+        let dir = &self.dir;
         let mut deleted = path.as_os_str().to_owned();
         deleted.push(DELETED);
         let deleted = PathBuf::from(deleted);

@@ -24,6 +24,7 @@ mod range_set;
 mod read_buffer;
 mod recent_epochs;
 mod replay;
+mod retention_record;
 mod scan;
 mod segment;
 mod segment_file;

@@ -24,6 +24,7 @@ mod recovery;
 mod recovery_sync;
 mod repair;
 mod retention;
+mod retention_history;
 mod roll;
 mod salvage;
 mod segment_age;
@@ -48,7 +49,9 @@ use std::{
 
 use protocol::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition, bug};
 
-use self::{checksum_backlog::ChecksumBacklog, segments::Segments};
+use self::{
+    checksum_backlog::ChecksumBacklog, retention_history::RetentionHistory, segments::Segments,
+};
 use crate::{
     EpochEnd, Error, LogConfig, LogDir, ProducerState,
     leader_epoch_cache::LeaderEpochCache,
@@ -94,6 +97,7 @@ pub struct Log {
     stored_start: Offset,
     /// Whether retention is left to another replica, whose log start offset this log follows.
     follows_start: bool,
+    history: Box<RetentionHistory>,
     /// See [`Log::is_synced_before_acks`].
     synced_before_acks: checksum_job::SyncPromise,
     log_end_offset: Offset,
@@ -164,6 +168,7 @@ impl Log {
             path,
             topic_partition,
             topic_id,
+            history: RetentionHistory::new(&config),
             config,
             segments: Segments::new(BTreeMap::from([(start, Box::new(segment))])),
             log_start_offset: start,
@@ -206,6 +211,7 @@ impl Log {
             path: self.path.clone(),
             topic_partition: self.topic_partition.clone(),
             config: self.config.clone(),
+            history: self.history.clone(),
             segments: self.segments.clone(),
             epochs: self.epochs.clone(),
             checkpointed_epochs: self.checkpointed_epochs.clone(),
@@ -280,6 +286,7 @@ impl Log {
             self.schedule_postponed_checksums();
         }
         self.config = config;
+        self.record_limits();
     }
 
     /// The first offset that can be read.

@@ -345,6 +345,12 @@ impl Segment {
             Some(first) => latest.0.saturating_sub(first.0),
             None => open_ms,
         };
+
+        // Old timestamps that do not advance must not keep the segment open: each append renews its age.
+        let is_backfill = config.ages_from_arrival
+            && now.0.saturating_sub(latest.0) > config.segment_age_max_ms();
+        let age_ms = if is_backfill { age_ms.max(open_ms) } else { age_ms };
+
         self.size + len as u64 > u64::from(config.segment_bytes)
             || age_ms > config.segment_age_max_ms()
             || self.is_index_full(config)

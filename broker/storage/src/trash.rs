@@ -10,6 +10,8 @@
 //! | add many whole logs | [`LogDir::trash_log_unsynced`], then [`LogDir::sync_trashed_logs`] |
 //! | add a tail | [`Log::truncate_into_trash`]; recovery, for a torn tail |
 //! | add damaged segments | [`Repair::skip_to`] |
+//! | add what a stricter setting removes | [`Log::keep_in_trash`], [`Log::keep_originals`] |
+//! | add records from an object store | [`LogDir::begin_trash_download`] |
 //! | list | [`LogDir::list_trash`], [`LogDir::trash_entry`], [`LogDir::trash_entries_of`] |
 //! | read the offsets from the batches | [`LogDir::scan_trash_entry`] |
 //! | make an entry a log | [`LogDir::restore_from_trash`], [`LogDir::restore_all_from_trash`] |
@@ -17,20 +19,24 @@
 
 mod content;
 mod description;
+mod download;
 mod index;
 mod name;
 mod new_entry;
 mod operations;
+mod removed;
 mod restore;
 
 use std::path::PathBuf;
 
+pub use download::EntryDownload;
 pub(crate) use index::TrashIndex;
 pub(crate) use new_entry::NewEntry;
 pub use operations::UnsyncedEntry;
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicId, TopicPartition, Uuid,
 };
+pub(crate) use removed::{GrowingEntry, Removed};
 pub(crate) use restore::RESTORED_MARKER;
 pub use restore::Restore;
 
@@ -47,6 +53,11 @@ pub enum TrashReason {
     TopicDeleted,
     /// An undeleted or adopted topic has taken the topic's name.
     TopicReplaced,
+
+    /// A retention that was lowered recently has removed the records.
+    RetentionLowered,
+    /// The original segments of a log that was not compacted until recently.
+    NewlyCompacted,
 
     /// A follower has truncated records that may have been acknowledged.
     LossyTruncation,
@@ -76,6 +87,8 @@ pub enum TrashReason {
 pub enum TrashClass {
     /// It expires, and yields to a volume that fills up.
     DeletedTopic,
+    /// It expires, and yields to a disk that reaches its reserve.
+    ChangedRetention,
     /// It expires, and yields only to a disk that would stop writes.
     PossibleLastCopy,
     /// Only an operator's command erases it.
@@ -89,6 +102,7 @@ impl TrashReason {
         use TrashReason::*;
         match self {
             TopicDeleted | TopicReplaced => TrashClass::DeletedTopic,
+            RetentionLowered | NewlyCompacted => TrashClass::ChangedRetention,
             LossyTruncation | TornTail | ReplicaRemoved | DamageDiscarded => {
                 TrashClass::PossibleLastCopy
             }
@@ -102,6 +116,12 @@ impl TrashReason {
     #[must_use]
     pub fn is_partial(self) -> bool {
         matches!(self, Self::LossyTruncation | Self::TornTail | Self::DamageDiscarded)
+            || self.is_growing()
+    }
+
+    /// Whether an entry with this reason takes further segments until it is scanned.
+    fn is_growing(self) -> bool {
+        self.class() == TrashClass::ChangedRetention
     }
 
     /// The reason in words. Entries' names store them, so they must not change.
@@ -110,6 +130,8 @@ impl TrashReason {
         match self {
             Self::TopicDeleted => "topic deleted",
             Self::TopicReplaced => "topic replaced",
+            Self::RetentionLowered => "retention lowered",
+            Self::NewlyCompacted => "newly compacted",
             Self::LossyTruncation => "lossy truncation",
             Self::TornTail => "torn tail",
             Self::ReplicaRemoved => "replica removed",

@@ -322,3 +322,44 @@ fn delete_warns_of_a_volume_that_is_too_full() {
 
     assert_contains(&shop.run("topic delete orders"), "probably cannot be undone for orders");
 }
+
+impl Shop {
+    /// Waits until the trash has one entry, which ends at `end`, and restores it as the topic `saved`.
+    #[track_caller]
+    fn restore_only_entry(&self, reason: &str, end: i64) {
+        let only_entry = || {
+            let entries = self.json("trash list")["entries"].take();
+            ensure!(column(&entries, "end_offset") == json!([end]), "{entries}");
+            Ok(entries[0].clone())
+        };
+        let entry =
+            wait::retry(format_args!("the trash has an entry"), WAIT_MAX, only_entry).unwrap();
+        assert_eq!([&entry["reason"], &entry["class"]], [reason, "changed-retention"]);
+
+        self.run(&format!("trash restore {} --as saved", entry["id"].as_str().unwrap()));
+    }
+}
+
+#[test]
+fn records_that_a_wrong_retention_has_removed_are_restored() {
+    let shop = Shop::start(&["log.retention.check.interval.ms=100"]);
+    shop.run("topic alter orders --config retention.ms=30");
+
+    shop.restore_only_entry("retention lowered", 2);
+    shop.wait_for_records("saved", "one\ntwo\n");
+    shop.wait_for_records("orders", "");
+}
+
+#[test]
+fn records_that_a_new_compaction_has_removed_are_restored() {
+    let shop = Shop::start(&["log.cleaner.backoff.ms=100"]);
+    shop.run("topic create prices --partitions 1 --config segment.ms=1");
+    for value in ["apples:1\n", "apples:2\n", "apples:3\n"] {
+        shop.produce("prices -K :", value);
+    }
+    shop.run("topic alter prices --config cleanup.policy=compact");
+    shop.wait_for_records("prices", "2\n3\n");
+
+    shop.restore_only_entry("newly compacted", 2);
+    shop.wait_for_records("saved", "1\n2\n");
+}

@@ -243,8 +243,9 @@ async fn transaction_that_was_open_at_the_cut_is_aborted() {
 }
 
 #[tokio::test]
-async fn old_records_do_not_expire_on_arrival() {
-    let node = TestNode::start(&["log.retention.check.interval.ms=20"]).await;
+async fn old_records_count_from_the_restore_even_without_arrival_times() {
+    let settings = ["log.retention.check.interval.ms=20", crate::retention::BY_TIMESTAMPS];
+    let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
     let topic = begin(&mut client).await;
     append(&mut client, &topic, 0, 0, stored(0, &["old"])).await;

@@ -1,4 +1,5 @@
-//! Segment rolling, retention by size and by time, and removal of deleted segment files.
+//! Segment rolling, retention by size and by time, removal of deleted segment files, and the trash that
+//! takes them after a change.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -6,6 +7,7 @@ use protocol::{
     ErrorCode, Offset, Timestamp,
     api::{
         describe_configs::RESOURCE_TOPIC,
+        describe_trash::{DescribeTrashRequest, TrashEntryDescription},
         incremental_alter_configs::SET,
         list_offsets::{EARLIEST, LATEST},
     },
@@ -14,12 +16,17 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     client::{Client, Topic},
-    cluster::wait_for,
+    cluster::{create_on, produce_until_acknowledged, start_three, wait_for, wait_for_isr},
+    dynamic_keys::{change, eventually},
     node::{TestNode, files},
+    reassignment::reassign,
     records::{batch_at, batch_of_size, now},
 };
 
 const SETTINGS: &[&str] = &["log.retention.check.interval.ms=50"];
+
+/// Lets a test expire records by their timestamps.
+pub(crate) const BY_TIMESTAMPS: &str = "ottla.retention.from.arrival=false";
 
 /// The smallest `segment.bytes` that Kafka allows.
 const SEGMENT_BYTES: &str = "1048576";
@@ -93,7 +100,7 @@ async fn size_retention_deletes_the_oldest_segments() {
 
 #[tokio::test]
 async fn time_retention_deletes_the_active_segment_and_offsets_continue() {
-    let node = TestNode::start(SETTINGS).await;
+    let node = TestNode::start(&[SETTINGS[0], BY_TIMESTAMPS]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("retention.ms", "3600000")]).await;
     let two_hours_ago = Timestamp(now().0 - 2 * 3_600_000);
@@ -153,4 +160,90 @@ async fn deleted_segments_stay_renamed_for_the_delay_or_until_a_restart() {
     let node = node.restart().await;
     assert_eq!(node.connect().await.append(&slow, batch_at(now(), "new")).await, Offset(1));
     assert_eq!(deleted(&node, "slow"), Vec::<PathBuf>::new());
+}
+
+/// The entries in a node's trash.
+pub(crate) async fn trash(node: &TestNode) -> Vec<TrashEntryDescription> {
+    let request = DescribeTrashRequest { topic_ids: None, ..Default::default() };
+    let response = node.connect().await.call(0, &request).await;
+    response.directories.into_iter().flat_map(|directory| directory.entries).collect()
+}
+
+/// Waits until a node's trash has one entry of a lowered retention, with the records up to `end`.
+async fn wait_for_trashed(node: &TestNode, end: i64) {
+    eventually("the records are in the trash", async || {
+        matches!(
+            &trash(node).await[..],
+            [entry] if entry.reason == "retention lowered"
+                && (entry.first_offset, entry.log_end_offset) == (Offset(0), Offset(end))
+        )
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn every_replica_keeps_what_a_wrong_retention_removes_even_one_that_missed_it() {
+    let mut nodes = start_three(SETTINGS).await;
+    let topic = create_on(&nodes[0], "t", &[&[1, 2, 3]], &[]).await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "a").await;
+    wait_for_isr(&nodes[0], &topic, 0, &[1, 2, 3]).await;
+
+    let stopped = nodes.pop().unwrap().stop().await;
+    let mut client = nodes[0].connect().await;
+    change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", Some("30")).await;
+    wait_for_trashed(&nodes[0], 1).await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "b").await;
+    for node in &nodes {
+        wait_for_trashed(node, 2).await;
+    }
+
+    change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", None).await;
+    wait_for_trashed(&stopped.start().await, 1).await;
+}
+
+#[tokio::test]
+async fn default_that_an_edited_file_lowers_fills_the_trash_until_its_time_is_over() {
+    let node = TestNode::start(SETTINGS).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 1, &[]).await;
+    client.append(&topic, batch_at(now(), "a")).await;
+
+    let mut host = node.stop().await;
+    host.set("log.retention.ms=30");
+    let node = host.start().await;
+    wait_for_trashed(&node, 1).await;
+
+    let mut host = node.stop().await;
+    host.set("ottla.retention.trash.ms=1");
+    let node = host.start().await;
+    eventually("the entry expires", async || trash(&node).await.is_empty()).await;
+}
+
+#[tokio::test]
+async fn unchanged_retention_erases() {
+    let node = TestNode::start(SETTINGS).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 1, &[("retention.ms", "30")]).await;
+    client.append(&topic, batch_at(now(), "a")).await;
+
+    eventually("the log is empty", async || node.log_size("t", 0) == 0).await;
+    assert_eq!(trash(&node).await, []);
+}
+
+#[tokio::test]
+async fn backfill_stays_for_its_retention_also_on_a_new_replica() {
+    let nodes = start_three(SETTINGS).await;
+    let topic = create_on(&nodes[0], "t", &[&[1]], &[]).await;
+    let last_month = Timestamp(now().0 - 30 * 86_400_000);
+    let mut client = nodes[0].connect().await;
+    client.append(&topic, batch_at(last_month, "old")).await;
+
+    reassign(&nodes[0], "t", Some(&[2])).await.unwrap();
+    wait_for_isr(&nodes[1], &topic, 0, &[2]).await;
+    let mut client = nodes[1].connect().await;
+    sleep(Duration::from_millis(300)).await;
+    assert_eq!(client.list_offset(11, &topic, EARLIEST).await.offset, Offset(0));
+
+    change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", Some("200")).await;
+    assert_eq!(wait_for_log_start_above(&mut client, &topic, 0).await, Offset(1));
 }

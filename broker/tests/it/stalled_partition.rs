@@ -100,7 +100,8 @@ async fn roll_finishes_after_its_producer_disconnects() {
 
 #[tokio::test]
 async fn stalled_retention_blocks_no_append_roll_or_read() {
-    let (node, mut client, disk) = start(".deleted", &["log.retention.check.interval.ms=20"]).await;
+    let settings = ["log.retention.check.interval.ms=20", crate::retention::BY_TIMESTAMPS];
+    let (node, mut client, disk) = start(".deleted", &settings).await;
     let topic =
         client.create_topic("stalled", 1, &[("retention.ms", "3600000"), SEGMENT_BYTES]).await;
     disk.close();

@@ -20,6 +20,7 @@ mod sweep;
 #[cfg(test)]
 mod test_data;
 mod topic_list;
+mod trash;
 mod truncation;
 mod uploads;
 
@@ -50,6 +51,7 @@ pub use store::{
 };
 pub use sweep::{Sweep, SweepScope, Verdict};
 pub use topic_list::{ListedTopic, TopicsUpload};
+pub use trash::{TrashedRange, Trashing};
 pub use uploads::{
     CommittedOffset, GroupOffsets, OffsetsUpload, SchemasRecord, SchemasUpload, UploadDirectory,
     UploadKind,

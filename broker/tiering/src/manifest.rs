@@ -9,7 +9,7 @@ use protocol::{
 };
 use storage::EpochEnd;
 
-use crate::{AbortedRange, BatchDigest, Directory, ObjectId, OtherHistory};
+use crate::{AbortedRange, BatchDigest, Directory, ObjectId, OtherHistory, TrashedRange};
 
 protocol::stored! {
     /// The state of a partition's remote log.
@@ -54,6 +54,8 @@ protocol::stored! {
         metadata_index: i64 { 0.., tag 5 },
         history_epoch: Uuid { 0.., tag 6 },
         history_length: i64 { 0.., tag 7 },
+        /// The records that a lowered retention has removed, oldest first; empty below `metadata.version` 8.
+        trash: Vec<TrashedRange> { 0.., tag 8 },
     }
 
     /// Segments that have left the manifest. The first ones may have expired since.
@@ -187,6 +189,7 @@ impl Manifest {
         });
         self.set_owned(owned);
         self.untiered_end = Offset(0);
+        self.trash.clear();
         self
     }
 

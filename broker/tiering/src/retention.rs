@@ -72,7 +72,7 @@ impl Retention {
             } else {
                 segment.size
             },
-            timestamp: segment.retention_timestamp,
+            timestamp: segment.retention_timestamp.max(segment.arrived_at),
         });
         let end = self.deleted_end(remote.chain(uncopied), last_stable_offset, now);
         end.max(manifest.start_offset)
@@ -235,6 +235,16 @@ mod tests {
             [start(8000, 50), start(7999, 50), start(0, 35), start(i64::MAX, 50)],
             [0, 10, 30, 0]
         );
+    }
+
+    #[test]
+    fn backfill_counts_from_its_arrival_except_on_the_disk() {
+        let mut local = local(0..3);
+        local[1].arrived_at = Timestamp(9000);
+
+        let start = by_age(100).log_start(&manifest(0), None, &local, ALL_STABLE, Timestamp(9000));
+        assert_eq!(start, Offset(10));
+        assert_eq!(local_start(&manifest(2), &local, by_age(100), Timestamp(9000)), Offset(20));
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub enum SweepScope {
 pub enum Verdict {
     /// The manifest names it.
     InUse,
-    /// A later leader wrote it, no broker did, or another history may need it.
+    /// A later leader wrote it, no broker did, it is in the trash, or another history may need it.
     Foreign,
     /// No reader needs it.
     Obsolete,
@@ -83,7 +83,8 @@ impl Manifest {
     /// Decides on an object. The manifest must be confirmed, and its writer spares the upload in progress.
     #[must_use]
     pub fn verdict(&self, key: &str) -> Verdict {
-        let parsed = ObjectKey::parse(key).filter(|key| !self.is_in_other_history(key));
+        let parsed = ObjectKey::parse(key)
+            .filter(|key| !self.is_in_other_history(key) && !self.is_in_trash(key));
         let Some(ObjectKey { kind, start_offset, id, .. }) = parsed else {
             return Verdict::Foreign;
         };

@@ -51,6 +51,7 @@ pub(crate) fn segment(n: u8) -> SegmentSummary {
         offsets: Offset(10 * n)..Offset(10 * n + 10),
         size: 100,
         retention_timestamp: Timestamp(1000 * (n + 1)),
+        arrived_at: Timestamp(-1),
         created: Timestamp(1000 * n),
         is_active: false,
         is_durable: true,

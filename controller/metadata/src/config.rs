@@ -61,5 +61,7 @@ pub use topic::{
     CleanupPolicy, CompressionType, TimestampType, TopicConfig, describe_topic, validate_topic,
 };
 pub use topic_keys::{TOPIC_KEYS, topic_key};
-pub use trash::{DELETED_TOPIC_RETENTION_MS, TRASH_KEYS};
+pub use trash::{
+    DELETED_TOPIC_RETENTION_MS, RETENTION_FROM_ARRIVAL, RETENTION_TRASH_MS, TRASH_KEYS,
+};
 pub use value::{ConfigValue, InvalidConfig};

@@ -93,6 +93,12 @@ impl NodeTime {
         self.majority.map_or(0, |majority| local.ms_ahead_of(majority))
     }
 
+    /// The skew, or 0 if it is small. `None` until the majority's time is known.
+    pub(super) fn large_skew_ms(&self, local: Reading) -> Option<i64> {
+        self.majority?;
+        Some(if self.skew(local) == Skew::Small { 0 } else { self.skew_ms(local) })
+    }
+
     pub(super) fn lasting_skew_ms(&self, local: Reading) -> i64 {
         let is_lasting = self.reported != Skew::Small && self.skew(local) == self.reported;
         if is_lasting { self.skew_ms(local) } else { 0 }

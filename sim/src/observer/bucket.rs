@@ -284,9 +284,17 @@ impl Model {
         // A topic in the trash has no leader that could sweep its orphans.
         let is_trashed =
             |id: PartitionId| self.quorum.image.deleted_topics().is_restorable(id.topic);
+        let is_in_trash = |key: &ObjectKey<'_>| {
+            self.bucket.logs.values().any(|RemoteLog { manifest, .. }| {
+                manifest.owned_directories().any(|directory| directory == key.directory)
+                    && manifest.is_in_trash(key)
+            })
+        };
         let is_unused = |key: &str| {
             ObjectKey::parse(key).is_some_and(|key| {
-                self.user_of(&key).is_none() && !self.partition_of(&key).is_some_and(is_trashed)
+                self.user_of(&key).is_none()
+                    && !is_in_trash(&key)
+                    && !self.partition_of(&key).is_some_and(is_trashed)
             })
         };
         objects.keys().find(|key| !is_excused(*key) && is_unused(key)).map_or(Ok(()), |key| {

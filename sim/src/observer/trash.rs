@@ -40,9 +40,15 @@ impl<'a> EntryName<'a> {
         self.reason == "lossy_truncation"
     }
 
+    /// Whether it has the originals of compacted segments.
+    pub(crate) fn has_originals(self) -> bool {
+        self.reason == "newly_compacted"
+    }
+
     pub(crate) fn class(self) -> TrashClass {
         match self.reason {
             "topic_deleted" | "topic_replaced" => TrashClass::DeletedTopic,
+            "retention_lowered" | "newly_compacted" => TrashClass::ChangedRetention,
             "lossy_truncation" | "torn_tail" | "replica_removed" | "damage_discarded" => {
                 TrashClass::PossibleLastCopy
             }
@@ -57,6 +63,7 @@ impl Model {
         let retention_ms = image.deleted_topic_retention_ms(&self.static_config);
         let shortest = self.last_copies.deleted_topic_retention_ms.get_or_insert(retention_ms);
         *shortest = retention_ms.min(*shortest);
+        self.last_copies.retention_trash_ms = image.retention_trash_ms(&self.static_config);
 
         // One entry may delete and undelete a topic.
         for restored in image.restorations().iter() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use client::Admin;
+use client::{Admin, ConfigResource, admin::ConfigChange};
 
 use super::{
     checks::as_violation,
@@ -15,7 +15,7 @@ use super::{
 use crate::{
     cluster_spec::ClusterSpec,
     logs,
-    property::{DELETION_COMPLETES, REPLICAS_CONVERGE},
+    property::{DELETION_COMPLETES, LAST_COPY_KEPT, REPLICAS_CONVERGE},
     workload::{Flush, tiered_topics::delete_records, trash},
     world::World,
 };
@@ -64,6 +64,30 @@ pub(super) async fn deleted_topic_yields_to_a_full_disk(world: World) -> Result<
     trash::delete(&world, &fixture.cluster, id).await?;
     world.wait_for("the log to enter the trash", || !broker.trash().is_empty()).await?;
 
+    broker.disk().limit_free_space(RESERVE_BYTES / 2);
+    let evicted = world.wait_for("the eviction", || broker.trash().is_empty()).await;
+    as_violation(DELETION_COMPLETES, evicted)
+}
+
+/// A retention of 1 ms empties a log. Each replica keeps its records, until its free space falls below the reserve.
+pub(super) async fn lowered_retention_fills_the_trash_until_the_disk_is_full(
+    world: World,
+) -> Result<()> {
+    // With `retention.bytes` set, the checks allow replicas to start at different offsets.
+    let topic = topic(Flush::Sometime).config("retention.bytes", "1000000000");
+    let mut fixture = start_without_guarantee(&world, topic).await?;
+    fixture.write(60).await?;
+
+    let resource = ConfigResource::Topic(fixture.partition.topic.clone());
+    let changes = BTreeMap::from([(resource, vec![ConfigChange::set("retention.ms", "1")])]);
+    let admin = Admin::new(fixture.cluster.clone());
+    let results = admin.incremental_alter_configs(&changes, false).await?;
+    results.into_values().collect::<Result<(), _>>()?;
+
+    let is_kept = || world.brokers().all(|broker| !broker.trash().is_empty());
+    as_violation(LAST_COPY_KEPT, world.wait_for("the records to enter the trash", is_kept).await)?;
+
+    let broker = world.leader(&fixture.partition).await?;
     broker.disk().limit_free_space(RESERVE_BYTES / 2);
     let evicted = world.wait_for("the eviction", || broker.trash().is_empty()).await;
     as_violation(DELETION_COMPLETES, evicted)

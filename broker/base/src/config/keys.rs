@@ -31,7 +31,7 @@ pub(super) const TABLES: [(&str, &[ConfigDef]); 14] = [
     ("Quotas", quota::QUOTA),
     ("Tiered storage", remote::REMOTE),
     ("Automatic balancing", metadata::balance::BALANCER_KEYS),
-    ("Deleted topics", metadata::config::TRASH_KEYS),
+    ("The trash and retention", metadata::config::TRASH_KEYS),
     ("Ottla's own keys", ottla::OTTLA),
 ];
 

@@ -20,6 +20,8 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     // The controller refuses the combination, but cannot see this broker's static default.
     resolved.cleanup_policy.compact &= resolved.remote_log.is_none();
     resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
+    resolved.ages_from_arrival = image.ages_from_arrival(&config.static_overrides);
+    resolved.retention_trash_ms = image.retention_trash_ms(&config.static_overrides);
     // A power loss must not leave a transaction's records or markers without the state that ends it.
     if depends_on_other_topics(topic)
         && has_synced_topic(image)

@@ -5,7 +5,7 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -20,11 +20,14 @@ use base::{
         log::{error, info, warn},
     },
 };
-use protocol::{BrokerEpoch, DirectoryId, Offset, TopicPartition, limit, variation::Limit};
+use controller::cluster_clock::ClusterClock;
+use protocol::{
+    BrokerEpoch, DirectoryId, Offset, Timestamp, TopicPartition, limit, variation::Limit,
+};
 use storage::{
     DeletedFiles, LogDir,
     disk::{Space, SyncObserver},
-    trash::TrashClass,
+    trash::{EntryDownload, TrashClass, TrashEntry},
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
@@ -108,6 +111,8 @@ pub struct LogDirHandle {
     trash_scans: Arc<Semaphore>,
     /// `ottla.trash.volume.percent.max`.
     trash_percent_max: u64,
+    /// Set before any log is opened.
+    pub(super) clock: OnceLock<Arc<ClusterClock>>,
 }
 
 /// Records the duration of each sync.
@@ -144,6 +149,7 @@ impl LogDirHandle {
             trash_listings: Arc::new(Semaphore::new(TRASH_LISTINGS_MAX)),
             trash_scans: Arc::new(Semaphore::new(TRASH_SCANS_MAX)),
             trash_percent_max: config.trash_volume_percent_max,
+            clock: OnceLock::new(),
             id,
             is_cordoned: AtomicBool::new(false),
             has_logged_failure: AtomicBool::new(false),
@@ -168,6 +174,24 @@ impl LogDirHandle {
             journal: JournalTasks::new(config.log_journal_bytes as u64),
             background_syncs: BackgroundSyncs::new(config.log_background_sync_interval),
         }
+    }
+
+    /// See [`ClusterClock::corrected`].
+    pub(crate) fn cluster_time(&self, local: Timestamp) -> Timestamp {
+        self.clock.get().map_or(local, |clock| clock.corrected(local))
+    }
+
+    /// See [`ClusterClock::corrected_now`].
+    pub(crate) fn cluster_now(&self) -> Option<Timestamp> {
+        self.clock.get()?.corrected_now()
+    }
+
+    /// See [`LogDir::begin_trash_download`].
+    pub(crate) fn begin_trash_download(
+        &self,
+        source: TrashEntry,
+    ) -> Result<Option<EntryDownload>, storage::Error> {
+        self.dir.begin_trash_download(source)
     }
 
     pub fn id(&self) -> DirectoryId {
@@ -216,7 +240,7 @@ impl LogDirHandle {
     }
 
     /// Whether the directory would still accept produce requests with `bytes` more in it.
-    pub(super) fn has_space_for(&self, bytes: u64) -> bool {
+    pub(crate) fn has_space_for(&self, bytes: u64) -> bool {
         self.disk_space.has_space_for(bytes)
     }
 

@@ -23,12 +23,12 @@ use base::runtime::{
     observer::{EraseCause, ReplicaId, TrashEvent},
 };
 use metadata::ClusterImage;
-use protocol::{Timestamp, TopicId, TopicPartition, Uuid, sync::Mutex};
+use protocol::{Offset, Timestamp, TopicId, TopicPartition, Uuid, sync::Mutex};
 use storage::trash::{TrashClass, TrashEntry};
 use tokio::{sync::Notify, time::timeout};
 
 use super::{LogDirHandle, LogManager, fate::Assignments};
-use crate::{Key, Partitions, ReplicaManager};
+use crate::{BucketEntry, Key, Partitions, ReplicaManager};
 use rule::Policy;
 pub use rule::Standing;
 
@@ -68,6 +68,10 @@ pub enum PurgeError {
     NotFound,
     #[error("the entry is about to become a replica's log; delete that topic first")]
     Awaited,
+    #[error(
+        "the partition's leader has changed, or could not write to the object store; try again"
+    )]
+    Bucket,
     #[error(transparent)]
     Storage(#[from] storage::Error),
 }
@@ -92,7 +96,7 @@ impl TrashState {
         self.set_aside.lock().clone()
     }
 
-    pub(super) fn request_check(&self) {
+    pub(crate) fn request_check(&self) {
         self.wake.notify_one();
     }
 
@@ -228,8 +232,14 @@ impl LogManager {
     fn policy(&self, partitions: &Partitions) -> Option<Policy> {
         let image = self.image.load_full()?;
         let hosted = partitions.hosted.load_full();
-        let is_open = move |key: Key| hosted.contains_key(&key);
-        Some(Policy::new(image, Arc::clone(&self.config), Box::new(is_open)))
+        let open = Arc::clone(&hosted);
+        let is_open = move |key: Key| open.contains_key(&key);
+        let deleted_before = move |key: Key| {
+            hosted.get(&key).map_or(Offset(0), |partition| partition.deleted_before())
+        };
+
+        let policy = Policy::new(image, Arc::clone(&self.config), Box::new(is_open));
+        Some(policy.with_deletions(Box::new(deleted_before)))
     }
 
     /// Lists a directory's entries, oldest first. Blocks.
@@ -323,6 +333,27 @@ impl ReplicaManager {
     ) -> Result<TrashEntry, PurgeError> {
         let (log_dirs, partitions) = (Arc::clone(&self.log_dirs), Arc::clone(&self.partitions));
         let purged = blocking::spawn(move || log_dirs.purge_entry(&partitions, id, validate_only));
-        purged.await.expect("erasing an entry does not panic")
+        let local = purged.await.expect("erasing an entry does not panic");
+        if !matches!(local, Ok(_) | Err(PurgeError::NotFound)) {
+            return local;
+        }
+
+        // A local entry with the id of one in the bucket is its download.
+        let mut in_bucket = self.trash_in_bucket().into_iter();
+        let Some(found) = in_bucket.find(|found| found.entry.id == id) else { return local };
+        if !validate_only {
+            found.purge().await?;
+        }
+        Ok(found.entry)
+    }
+
+    /// Entries in the bucket, with their expiry.
+    pub fn list_bucket_entries(&self, entries: &[BucketEntry]) -> Vec<ListedEntry> {
+        let policy = self.log_dirs.policy(&self.partitions);
+        let list = |BucketEntry { entry, .. }: &BucketEntry| ListedEntry {
+            standing: Standing::of(entry, policy.as_ref()),
+            entry: entry.clone(),
+        };
+        entries.iter().map(list).collect()
     }
 }

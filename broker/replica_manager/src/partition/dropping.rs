@@ -83,7 +83,8 @@ impl PartitionState {
                 self.staged_high_watermark = Offset(-1);
                 self.mark_changed();
 
-                let tail = plan.trashed.map(|trashed| self.tail(trashed, plan.truncation));
+                let trashed = plan.trashed.or_else(|| self.removed_by_lowered_retention(&plan));
+                let tail = trashed.map(|trashed| self.tail(trashed, plan.truncation));
                 let log = self.log.begin_truncation();
                 return Ok(DropJob::Truncate(Box::new(TruncationJob { plan, tail, log })));
             }
@@ -94,6 +95,22 @@ impl PartitionState {
             }
         }
         Ok(DropJob::None)
+    }
+
+    /// The records that a follower drops by a restart, because a lowered retention has moved its leader's
+    /// log start offset past its end.
+    fn removed_by_lowered_retention(&self, plan: &TruncationPlan) -> Option<TrashedTail> {
+        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
+        let trashed = self.log.trashed_offsets();
+        let from = trashed.start.max(start);
+
+        let is_overtaken =
+            matches!(plan.truncation, Truncation::FullyAndStartAt(offset) if offset >= end);
+        (is_overtaken && from < trashed.end.min(end)).then_some(TrashedTail {
+            from,
+            reason: TrashReason::RetentionLowered,
+            may_refetch: true,
+        })
     }
 
     fn tail(&self, trashed: TrashedTail, truncation: Truncation) -> Tail {
@@ -201,6 +218,8 @@ impl Partition {
         now: Timestamp,
         hold: Option<RetentionHold>,
     ) {
+        let must_store = self.review_retention(expiry_time);
+
         let mut deleted = 0;
         // Records appended meanwhile may be expired too. Leaving them for the next check bounds
         // this one.
@@ -224,6 +243,8 @@ impl Partition {
         let _logged = self.store_log_start().await;
         if deleted > 0 {
             info!(partition = %self.name, segments = deleted, "deleted old segments");
+        } else if must_store {
+            self.write_checksums().await;
         }
     }
 
@@ -253,6 +274,19 @@ impl Partition {
         };
         self.is_leader()
             && self.with_segment_ages(Log::age_lookup_for_retention, is_due).await.unwrap_or(false)
+    }
+
+    /// See [`Log::review_retention`].
+    pub(crate) fn review_retention(&self, expiry_time: Timestamp) -> bool {
+        let now = self.log_dir.cluster_now();
+        now.is_some_and(|now| self.state().log.review_retention(now, expiry_time))
+    }
+
+    /// The log start offset, if DeleteRecords has moved it last, or else 0.
+    pub(crate) fn deleted_before(&self) -> Offset {
+        let log = &self.state().log;
+        let is_deleted = log.start_reason() == StartReason::DeleteRecords;
+        if is_deleted { log.log_start_offset() } else { Offset(0) }
     }
 
     /// Deletes a few of the old segments before `end`. Returns how many it deleted.
@@ -289,12 +323,19 @@ impl Partition {
                 let expired = state.log.expired_segments(expiry_time, limit(state));
                 let ExpiredSegments { count, log_start_offset } = state.check(expired)?;
                 state.drop_records(&DropReason::Retention(log_start_offset))?;
-                state.log.begin_deletion_of(count).ok_or(Refusal::Obsolete)
+                state
+                    .log
+                    .begin_deletion_of(count, self.log_dir.cluster_time(now))
+                    .ok_or(Refusal::Obsolete)
             },
             |mut job| (job.run(), job),
             |state, (result, job)| Ok((state.log.finish_deletion(&job), result, job)),
         );
         let (deleted, result, job) = deletion.await?;
+        if job.uses_trash() {
+            // The trash may have to yield at once.
+            self.log_dir.trash.request_check();
+        }
 
         // A job that failed may still have deleted some segments, so its error is checked last.
         self.delete_later(move || job.into_deleted_files()).await;
@@ -371,9 +412,13 @@ impl Partition {
             } else if let (Ok(_), DropReason::MissedTombstones { .. }) = (&begun, &reason) {
                 warn!(%partition, "the log has missed tombstones that the leader has removed; fetching it again");
             }
-            let DropJob::Truncate(job) = begun? else {
+            let DropJob::Truncate(mut job) = begun? else {
                 unreachable!("the reason is one for a truncation");
             };
+
+            // The restart must free a disk that fills up.
+            let is_short = state.partition.log_dir.disk_space_state() < DiskSpaceState::Normal;
+            job.tail.take_if(|tail| is_short && tail.reason == TrashReason::RetentionLowered);
             Ok(job)
         };
 

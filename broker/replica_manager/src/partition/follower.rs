@@ -128,6 +128,7 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), Refusal> {
         let leader_start = data.log_start_offset;
+        self.follow_trashed_offsets(&fetch, &data);
 
         if data.diverging_epoch != EpochEndOffset::default() {
             sometimes!("a fetch response has a diverging epoch");
@@ -189,7 +190,8 @@ impl Partition {
         let is_current = move |replica: &Replica, offset| {
             replica.can_apply_fetch_response(&FetchPosition { offset, ..fetch })
         };
-        let end = self.append_fetched(&fetched, base_offset, is_current, now).await?;
+        let end =
+            self.append_fetched(&fetched, base_offset, is_current, data.arrived_at, now).await?;
 
         let must_store_log_start = {
             let mut state = self.state();
@@ -204,6 +206,16 @@ impl Partition {
         }
 
         if has_space { Ok(()) } else { Err(Refusal::Failed) }
+    }
+
+    /// Notes the records that the leader has moved to its trash, before this log drops them.
+    fn follow_trashed_offsets(&self, fetch: &FetchPosition, data: &PartitionData) {
+        if data.trashed_from < data.trashed_until {
+            let mut state = self.state();
+            if state.replica.can_apply_fetch_response(fetch) {
+                state.log.keep_in_trash(data.trashed_from..data.trashed_until);
+            }
+        }
     }
 
     /// Adopts the offset before which the leader has removed tombstones, if this log was copied
@@ -235,6 +247,7 @@ impl Partition {
         fetched: &FetchedBatches,
         mut end: Offset,
         is_current: impl Fn(&Replica, Offset) -> bool + Copy + Send + 'static,
+        arrived_at: Timestamp,
         now: Timestamp,
     ) -> Result<Offset, Refusal> {
         if fetched.is_empty() {
@@ -251,7 +264,9 @@ impl Partition {
                         return Err(Refusal::Obsolete);
                     }
                     if state.can_append(headers, now) {
-                        break state.write_fetched(bytes, headers, now)?;
+                        let end = state.write_fetched(bytes, headers, now)?;
+                        state.log.record_arrival(arrived_at);
+                        break end;
                     }
                 }
 
@@ -274,12 +289,15 @@ impl Partition {
     pub(crate) async fn handle_out_of_range(
         self: &Arc<Self>,
         fetch: FetchPosition,
-        leader_start: Offset,
+        data: PartitionData,
         now: Timestamp,
     ) -> FetchOutcome {
+        let leader_start = data.log_start_offset;
         if leader_start < Offset(0) {
             return FetchOutcome::Failed;
         }
+
+        self.follow_trashed_offsets(&fetch, &data);
         self.truncate(DropReason::OutOfRange { fetch, leader_start }, None, now).await.into()
     }
 }

@@ -90,9 +90,14 @@ impl Partition {
             return Err(MirrorAppendError::DiskFull);
         }
         let is_current = move |it: &Replica, end| it.is_copying_at(leader_epoch, end);
-        self.append_fetched(&fetched, end, is_current, now).await.map_err(|refusal| match refusal {
-            Refusal::Failed => MirrorAppendError::Storage,
-            _ => MirrorAppendError::Outdated,
+
+        // The records arrive at this cluster now, however long the source has had them.
+        let arrived_at = self.log_dir.cluster_time(now);
+        self.append_fetched(&fetched, end, is_current, arrived_at, now).await.map_err(|refusal| {
+            match refusal {
+                Refusal::Failed => MirrorAppendError::Storage,
+                _ => MirrorAppendError::Outdated,
+            }
         })
     }
 

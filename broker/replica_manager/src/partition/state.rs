@@ -321,8 +321,6 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
     let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
     let segment_jitter_ms =
         i64::try_from(seed % jitter_max).expect("the jitter is at most segment.jitter.ms, an i64");
-    // The leader applies a tiered topic's retention to both tiers.
-    let is_tiered = config.remote_log.is_some();
     LogConfig {
         segment_bytes: config.segment_bytes,
         segment_ms: config.segment_ms,
@@ -331,10 +329,12 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         index_interval_bytes: config.index_interval_bytes,
         retention_ms: config.retention_ms,
         restored_at: config.restored_at(),
+        ages_from_arrival: config.ages_from_arrival,
+        trash_ms: config.retention_trash_ms,
         retention_bytes: config.retention_bytes,
         compact: config.cleanup_policy.compact,
-        delete: config.cleanup_policy.delete && !is_tiered,
-        is_tiered,
+        delete: config.cleanup_policy.delete,
+        is_tiered: config.remote_log.is_some(),
         first_local_epoch: ReplicaConfig::from(config).first_local_epoch,
         min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
         min_compaction_lag_ms: config.min_compaction_lag_ms,

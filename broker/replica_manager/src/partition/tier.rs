@@ -5,13 +5,13 @@ mod reads;
 mod start;
 mod start_snapshot;
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
 use base::remote_storage::RemoteStorage;
 use metadata::config::TopicConfig;
-use protocol::{LeaderEpoch, Offset};
+use protocol::{LeaderEpoch, Offset, Uuid, sync::Mutex};
 use replica::{Term, Tier, TierStatus, TierUpdate};
-use tiering::{CopyLag, Retention, copy_backlog};
+use tiering::{CopyLag, Manifest, Retention, copy_backlog};
 use tokio::sync::Notify;
 
 use crate::partition::{Partition, PartitionState};
@@ -34,8 +34,10 @@ pub(super) struct TierTask {
 pub(crate) struct TierSignals {
     /// Notified when the result of [`Partition::tier_term`] changes.
     pub(crate) term_changed: Notify,
-    /// Notified by DeleteRecords and by a change of the configuration.
+    /// Notified by DeleteRecords, by a purge and by a change of the configuration.
     pub(crate) wake: Notify,
+    /// The ranges of the manifest's trash that an operator has purged.
+    pub(crate) purged: Mutex<BTreeSet<Uuid>>,
 }
 
 impl Drop for TierTask {
@@ -111,6 +113,19 @@ impl Partition {
             state.mark_changed();
         }
         state.update_role();
+    }
+
+    /// The manifest that reads use, if this replica leads a tiered partition.
+    pub(crate) fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.state().replica.tier()?.manifest().cloned()
+    }
+
+    /// Has the task drop a range from the manifest's trash.
+    pub(crate) fn request_purge(&self, id: Uuid) {
+        if let Some(task) = &self.state().tier_task {
+            task.signals.purged.lock().insert(id);
+            task.signals.wake.notify_one();
+        }
     }
 
     /// `None` unless the partition is tiered, and this replica leads it or is elected to.

@@ -14,11 +14,11 @@ use base::{
     runtime::log::{debug, info, warn},
 };
 use client::backoff::Backoff;
-use protocol::{Offset, ProducerStateEntry, bug, rarely, sometimes};
+use protocol::{Offset, ProducerStateEntry, Timestamp, bug, rarely, sometimes};
 use replica::TierUpdate;
 use tiering::{
-    Manifest, Page, Retention, SweepScope, copy_backlog, is_roll_due, local_start, next_to_copy,
-    seal,
+    Manifest, Page, Retention, SweepScope, Trashing, copy_backlog, is_roll_due, local_start,
+    next_to_copy, seal,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -347,9 +347,13 @@ impl Leader {
 
     /// Moves the local start offset by the confirmed manifest, and the log start offset in the next one.
     async fn retain(&mut self) -> Result<bool, Failure> {
-        let Context { partition, term, .. } = &*self.context;
+        let context = Arc::clone(&self.context);
+        let Context { partition, term, .. } = &*context;
         let now = self.context.storage().clock.now();
         let expiry_time = self.context.manager.cluster.clock.expiry_time();
+
+        // The manifest keeps a segment's age for good, so one from a wrong clock is corrected first.
+        partition.review_retention(expiry_time);
         let LocalState { segments, last_stable_offset, requested_start, config } =
             partition.local_state(term).await?;
 
@@ -369,11 +373,9 @@ impl Leader {
             self.expiry_at = Instant::now() + self.context.storage().config.task_interval;
         }
 
+        self.advance_start(start, requested_start, config.retention_trash_ms);
+        self.release_trash(config.retention_trash_ms, expiry_time);
         let start = start.max(requested_start);
-        if start > self.manifest.start_offset {
-            self.manifest.advance_start(start, partition.epoch_before(start));
-            self.commit_at = Some(Instant::now());
-        }
 
         let local = Retention {
             ms: config.remote.local_retention_ms,
@@ -394,6 +396,57 @@ impl Leader {
             partition.roll_for_copy(active.offsets.start, now).await?;
         }
         Ok(false)
+    }
+
+    /// Moves the log start offset for DeleteRecords to `requested`, and then for retention to `expired`.
+    fn advance_start(&mut self, expired: Offset, requested: Offset, trash_ms: i64) {
+        let Context { manager, partition, .. } = &*self.context;
+        if requested > self.manifest.start_offset {
+            self.manifest.trash.clear();
+            self.manifest.advance_start(requested, partition.epoch_before(requested));
+            self.commit_at = Some(Instant::now());
+        }
+        if expired <= self.manifest.start_offset {
+            return;
+        }
+
+        if partition.is_retention_lowered() {
+            sometimes!("a lowered retention moves tiered records to the trash");
+            // The records that were never copied go to the trash of each replica.
+            partition.keep_in_trash(self.manifest.end_offset..expired);
+
+            let clock = &manager.cluster.clock;
+            let now = clock.corrected_now().unwrap_or_else(|| clock.stamp_time());
+            let terms = Trashing { id: manager.registrar.entropy.uuid(), now, trash_ms };
+            self.manifest.trash_before(expired, self.first_page.as_deref(), terms);
+        }
+        self.manifest.advance_start(expired, partition.epoch_before(expired));
+        self.commit_at = Some(Instant::now());
+    }
+
+    /// Drops the ranges of the trash that have expired, were purged, or yield to a full store.
+    fn release_trash(&mut self, trash_ms: i64, expiry_time: Timestamp) {
+        let context = &self.context;
+        let purged = std::mem::take(&mut *context.signals.purged.lock());
+        let must_yield = context.must_trash_yield();
+
+        for range in std::mem::take(&mut self.manifest.trash) {
+            let is_due = purged.contains(&range.id)
+                || expiry_time.0.saturating_sub(range.trashed_at.0) >= trash_ms;
+            if !is_due && !must_yield {
+                self.manifest.trash.push(range);
+                continue;
+            }
+
+            let (partition, entry) = (context.partition.name(), range.id);
+            if is_due {
+                info!(%partition, %entry, "erasing an entry of the trash in the bucket");
+            } else {
+                context.partition.metrics.evicted_changed_retention.increment();
+                warn!(%partition, %entry, bytes = range.size, "evicting an entry of the trash from the full object store");
+            }
+            self.commit_at = Some(Instant::now());
+        }
     }
 
     /// Stores one part of the next segment.
@@ -457,7 +510,9 @@ impl Leader {
         let before = std::mem::replace(&mut self.published, Arc::clone(&confirmed));
         let was_confirmed = std::mem::replace(&mut self.is_confirmed, true);
         let start = if was_confirmed { before.start_offset } else { Offset(0) };
-        let has_expired = confirmed.start_offset > start || confirmed.origins != before.origins;
+        let has_expired = confirmed.start_offset > start
+            || confirmed.origins != before.origins
+            || confirmed.trash != before.trash;
         self.sweeper.schedule(if has_expired {
             SweepScope::Expired
         } else {
@@ -483,9 +538,13 @@ impl Leader {
         if context.recorded_start() < Some(start) {
             return Ok(false);
         }
-        if start > self.published.start_offset {
+        // The objects of the trash go with all others below the start.
+        self.manifest.trash.clear();
+        if start > self.published.start_offset || !self.published.trash.is_empty() {
             sometimes!("retention goes on in a full store");
-            Arc::make_mut(&mut self.published).advance_start(start, partition.epoch_before(start));
+            let published = Arc::make_mut(&mut self.published);
+            published.advance_start(start, partition.epoch_before(start));
+            published.trash.clear();
 
             partition.update_tier(term, TierUpdate::Expired(Arc::clone(&self.published)));
         }

@@ -105,6 +105,8 @@ impl Context {
         if let Some(start) = self.recorded_start().filter(|start| *start > manifest.start_offset) {
             let epoch_before = partition.epoch_before(start).filter(|_| partition.is_leader());
             manifest.advance_start(start, epoch_before);
+            // The store was full, so its trash has yielded.
+            manifest.trash.clear();
         }
     }
 

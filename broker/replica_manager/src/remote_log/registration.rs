@@ -33,7 +33,7 @@ type PendingReports = Mutex<BTreeMap<Key, ManifestReport>>;
 
 #[derive(Debug)]
 pub(super) struct Registrar {
-    entropy: Arc<dyn Entropy>,
+    pub(super) entropy: Arc<dyn Entropy>,
     pending: PendingReports,
     /// It is locked during a request.
     proposal: tokio::sync::Mutex<Option<Proposal>>,

@@ -45,7 +45,7 @@ impl Upload {
         // The age is unknown after a repair, until the next round has read it.
         let retention_timestamp = match segment.retention_timestamp {
             Timestamp(i64::MAX) => context.manager.cluster.clock.stamp_time(),
-            known => known,
+            known => known.max(segment.arrived_at),
         };
         Ok(Self {
             offsets,

@@ -467,7 +467,7 @@ impl ReplicaFetcher {
                 partition.process_partition_data(&requested.position, data, now).await
             }
             ErrorCode::OffsetOutOfRange => {
-                partition.handle_out_of_range(requested.position, data.log_start_offset, now).await
+                partition.handle_out_of_range(requested.position, data, now).await
             }
             ErrorCode::OffsetMovedToTieredStorage => {
                 // The restart runs on its own task, and the partition backs off meanwhile.

@@ -7,8 +7,12 @@ use crate::{
     api::Broker,
 };
 
-const CLASSES: [TrashClass; 3] =
-    [TrashClass::DeletedTopic, TrashClass::PossibleLastCopy, TrashClass::UntilCommand];
+const CLASSES: [TrashClass; 4] = [
+    TrashClass::DeletedTopic,
+    TrashClass::ChangedRetention,
+    TrashClass::PossibleLastCopy,
+    TrashClass::UntilCommand,
+];
 
 pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     let mut totals = Vec::new();
@@ -29,12 +33,15 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     let metrics = &broker.metrics;
     let mut evictions = page.family(&catalog::TRASH_EVICTIONS);
     evictions.sample(&[label(TrashClass::DeletedTopic)], metrics.evicted_deleted_logs.get());
+    evictions
+        .sample(&[label(TrashClass::ChangedRetention)], metrics.evicted_changed_retention.get());
     evictions.sample(&[label(TrashClass::PossibleLastCopy)], metrics.evicted_last_copies.get());
 }
 
 fn label(class: TrashClass) -> &'static str {
     match class {
         TrashClass::DeletedTopic => "deleted_topic",
+        TrashClass::ChangedRetention => "changed_retention",
         TrashClass::PossibleLastCopy => "possible_last_copy",
         TrashClass::UntilCommand => "until_command",
     }

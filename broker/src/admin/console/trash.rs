@@ -3,7 +3,8 @@
 use protocol::{
     BrokerId,
     api::describe_trash::{
-        DELETED_TOPIC, DescribeTrashRequest, POSSIBLE_LAST_COPY, TrashEntryDescription,
+        CHANGED_RETENTION, DELETED_TOPIC, DescribeTrashRequest, POSSIBLE_LAST_COPY,
+        TrashEntryDescription,
     },
 };
 use serde::Serialize;
@@ -82,6 +83,7 @@ impl EntryRow {
             reason: entry.reason,
             class: match entry.class {
                 DELETED_TOPIC => "deleted-topic",
+                CHANGED_RETENTION => "changed-retention",
                 POSSIBLE_LAST_COPY => "possible-last-copy",
                 _ => "until-command",
             },

@@ -165,6 +165,8 @@ impl<'a> Fetch<'a> {
             may_join_isr,
             tombstones_removed_before,
             start_reason,
+            trashed,
+            arrived_at,
             records,
         } = read;
 
@@ -235,6 +237,9 @@ impl<'a> Fetch<'a> {
             preferred_read_replica: BrokerId(-1),
             tombstones_removed_before: tombstones_removed_before.unwrap_or_default(),
             log_start_reason: start_reason.map_or(0, |reason| reason as i8),
+            arrived_at,
+            trashed_from: trashed.start,
+            trashed_until: trashed.end,
             ..PartitionData::default()
         };
 
@@ -269,13 +274,17 @@ impl<'a> Fetch<'a> {
         };
         let mut data = failure(requested.partition, error_code);
 
-        if error_code == ErrorCode::OffsetOutOfRange && self.follower.is_some() {
+        if error_code == ErrorCode::OffsetOutOfRange
+            && self.follower.is_some()
+            && let Ok(partition) = self.partition(requested)
+            && let Some(start) = partition.leader_log_start_offset()
+        {
             // The log start offset saves the follower a ListOffsets request.
-            let start = self
-                .partition(requested)
-                .ok()
-                .and_then(|partition| partition.leader_log_start_offset());
-            data.log_start_offset = start.unwrap_or(data.log_start_offset);
+            data.log_start_offset = start;
+
+            let trashed = partition.trashed_offsets();
+            data.trashed_from = trashed.start;
+            data.trashed_until = trashed.end;
         }
         if error_code == ErrorCode::OffsetMovedToTieredStorage {
             let offsets = requested.log_start_offset..requested.fetch_offset;

@@ -547,3 +547,39 @@ fn malformed_batch_is_kept_and_supersedes_nothing() {
     let offsets: Vec<_> = records.map(|record| record.ok().map(|record| record.offset.0)).collect();
     assert_eq!(offsets, [Some(0), Some(2), None, Some(4)]);
 }
+
+#[test]
+fn new_compaction_keeps_each_original_once_in_one_entry() {
+    let mut fixture = Fixture::new(LogConfig { trash_ms: 1000, ..LogConfig::default() });
+    let mut written = 0;
+    for value in ["1", "2", "3"] {
+        let before = fixture.log.size_in_bytes();
+        fixture.write(&[("a", Some(value))]);
+        fixture.write(&[("a", Some(value))]);
+        written += fixture.log.size_in_bytes() - before;
+
+        fixture.log.set_config(LogConfig { trash_ms: 1000, ..compacted() });
+        let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
+        loop {
+            let cleaned = match cleaner.step(fixture.now).unwrap() {
+                CleanerStep::Worked(_) => continue,
+                CleanerStep::Cleaned(cleaned) => cleaned,
+                CleanerStep::Done => break,
+            };
+            let job = fixture.log.begin_swap(&cleaned).unwrap();
+            let mut job = fixture.log.keep_originals(job, fixture.now);
+            job.run().unwrap();
+            fixture.log.finish_swap(&job);
+        }
+    }
+
+    let entries = fixture.log.log_dir().list_trash().unwrap();
+    let [entry] = &entries[..] else { panic!("{entries:?}") };
+    let files =
+        OsDisk.list(&entry.path).unwrap().into_iter().map(|file| entry.path.join(file.name));
+    let segments =
+        files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
+    let kept: u64 = segments.map(|path| OsDisk.file_len(&path).unwrap()).sum();
+    assert_eq!((kept, entry.extent.unwrap().log_end_offset), (written, Offset(6)));
+    assert!(fixture.log.size_in_bytes() < written / 2);
+}

@@ -154,6 +154,7 @@ impl Log {
             segments,
             is_synced_before_acks: self.is_synced_before_acks()
                 || (self.synced_before_acks == SyncPromise::AfterSync && follows_sync),
+            retention: self.retention_record(),
         };
 
         // Reading indexes blocks, so the job does that outside the partition lock.
@@ -201,6 +202,7 @@ impl Log {
     pub fn finish_checksums(&mut self, job: &ChecksumJob) {
         let Some(crcs) = job.written.get() else { return };
         self.checksum_changes.synced = self.checksum_changes.synced.max(job.changes);
+        self.retention_record_stored(&job.checksums);
         if !job.follows_sync {
             self.schedule_postponed_checksums();
         }

@@ -164,7 +164,7 @@ impl Log {
     /// Whether the segment is younger than `min.compaction.lag.ms`.
     fn is_too_young(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
         let lag_ms = self.config.min_compaction_lag_ms;
-        Ok(lag_ms > 0 && segment.retention_timestamp(&self.dir)?.0 > now.0.saturating_sub(lag_ms))
+        Ok(lag_ms > 0 && self.age_of(segment)?.0 > now.0.saturating_sub(lag_ms))
     }
 
     /// Runs all steps of a swap in one blocking call, and removes the originals without delay.

@@ -461,6 +461,7 @@ impl Log {
         moved.damage = self.damage.clone();
         moved.tombstones_removed_before = self.tombstones_removed_before;
         moved.log_start_offset = self.log_start_offset;
+        moved.adopt_retention_record(self);
 
         moved.dir.set_log_start_offset(&self.topic_partition, self.log_start_offset);
         self.dir.forget_log(&self.topic_partition);

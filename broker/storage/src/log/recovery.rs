@@ -165,6 +165,7 @@ impl Log {
 
         let mut log = Self::empty(dir, partition, path, topic_id, config, start, now);
         log.stored_start = stored_start;
+        log.load_retention_record(checksums);
         log.recent_epochs = files.recent_epochs.pop();
         log.snapshots = std::mem::take(&mut files.snapshots);
 
@@ -268,6 +269,7 @@ impl Log {
         if let Some(recovered_from) = recovered_from {
             log.remove_torn_snapshots(recovered_from)?;
         }
+        log.recover_retention_record(checksums, recovered_from, now);
         let reindex = log.load_txn_indexes(&files.txn_indexes, checksums, recovered_from)?;
         log.replay_and_reindex(replay, &reindex)?;
 

@@ -1,16 +1,20 @@
 //! Retention: deleting the oldest segments by age, by size, or because they precede the log start offset.
 //!
 //! The log start offset moves first, under the lock, so that no new reader finds the segments. Then
-//! [`DeletionJob::run`] renames their files, while appends, rolls and reads continue.
+//! [`DeletionJob::run`] renames their files, while appends, rolls and reads continue. The segments that a
+//! lowered retention has removed go to the trash.
 
 use std::{path::PathBuf, sync::Arc};
 
 use protocol::{Offset, Timestamp, bug, limit, variation::Limit};
 
-use super::{AgeLookup, Log, StartJob, StartReason};
+use super::{AgeLookup, Log, StartJob, StartReason, sync::sync_unless_missing};
 use crate::{
-    DeletedFiles, Error, LogDir, ProducerState, checksums::Checksums, segment::Segment,
+    DeletedFiles, Error, LogDir, ProducerState,
+    checksums::Checksums,
+    segment::Segment,
     segment_file::SegmentFile,
+    trash::{GrowingEntry, Removed},
 };
 
 /// The maximum number of segments per deletion job. Each costs a directory sync, which delays the
@@ -35,6 +39,8 @@ pub struct DeletionJob {
     path: PathBuf,
     /// Oldest first.
     segments: Vec<Segment>,
+    /// Those of them that go to the trash.
+    removed: Option<Removed>,
     /// The producer snapshots that were unsynced when the job began.
     snapshots: Vec<Arc<SegmentFile>>,
     /// Stores the log start offset; `None` if it is already stored.
@@ -49,7 +55,7 @@ pub struct DeletionJob {
 }
 
 impl DeletionJob {
-    /// Renames the segments' files to `.deleted`, durably. Blocks; needs no lock.
+    /// Renames the segments' files to `.deleted` or into the trash, durably. Blocks; needs no lock.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. Some of the segments may be deleted.
@@ -62,13 +68,48 @@ impl DeletionJob {
             snapshot.sync()?;
         }
 
+        // After a crash, only the checksums show that the segments below the new start are to be kept.
+        if self.removed.is_some() {
+            self.has_written_checksums = self.checksums.write(&self.dir, &self.path)?;
+            self.dir.sync_dir(&self.path)?;
+        }
+
         // With the former log start offset, the deleted segments would count as lost after a crash.
         if let Some(start) = &self.start {
             let spare = self.segments[0].time_index.file().path();
             start.run_with(Some(spare))?;
         }
-        self.has_written_checksums = self.checksums.write(&self.dir, &self.path)?;
+        if !self.has_written_checksums {
+            self.has_written_checksums = self.checksums.write(&self.dir, &self.path)?;
+        }
 
+        let entry = match &self.removed {
+            Some(removed) => GrowingEntry::open(&self.dir, removed)?,
+            None => None,
+        };
+        match entry {
+            Some(entry) => self.rename_into(entry)?,
+            None => self.rename()?,
+        }
+        self.is_complete = true;
+        Ok(())
+    }
+
+    /// Like [`DeletionJob::rename`], and moves the `.log` files that the entry lacks into it.
+    fn rename_into(&mut self, entry: GrowingEntry) -> Result<(), Error> {
+        for segment in self.segments.iter().filter(|segment| !segment.is_synced()) {
+            sync_unless_missing(&segment.log)?;
+        }
+
+        self.files.keep_logs_if_possible(entry.path(), entry.missing());
+        let renamed = self.rename();
+
+        let first_left = self.segments.get(self.deleted);
+        let end = first_left.map_or(Offset(i64::MAX), |segment| segment.base_offset);
+        renamed.and(entry.finish(end, self.files.kept_bytes()))
+    }
+
+    fn rename(&mut self) -> Result<(), Error> {
         for (index, segment) in self.segments.iter().enumerate() {
             // Sync before each deletion, so that a newer segment is never lost while an older one
             // survives. A power loss could otherwise leave a hole in the log, or lose its end
@@ -88,9 +129,13 @@ impl DeletionJob {
             }
         }
 
-        self.dir.sync_dir(&self.path)?;
-        self.is_complete = true;
-        Ok(())
+        self.dir.sync_dir(&self.path)
+    }
+
+    /// Whether some of the segments go to the trash.
+    #[must_use]
+    pub fn uses_trash(&self) -> bool {
+        self.removed.is_some()
     }
 
     /// Closes the segments, and returns their renamed files. Call it outside the lock.
@@ -175,7 +220,7 @@ impl Log {
     ) -> Result<Option<DeletionJob>, Error> {
         let expired = self.expired_segments(now, last_stable_offset)?;
         self.advance_log_start_offset(expired.log_start_offset, StartReason::Retention)?;
-        Ok(self.begin_deletion_of(expired.count))
+        Ok(self.begin_deletion_of(expired.count, now))
     }
 
     /// Finds the closed segments that exceed retention.
@@ -197,8 +242,8 @@ impl Log {
     }
 
     /// Like [`Log::begin_deletion`], for those of the first `count` segments that the log start
-    /// offset has passed.
-    pub fn begin_deletion_of(&mut self, count: usize) -> Option<DeletionJob> {
+    /// offset has passed. Those that go to the trash expire from `now`.
+    pub fn begin_deletion_of(&mut self, count: usize, now: Timestamp) -> Option<DeletionJob> {
         let passed = self.all_segments().take_while(|segment| {
             let end = self.segment_end_offset(segment.base_offset).min(self.log_end_offset);
             end <= self.log_start_offset
@@ -212,6 +257,7 @@ impl Log {
         Some(DeletionJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
+            removed: self.removed_by_lowered_retention(&segments, now),
             segments,
             snapshots: self.snapshots_unsynced.clone(),
             start: self.begin_storing_start(),
@@ -231,9 +277,12 @@ impl Log {
             self.forget_snapshot(segment.base_offset);
         }
         self.forget_damage(|_| false);
+        self.restrict_retention_record();
 
         // Leave the checksums to the next sync if the job could not write them.
-        if !job.has_written_checksums {
+        if job.has_written_checksums {
+            self.retention_record_stored(&job.checksums);
+        } else {
             self.checksum_changes.changed += 1;
         }
         self.schedule_postponed_checksums();
@@ -269,6 +318,14 @@ impl Log {
 
         if offset > log_start_offset {
             self.dir.before_write()?;
+            match reason {
+                StartReason::Retention if self.is_retention_lowered() => {
+                    self.keep_in_trash(log_start_offset..offset);
+                }
+                StartReason::DeleteRecords => self.exclude_from_trash(offset),
+                _ => {}
+            }
+
             self.start_reason = reason;
             self.update_log_start_offset(offset);
         }
@@ -332,9 +389,9 @@ impl Log {
         }
 
         let latest = if self.has_holes_in(segment.base_offset) {
-            self.age_of_damaged(segment)?
+            self.age_of_damaged(segment)?.max(self.arrival_of_segment(segment))
         } else {
-            segment.retention_timestamp(&self.dir)?
+            self.age_of(segment)?
         };
         let latest = self.config.restored_at.map_or(latest, |restored_at| restored_at.max(latest));
         Ok(now.0.saturating_sub(latest.0) > retention_ms)
@@ -366,7 +423,7 @@ impl Log {
     }
 
     fn applies_retention(&self) -> bool {
-        self.config.delete && !self.follows_start
+        self.config.delete && !self.config.is_tiered && !self.follows_start
     }
 
     fn active_base(&self) -> Offset {

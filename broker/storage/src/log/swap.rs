@@ -22,6 +22,7 @@ use crate::{
     scan::{Scan, Step},
     segment::{CLEANED, INDEX, LOG, TIME_INDEX, corrupt, file_name, parse_file_name},
     segment_file::SegmentFile,
+    trash::TrashReason,
     txn_index,
 };
 
@@ -148,7 +149,14 @@ pub(super) fn finish_interrupted(
                 .collect();
 
             let mut deleted = DeletedFiles::new(dir);
-            deleted.keep_logs_in(entry.as_ref().map(|entry| entry.path.clone()));
+            match &entry {
+                Some(entry) if entry.reason == TrashReason::NewlyCompacted => {
+                    let kept_end = entry.extent.unwrap_or_default().log_end_offset;
+                    deleted.keep_logs_if_possible(&entry.path, kept_end..end_offset);
+                }
+                Some(entry) => deleted.keep_logs_in(&entry.path),
+                None => {}
+            }
             finish(dir, path, base_offset, &originals, &mut deleted)?;
             deleted.remove()?;
         }

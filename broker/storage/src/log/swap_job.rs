@@ -2,7 +2,7 @@
 
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
-use protocol::{Offset, Timestamp};
+use protocol::{Offset, Timestamp, Uuid};
 
 use super::{Log, swap};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     disk::{Mode, replace_file_unsynced},
     leader_epoch_cache::{self, LeaderEpochCache},
     segment::{SNAPSHOT, Segment, file_name},
-    trash::{NewEntry, TrashReason},
+    trash::{GrowingEntry, NewEntry, Removed, TrashReason},
     txn_index::{self, Summary},
 };
 
@@ -31,6 +31,8 @@ pub struct SwapJob {
     pub(super) clean_end: Option<Offset>,
     /// Set for a repair.
     pub(super) repair: Option<Repaired>,
+    /// Set if the originals of a cleaned segment go to the trash.
+    pub(super) removed: Option<Removed>,
     /// The offsets of the producer snapshots inside the range.
     pub(super) snapshots: Vec<Offset>,
     /// How many of `snapshots` are removed so far.
@@ -121,9 +123,24 @@ impl SwapJob {
         }
 
         let entry = self.create_trash_entry()?;
-        let renamed = match entry {
-            Some(entry) => self.rename_into(entry),
-            None => self.rename(),
+        let growing = match &self.removed {
+            Some(removed) => GrowingEntry::open(&self.dir, removed)?,
+            None => None,
+        };
+        let renamed = match (entry, growing) {
+            (Some(entry), _) => {
+                self.files.keep_logs_in(entry.path());
+                self.rename_into(entry.id(), |_| entry.finish().map(drop))
+            }
+            (None, Some(entry)) => {
+                self.files.keep_logs_if_possible(entry.path(), entry.missing());
+                self.rename_into(entry.id(), |job| {
+                    let is_swapped = job.progress == Progress::Swapped;
+                    let end = if is_swapped { job.offsets.end } else { job.offsets.start };
+                    entry.finish(end, job.files.kept_bytes())
+                })
+            }
+            (None, None) => self.rename(),
         };
         if let Err(error) = renamed {
             // A full disk leaves the other logs usable, and their retention may free it.
@@ -159,10 +176,13 @@ impl SwapJob {
         NewEntry::create(&self.dir, partition, topic_id, reason, *time, None, &[]).map(Some)
     }
 
-    /// Like [`SwapJob::rename`], and moves the originals' `.log` files into the entry.
-    fn rename_into(&mut self, entry: NewEntry) -> Result<(), Error> {
-        let marker = self.path.join(swap::trash_marker_name(entry.id()));
-        self.files.keep_logs_in(Some(entry.path().to_owned()));
+    /// Like [`SwapJob::rename`], for originals whose `.log` files go into the entry `id`. `finish` lists it.
+    fn rename_into(
+        &mut self,
+        id: Uuid,
+        finish: impl FnOnce(&Self) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let marker = self.path.join(swap::trash_marker_name(id));
 
         // The swap syncs the marker before it commits.
         let created = self.dir.check(&marker, self.dir.disk().open(&marker, Mode::Write));
@@ -172,8 +192,8 @@ impl SwapJob {
             return renamed;
         }
 
-        let finished = self.dir.remove_if_exists(&marker).and_then(|_| entry.finish());
-        renamed.and(finished).map(drop)
+        let finished = self.dir.remove_if_exists(&marker).and_then(|_| finish(self));
+        renamed.and(finished)
     }
 
     /// Commits the swap, and then gives the new segments their final names.
@@ -270,6 +290,7 @@ impl Log {
             checksums,
             clean_end: None,
             repair: None,
+            removed: None,
             snapshots: self
                 .snapshots_where(|_, offset| offsets.start < offset && offset < offsets.end),
             removed_snapshots: 0,
@@ -312,6 +333,9 @@ impl Log {
         }
         self.dir_changes.changed += 1;
 
+        if job.repair.is_none() {
+            self.history.record.join_arrivals(&job.offsets);
+        }
         self.inherit_tombstones_removed_before(job.checksums.tombstones_removed_before);
         self.forget_damage(|base_offset| job.offsets.contains(&base_offset));
         if let Some(clean_end) = job.clean_end {

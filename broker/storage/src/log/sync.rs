@@ -239,6 +239,7 @@ impl Log {
         self.sync_journaled_epochs()?;
         self.end_run();
         self.schedule_postponed_checksums();
+        self.schedule_retention_record();
         // Opening the log drops such epochs anyway, so they need no checkpoint write.
         self.drop_epochs_without_records();
 

@@ -185,6 +185,37 @@ fn retention_of_restored_records_counts_from_the_restore() {
 }
 
 #[test]
+fn arrival_outlasts_a_crash_once_a_check_has_stored_it() {
+    let config = LogConfig { retention_ms: Some(100), ages_from_arrival: true, ..small(300) };
+    let mut fixture = Fixture::new(config.clone());
+    fixture.append(0, 100).unwrap();
+    fixture.log.record_arrival(Timestamp(5000));
+
+    assert!(fixture.log.review_retention(Timestamp(5050), Timestamp(5050)));
+    let job = fixture.log.begin_checksums().unwrap();
+    job.run().unwrap();
+    fixture.log.finish_checksums(&job);
+    assert!(!fixture.log.review_retention(Timestamp(9000), Timestamp(9000)), "nothing is new");
+
+    let mut fixture = fixture.reopen(config, &mut ());
+    let mut delete =
+        |now| fixture.log.delete_old_segments(Timestamp(now), Offset(2), Vec::new).unwrap();
+    assert_eq!((delete(5100), delete(5101)), (0, 1));
+}
+
+#[test]
+fn old_timestamps_that_do_not_advance_still_roll_by_time() {
+    let config = LogConfig { segment_ms: 100, ages_from_arrival: true, ..LogConfig::default() };
+    let mut fixture = Fixture::new(config);
+    for now in [5000, 5001, 5050, 5102] {
+        let batch = batch(fixture.log.log_end_offset(), 0, 7, 10);
+        let header = BatchHeader::parse(&batch).unwrap();
+        fixture.log.append(&batch, &header, Timestamp(now), Vec::new).unwrap();
+    }
+    assert_eq!(fixture.segments(), [0, 2, 6]);
+}
+
+#[test]
 fn retention_deletes_old_segments_below_the_high_watermark() {
     let config = LogConfig { retention_ms: Some(100), ..small(300) };
     let mut fixture = Fixture::new(config);

@@ -23,6 +23,9 @@ pub struct SegmentSummary {
     /// The time from which retention counts. It is the largest possible timestamp if the segment is
     /// damaged, because the lost records may be its newest, or if its age is not loaded.
     pub retention_timestamp: Timestamp,
+    /// When its records arrived at the leader; -1 if only their timestamps count. Local retention ignores
+    /// it: that deletes only copied segments, and a backfill must not fill the disks.
+    pub arrived_at: Timestamp,
     /// When this process created or opened it.
     pub created: Timestamp,
     /// Whether it is the last segment.
@@ -125,6 +128,7 @@ impl Log {
         SegmentSummary {
             size: segment.size,
             retention_timestamp: known.unwrap_or(fallback),
+            arrived_at: self.arrival_of_segment(segment),
             created: segment.created,
             is_active,
             is_durable: !is_active && offsets.end <= self.recovery_point,

@@ -74,6 +74,7 @@ impl Log {
     #[must_use]
     pub fn finish_truncation(&mut self, mut copy: Self) -> Self {
         copy.config = self.config.clone();
+        copy.record_limits();
         std::mem::replace(self, copy)
     }
 
@@ -84,6 +85,7 @@ impl Log {
         copy.start_reason = self.start_reason;
         copy.log_start_offset = self.log_start_offset;
         copy.epochs = self.epochs.clone();
+        copy.adopt_retention_record(self);
         self.finish_truncation(copy)
     }
 
@@ -353,6 +355,7 @@ impl Log {
         self.recovery_point = self.recovery_point.min(end);
         self.log_start_offset = self.log_start_offset.min(end);
         self.epochs.truncate_from_end(end);
+        self.restrict_retention_record();
 
         self.active_mut().end_gap = crate::walk::EndGap::Accepted;
         self.forget_damage(|_| false);

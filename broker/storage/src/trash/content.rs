@@ -124,6 +124,13 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::Corrupt`], [`Error::LogDirOffline`].
     pub fn scan_trash_entry(self: &Arc<Self>, id: Uuid) -> Result<(), Error> {
+        // The claim keeps further segments out during the scan.
+        let is_growing = self.trash_entry(id)?.is_some_and(|entry| entry.reason.is_growing());
+        let claim = if is_growing { self.trash().claim(id) } else { None };
+        if is_growing && claim.is_none() {
+            return Ok(());
+        }
+
         let entry = self.trash_entry(id)?.filter(|entry| entry.certainty == Certainty::Unverified);
         let Some(mut entry) = entry else { return Ok(()) };
         let description = Description::read(self, &entry.path, id)?.unwrap_or_default();
@@ -131,7 +138,10 @@ impl LogDir {
             return Ok(());
         };
 
-        if entry.extent.is_some_and(|extent| extent.log_end_offset <= content.end_offset) {
+        // The description of a growing entry has no leader epoch and no transactions.
+        let has_all =
+            entry.extent.is_some_and(|extent| extent.log_end_offset <= content.end_offset);
+        if has_all && !is_growing {
             entry.certainty = Certainty::Recorded;
         } else {
             let described = description.extent;

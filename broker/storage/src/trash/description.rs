@@ -6,12 +6,14 @@
 use std::{io, path::Path};
 
 use bytes::Bytes;
-use protocol::{LeaderEpoch, Offset, Stored as _, TopicId, TopicName, Uuid, records::crc32c};
+use protocol::{
+    LeaderEpoch, Offset, Stored as _, Timestamp, TopicId, TopicName, Uuid, records::crc32c,
+};
 
 use super::{LogExtent, OpenTransaction};
 use crate::{
     Error, LogDir,
-    disk::{Mode, read_file},
+    disk::{Mode, read_file, replace_file_unsynced},
     properties,
 };
 
@@ -39,6 +41,8 @@ protocol::stored! {
         recovery_point: Offset { 0.., default Offset(-1) },
         /// -1 if the checkpoint had none.
         cleaner_offset: Offset { 0.., default Offset(-1) },
+        /// When an entry that takes further segments got its first; -1 for any other.
+        opened_at: Timestamp { 0.., tag 0 },
     }
 }
 
@@ -57,8 +61,7 @@ impl Description {
     /// Writes the file into the directory `path`, which the caller syncs. Writes nothing, or a part
     /// that does not count, if the disk is full. Blocks.
     pub(super) fn write(&self, dir: &LogDir, path: &Path, syncs: bool) -> Result<(), Error> {
-        let (path, body) = (path.join(FILE_NAME), self.to_bytes());
-        let bytes = [&body[..], &crc32c(&body).to_be_bytes()].concat();
+        let (path, bytes) = (path.join(FILE_NAME), self.with_crc());
 
         let written = dir.disk().open(&path, Mode::Write).and_then(|file| {
             // After a truncation to 0, ext4 writes the file back when it is closed.
@@ -72,6 +75,20 @@ impl Description {
             Err(error) if !error.is_resource_exhausted() => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// Replaces the file atomically and durably. The former one stays if the disk is full. Blocks.
+    pub(super) fn replace(&self, dir: &LogDir, entry: &Path) -> Result<(), Error> {
+        let path = entry.join(FILE_NAME);
+        match replace_file_unsynced(dir.disk(), &path, &self.with_crc()) {
+            Err(error) if crate::error::is_resource_exhausted(&error) => Ok(()),
+            replaced => dir.check(&path, replaced).and_then(|()| dir.sync_dir(entry)),
+        }
+    }
+
+    fn with_crc(&self) -> Vec<u8> {
+        let body = self.to_bytes();
+        [&body[..], &crc32c(&body).to_be_bytes()].concat()
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {

@@ -267,7 +267,9 @@ impl LogDir {
         };
 
         // A crash may have ended the move of a tail before its first records.
-        let first_offset = segment_base_offsets(&files).next().filter(|_| name.reason.is_partial());
+        let is_growing = name.reason.is_growing();
+        let is_tail = name.reason.is_partial() && !is_growing;
+        let first_offset = segment_base_offsets(&files).next().filter(|_| is_tail);
         let described = description.extent;
         let extent = description.has_extent.then_some(LogExtent {
             log_start_offset: first_offset.unwrap_or(described.log_start_offset),
@@ -278,7 +280,7 @@ impl LogDir {
         let may_lack_records = is_inherited
             && name.reason.class() == TrashClass::DeletedTopic
             && description.recovery_point.max(Offset(0)) < described.log_end_offset;
-        let is_recorded = description.has_extent && !may_lack_records;
+        let is_recorded = description.has_extent && !may_lack_records && !is_growing;
 
         Ok(TrashEntry {
             id: name.id,

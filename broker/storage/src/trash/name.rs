@@ -20,9 +20,11 @@ const LEGACY_SUFFIXES: [(&str, TrashReason); 3] = [
 ];
 
 /// The reasons that a name may have.
-const REASONS: [TrashReason; 11] = [
+const REASONS: [TrashReason; 13] = [
     TrashReason::TopicDeleted,
     TrashReason::TopicReplaced,
+    TrashReason::RetentionLowered,
+    TrashReason::NewlyCompacted,
     TrashReason::LossyTruncation,
     TrashReason::TornTail,
     TrashReason::ReplicaRemoved,

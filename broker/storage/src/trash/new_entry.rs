@@ -28,10 +28,10 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// An entry that is not listed before [`NewEntry::finish`]. All its methods block.
 #[derive(Debug)]
 pub(crate) struct NewEntry {
-    dir: Arc<LogDir>,
-    path: PathBuf,
-    name: EntryName,
-    claim: Claim,
+    pub(super) dir: Arc<LogDir>,
+    pub(super) path: PathBuf,
+    pub(super) name: EntryName,
+    pub(super) claim: Claim,
 }
 
 impl NewEntry {
@@ -44,6 +44,27 @@ impl NewEntry {
         time: Timestamp,
         extent: Option<LogExtent>,
         open_transactions: &[OpenTransaction],
+    ) -> Result<Self, Error> {
+        let description = Description {
+            topic: partition.topic.clone(),
+            topic_id: topic_id.unwrap_or_default(),
+            has_extent: extent.is_some(),
+            extent: extent.unwrap_or_default(),
+            open_transactions: open_transactions.to_vec(),
+            // Each segment is synced before it enters.
+            recovery_point: extent.map_or(Offset(-1), |extent| extent.log_end_offset),
+            ..Description::default()
+        };
+        Self::with_description(dir, partition, reason, time, description)
+    }
+
+    /// Like [`NewEntry::create`]. The description gets the entry's id.
+    pub(super) fn with_description(
+        dir: &Arc<LogDir>,
+        partition: &TopicPartition,
+        reason: TrashReason,
+        time: Timestamp,
+        description: Description,
     ) -> Result<Self, Error> {
         dir.before_write()?;
         let trash = dir.create_trash()?;
@@ -64,17 +85,7 @@ impl NewEntry {
         let path = trash.join(name.format());
         dir.check(&path, dir.disk().create_dir_all(&path))?;
 
-        let description = Description {
-            entry_id: id,
-            topic: partition.topic.clone(),
-            topic_id: topic_id.unwrap_or_default(),
-            has_extent: extent.is_some(),
-            extent: extent.unwrap_or_default(),
-            open_transactions: open_transactions.to_vec(),
-            // Each segment is synced before it enters.
-            recovery_point: extent.map_or(Offset(-1), |extent| extent.log_end_offset),
-            ..Description::default()
-        };
+        let description = Description { entry_id: id, ..description };
         description.write(dir, &path, true)?;
         dir.sync_dir(&path)?;
         dir.sync_dir(&trash)?;

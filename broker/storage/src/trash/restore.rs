@@ -142,8 +142,8 @@ impl LogDir {
         if entry.reason.is_partial() || Checksums::read(self, &entry.path)?.is_none() {
             let files = self.check(&entry.path, self.disk().list(&entry.path))?;
             let first = segment_base_offsets(&files).next().unwrap_or(log_start_offset);
-            log_start_offset =
-                if entry.reason.is_partial() { first } else { first.max(log_start_offset) };
+            let is_tail = entry.reason.is_partial() && !entry.reason.is_growing();
+            log_start_offset = if is_tail { first } else { first.max(log_start_offset) };
         }
 
         self.forget_log(partition);

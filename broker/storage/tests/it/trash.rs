@@ -10,7 +10,7 @@ use protocol::{
 };
 use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{
-    Log, LogConfig, LogDir, LogExtent, RecoveryConfig,
+    Log, LogConfig, LogDir, LogExtent, RecoveryConfig, StartReason,
     disk::{Disk, replace_file},
     formats,
     trash::{
@@ -431,4 +431,42 @@ fn kept_log_remembers_its_torn_write() {
     let extent = Some(LogExtent { is_undecided: true, ..LogExtent::default() });
     let trashing = Trashing { extent, ..Trashing::new(ID, TrashReason::Kept, NOW) };
     assert_eq!(dir.trash_log(&partition(), trashing).unwrap().extent, extent);
+}
+
+#[test]
+fn lowered_retention_fills_one_entry_without_the_deleted_records() {
+    let disk = SimDisk::new(1);
+    let (mut log, mut model) = filled_log(&disk, 3000);
+    let (first, end) = (batch_offset(&model, 1), log.log_end_offset());
+    log.advance_log_start_offset(first, StartReason::DeleteRecords).unwrap();
+
+    log.set_config(LogConfig { trash_ms: 1000, retention_bytes: Some(0), ..config() });
+    let mut now = NOW;
+    while log.size_in_bytes() > 0 {
+        now.0 += 1;
+        log.delete_old_segments(now, end, Vec::new).unwrap();
+    }
+
+    let entries = log.log_dir().list_trash().unwrap();
+    let [entry] = &entries[..] else { panic!("{entries:?}") };
+    assert_eq!((entry.reason, entry.time), (TrashReason::RetentionLowered, Some(now)));
+
+    let extent = scanned(log.log_dir(), entry.id).extent.unwrap();
+    assert_eq!(extent.log_start_offset..extent.log_end_offset, first..end);
+    assert_eq!(extent.last_epoch, LeaderEpoch(3));
+    model.batches = model.batches.split_off(&first);
+    check_restored(log.log_dir(), entry.id, &model);
+}
+
+#[test]
+fn retention_erases_again_a_day_after_it_was_lowered() {
+    let disk = SimDisk::new(1);
+    let (mut log, _) = filled_log(&disk, 3000);
+    log.set_config(LogConfig { trash_ms: 1000, retention_bytes: Some(0), ..config() });
+    for now in [Timestamp(5000), Timestamp(6000)] {
+        log.review_retention(now, now);
+    }
+
+    assert!(log.delete_old_segments(Timestamp(6000), log.log_end_offset(), Vec::new).unwrap() > 0);
+    assert_eq!(log.log_dir().list_trash().unwrap(), []);
 }

@@ -235,8 +235,14 @@ impl Cause {
             Self::Retention(Limits { keep_only_local: true, .. }) => {
                 "the records that only the bucket has are deleted"
             }
-            Self::Retention(_) => "the new retention deletes them, a whole segment at a time",
-            Self::Compaction => "compaction keeps only the last record of each key",
+            Self::Retention(_) => {
+                "the new retention removes them, a whole segment at a time; `ottla trash list` shows \
+                 what can still be restored"
+            }
+            Self::Compaction => {
+                "compaction keeps only the last record of each key; `ottla trash list` shows what can \
+                 still be restored"
+            }
             Self::UncleanElection => {
                 "offline partitions get a leader that may lack records, which the dry run of \
                  `ottla topic elect --unclean` counts"

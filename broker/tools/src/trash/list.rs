@@ -8,7 +8,7 @@ use indicatif::BinaryBytes;
 use protocol::{
     TopicId,
     api::{
-        describe_trash::{DELETED_TOPIC, POSSIBLE_LAST_COPY},
+        describe_trash::{CHANGED_RETENTION, DELETED_TOPIC, POSSIBLE_LAST_COPY},
         manage_trash::DeletedTopicDescription,
     },
 };
@@ -86,9 +86,9 @@ struct EntryView {
     topic_id: Option<String>,
     partition: i32,
     reason: String,
-    /// `deleted-topic`, `possible-last-copy` or `until-command`.
+    /// `deleted-topic`, `changed-retention`, `possible-last-copy` or `until-command`.
     class: &'static str,
-    /// Whether it has only the end of a log.
+    /// Whether it has only a part of a log.
     tail: bool,
     bytes: u64,
     start_offset: Option<i64>,
@@ -231,6 +231,7 @@ impl EntryView {
             reason: log.reason.clone(),
             class: match log.class {
                 DELETED_TOPIC => "deleted-topic",
+                CHANGED_RETENTION => "changed-retention",
                 POSSIBLE_LAST_COPY => "possible-last-copy",
                 _ => "until-command",
             },

@@ -176,10 +176,12 @@ fn find(survey: &Survey, id: Uuid) -> Result<&Entry, Error> {
     match (found.next(), found.next()) {
         (Some(entry), None) if entry.is_verified() => Ok(entry),
         // The new partition's leader epoch must exceed those in the entry.
-        (Some(Entry { broker, .. }), None) => {
-            Err(Error::Cluster(format!("broker {broker} has not read the entry {id} yet"))
-                .with_tip("try again; the broker logs an entry that it fails to read"))
-        }
+        (Some(Entry { broker, .. }), None) => Err(Error::Cluster(format!(
+            "broker {broker} has not read the entry {id} yet"
+        ))
+        .with_tip(
+            "try again: it goes on reading, or downloading from the bucket, and logs a failure",
+        )),
         (Some(_), Some(_)) => Err(Error::Usage(format!("several brokers have the entry {id}"))
             .with_tip("--broker ID selects one")),
         (None, _) => Err(Error::NotFound(format!("no broker that responds has the entry {id}"))

@@ -9,8 +9,8 @@ use protocol::{
     api::{
         describe_cluster::DescribeClusterBroker,
         describe_trash::{
-            DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse, TrashEntryDescription,
-            UNVERIFIED,
+            CHANGED_RETENTION, DELETED_TOPIC, DescribeTrashRequest, DescribeTrashResponse,
+            TrashEntryDescription, UNVERIFIED,
         },
     },
 };
@@ -100,7 +100,13 @@ impl Survey {
         let brokers = describe_cluster(cluster, false).await?.brokers;
         loop {
             let survey = Self::collect(cluster, &brokers, &request, limit).await?;
-            if survey.entries.iter().all(Entry::is_verified) || Instant::now() >= deadline {
+
+            // Brokers read the entries of a changed retention only if they are named.
+            let is_done = |entry: &Entry| {
+                entry.is_verified()
+                    || (entry.log.class == CHANGED_RETENTION && request.entry_ids.is_empty())
+            };
+            if survey.entries.iter().all(is_done) || Instant::now() >= deadline {
                 return Ok(survey);
             }
             sleep(RETRY_PAUSE).await;

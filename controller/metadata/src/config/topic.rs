@@ -13,6 +13,9 @@ use crate::record::{MirrorTopicRecord, RemoteLogRecord};
 /// The effective configuration of a topic.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicConfig {
+    /// Whether a segment's age counts from its arrival at the leader. It depends on the image, so
+    /// [`TopicConfig::resolve`] leaves it to the caller.
+    pub ages_from_arrival: bool,
     /// The cleanup policy for old segments.
     pub cleanup_policy: CleanupPolicy,
     /// The codec that records are stored with.
@@ -58,6 +61,9 @@ pub struct TopicConfig {
     pub retention_bytes: Option<u64>,
     /// The age limit of records. `None` means unlimited.
     pub retention_ms: Option<i64>,
+    /// For how long after a stricter setting the removed records go to the trash. It depends on the
+    /// image, so [`TopicConfig::resolve`] leaves it to the caller.
+    pub retention_trash_ms: i64,
     /// For the keys and for the values: how their schemas are validated, if at all.
     pub schema_validation: [Option<SubjectStrategy>; 2],
     /// The size at which a segment is rolled.
@@ -127,8 +133,8 @@ pub fn validate_topic(layers: &Layers<'_>) -> Result<(), InvalidConfig> {
 }
 
 impl TopicConfig {
-    /// The end of the restore that has created the topic. Retention counts its older records from that time, so
-    /// that they do not expire on arrival.
+    /// The end of the restore that has created the topic. Retention counts its older records from that time.
+    /// Their arrival is not enough: a restore by an earlier release has recorded none.
     #[must_use]
     pub fn restored_at(&self) -> Option<Timestamp> {
         self.mirror.as_ref().filter(|state| state.is_restore()).map(|state| state.created_at)
@@ -143,6 +149,7 @@ impl TopicConfig {
         let long = |name: &str| value(name).number();
         let bytes = |name: &str| to_u32(&value(name));
         Self {
+            ages_from_arrival: false,
             cleanup_policy: CleanupPolicy::from_value(&value("cleanup.policy")),
             compression_type: CompressionType::from_lookup(&value),
             delete_retention_ms: long("delete.retention.ms"),
@@ -166,6 +173,7 @@ impl TopicConfig {
             remote_log: None,
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),
             retention_ms: Some(long("retention.ms")).filter(|ms| *ms >= 0),
+            retention_trash_ms: 0,
             schema_validation: schemas::resolve(&value),
             segment_bytes: optional("internal.segment.bytes")
                 .map_or_else(|| bytes("segment.bytes"), |value| to_u32(&value)),

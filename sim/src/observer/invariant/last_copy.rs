@@ -1,6 +1,7 @@
 //! `last-copy-kept`: no node removes the last copy of a batch that was acknowledged with acks=all,
 //! except by due retention, compaction, DeleteRecords, a purge, the recorded expiry of an entry of the
-//! trash, or its eviction from a full disk. Faults may destroy copies; the product may not.
+//! trash, or its eviction from a full disk. Faults may destroy copies; the product may not. Retention
+//! is no reason to erase an entry that a changed setting has filled.
 //!
 //! Unlike `acked-durable`, this also holds after an unsafe election and without a fault budget. A copy
 //! is an intact batch in a segment on any disk, whatever its directory and whether or not its node
@@ -77,6 +78,8 @@ pub(crate) struct LastCopies {
     pub(crate) set_aside_retention_ms: Option<i64>,
     /// The shortest `ottla.deleted.topic.retention.ms` so far.
     pub(crate) deleted_topic_retention_ms: Option<i64>,
+    /// `ottla.retention.trash.ms`, which no run changes.
+    pub(crate) retention_trash_ms: i64,
     /// The cause that a broker has announced for the erasure of each entry of its trash.
     pub(crate) erase_causes: BTreeMap<(BrokerId, PathBuf), EraseCause>,
     /// The partition of each batch that a leader has appended. Several may have the same bytes.
@@ -122,6 +125,8 @@ impl Model {
         let now = self.majority_time(now);
         let mut needed = BTreeMap::new();
         let mut compacted = BTreeSet::new();
+        let entry = removal.path.parent().and_then(EntryName::of);
+        let is_original = entry.is_some_and(EntryName::has_originals);
 
         for header in intact_batches(&removal.bytes) {
             let batch = BatchId::from(&header);
@@ -131,6 +136,9 @@ impl Model {
                 compacted.insert(batch);
             } else if owners.iter().all(|id| self.must_keep(*id, &header, removal, now)) {
                 needed.insert(batch, (header, owners.first().copied()));
+            } else if is_original {
+                // The swap has moved it to the trash, so only now does it count as compacted.
+                compacted.insert(batch);
             }
         }
 
@@ -138,7 +146,12 @@ impl Model {
         if !compacted.is_empty()
             && let Some(disk) = self.last_copies.disks.get(&removal.broker)
         {
-            for segment in disk.swapped_segments(&removal.path) {
+            let segments: Vec<_> = if is_original {
+                disk.all_segments().iter().map(|path| disk.content(path)).collect()
+            } else {
+                disk.swapped_segments(&removal.path).collect()
+            };
+            for segment in segments {
                 for kept in intact_batches(&segment) {
                     compacted.remove(&BatchId::from(&kept));
                 }
@@ -202,15 +215,18 @@ impl Model {
             return false;
         }
 
+        let entry = removal.path.parent().and_then(EntryName::of);
         let is_excused = self.is_tiered(id, batch)
-            || match removal.path.parent().and_then(EntryName::of) {
+            || match entry {
                 Some(entry) => self.may_erase(entry, removal, now),
                 None => {
                     was_unsynced_in_a_power_loss(partition, removal.broker, batch)
                         || was_safe_on_the_isr(partition, removal.broker, batch)
                 }
             };
-        !is_excused && !self.is_due_for_retention(id, batch, now)
+        let outlasts_retention =
+            entry.is_some_and(|entry| entry.class() == TrashClass::ChangedRetention);
+        !is_excused && (outlasts_retention || !self.is_due_for_retention(id, batch, now))
     }
 
     /// Whether an entry may leave the trash, whatever it holds.
@@ -229,6 +245,10 @@ impl Model {
                     || is_due(copies.set_aside_retention_ms) && cause == Some(EraseCause::Expired)
                     || removal.was_full
                     || cause == Some(EraseCause::EntryLimit)
+            }
+            TrashClass::ChangedRetention => {
+                is_due(Some(copies.retention_trash_ms))
+                    || removal.was_full && cause == Some(EraseCause::DiskFull)
             }
             TrashClass::PossibleLastCopy => {
                 is_due(copies.set_aside_retention_ms)

@@ -304,6 +304,7 @@ mod tests {
                 offsets: Offset(0)..Offset(2),
                 size: 1,
                 retention_timestamp: Timestamp(timestamp),
+                arrived_at: Timestamp(-1),
                 created: Timestamp(0),
                 is_active: false,
                 is_durable: true,

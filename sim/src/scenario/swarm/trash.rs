@@ -129,6 +129,9 @@ fn check_empty(world: &World, now: Timestamp) -> Result<()> {
                 TrashClass::DeletedTopic | TrashClass::PossibleLastCopy => {
                     set_aside.and_then(|kept| i64::try_from(kept.as_millis()).ok())
                 }
+                TrashClass::ChangedRetention => {
+                    Some(image.retention_trash_ms(&machine.config().static_overrides))
+                }
                 TrashClass::UntilCommand => None,
             };
             name.time.zip(retention_ms).is_some_and(|(time, ms)| now.0 - time.0 > ms)

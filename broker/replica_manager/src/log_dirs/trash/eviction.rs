@@ -153,13 +153,19 @@ impl LogManager {
         let TrashEntry { id, partition, reason, bytes, .. } = entry;
         let metrics = &self.metrics;
 
-        if matches!(cause, EraseCause::Expired | EraseCause::TopicPurged) {
+        if matches!(cause, EraseCause::Expired | EraseCause::TopicPurged | EraseCause::Command) {
             info!(%partition, entry = %id, %reason, ?cause, "erased an entry of the trash");
         } else if class == TrashClass::DeletedTopic {
             metrics.evicted_deleted_logs.increment();
             warn!(
                 %partition, entry = %id, bytes, ?cause,
                 "evicted a deleted topic's log from the trash (ottla.trash.volume.percent.max)"
+            );
+        } else if class == TrashClass::ChangedRetention {
+            metrics.evicted_changed_retention.increment();
+            warn!(
+                %partition, entry = %id, %reason, bytes, ?cause,
+                "evicted the records that a changed retention or cleanup policy has removed from the trash"
             );
         } else {
             metrics.evicted_last_copies.increment();

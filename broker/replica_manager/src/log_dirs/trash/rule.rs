@@ -3,6 +3,7 @@
 //! | class | leaves |
 //! |---|---|
 //! | deleted topic | when the metadata purges it; oldest first while the volume is filling up |
+//! | changed retention | when it expires, or DeleteRecords passes it; oldest first once the disk reaches its reserve |
 //! | possible last copy | when it expires; last of all, if that keeps the disk from stopping writes |
 //! | until a command | never |
 //!
@@ -13,7 +14,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use base::{config::BrokerConfig, runtime::observer::EraseCause};
 use metadata::ClusterImage;
-use protocol::{PartitionIndex, Timestamp, Uuid, bug};
+use protocol::{Offset, PartitionIndex, Timestamp, Uuid, bug};
 use storage::{
     disk::Space,
     trash::{TrashClass, TrashEntry},
@@ -56,6 +57,8 @@ enum Deletion {
     /// Only the controller expires it, so that no undelete succeeds after its logs have expired.
     Restorable,
     Purged,
+    /// The topic exists, and DeleteRecords has passed the entry's records.
+    RecordsDeleted,
 }
 
 /// The metadata and the configuration by which entries are judged.
@@ -63,6 +66,8 @@ pub(super) struct Policy {
     image: Arc<ClusterImage>,
     config: Arc<BrokerConfig>,
     is_open: Box<dyn Fn(Key) -> bool>,
+    /// The offset before which DeleteRecords has deleted a partition's records.
+    deleted_before: Box<dyn Fn(Key) -> Offset>,
     /// The entries that `ottla trash restore` has given to partitions whose logs are not open yet.
     adopted: BTreeSet<Uuid>,
 }
@@ -83,7 +88,11 @@ impl Policy {
                 }
             }
         }
-        Self { image, config, is_open, adopted }
+        Self { image, config, is_open, deleted_before: Box::new(|_| Offset(0)), adopted }
+    }
+
+    pub(super) fn with_deletions(self, deleted_before: Box<dyn Fn(Key) -> Offset>) -> Self {
+        Self { deleted_before, ..self }
     }
 
     fn standing(&self, entry: &TrashEntry) -> Standing {
@@ -104,6 +113,9 @@ impl Policy {
         if is_deleted && self.image.topics().by_id(entry.topic_id).is_none() {
             return self.standing_of_deleted(entry, time);
         }
+        if entry.class() == TrashClass::ChangedRetention {
+            return self.standing_of_removed(entry, time);
+        }
 
         // This includes the entry of an undeleted topic whose replica has not started from it: the
         // topic's leader may lack its records.
@@ -112,6 +124,29 @@ impl Policy {
         Standing {
             expires_at: Some(Timestamp(time.0.saturating_add(retention_ms))),
             ..Standing::without_expiry(TrashClass::PossibleLastCopy)
+        }
+    }
+
+    fn standing_of_removed(&self, entry: &TrashEntry, time: Timestamp) -> Standing {
+        let trash_ms = self.image.retention_trash_ms(&self.config.static_overrides);
+        let deleted_before = (self.deleted_before)((entry.topic_id, entry.partition.partition));
+        let is_deleted = entry.extent.is_some_and(|extent| {
+            extent.log_start_offset < extent.log_end_offset
+                && extent.log_end_offset <= deleted_before
+        });
+
+        let topic = self.image.deleted_topics().by_id(entry.topic_id);
+        let deletion = if topic.is_some_and(|topic| topic.purged_at().is_some()) {
+            Deletion::Purged
+        } else if is_deleted {
+            Deletion::RecordsDeleted
+        } else {
+            Deletion::Unrecorded
+        };
+        Standing {
+            expires_at: Some(Timestamp(time.0.saturating_add(trash_ms))),
+            deletion,
+            ..Standing::without_expiry(TrashClass::ChangedRetention)
         }
     }
 
@@ -167,6 +202,7 @@ impl Standing {
     fn due_cause(self, expiry_time: Timestamp) -> Option<EraseCause> {
         match self.deletion {
             Deletion::Purged => Some(EraseCause::TopicPurged),
+            Deletion::RecordsDeleted => Some(EraseCause::Command),
             Deletion::Restorable => None,
             Deletion::Unrecorded => {
                 self.expires_at.filter(|at| *at <= expiry_time).map(|_| EraseCause::Expired)
@@ -210,8 +246,8 @@ impl Volume {
         threshold.saturating_sub(self.space.usable())
     }
 
-    /// The bytes that deleted topics give up, so that writes go on.
-    fn need_of_deleted_topics(&self) -> u64 {
+    /// The bytes that deleted topics and the records of a changed retention give up, so that writes go on.
+    fn need_of_expendable(&self) -> u64 {
         let has_failed = self.failed_writes > FailedWrites::None;
         let for_failure = if has_failed { BYTES_PER_FAILED_WRITE } else { 0 };
         self.shortfall(self.thresholds.produce).max(for_failure)
@@ -264,31 +300,37 @@ pub(super) fn decide<'a>(
         return due;
     }
 
-    let mut candidates: Vec<_> = listed.iter().filter(|one| one.standing.can_yield()).collect();
-    let Some(class) = candidates.iter().map(|one| one.standing.class).min() else {
-        return Vec::new();
+    let yielding = listed.iter().filter(|one| one.standing.can_yield());
+    let Some(class) = yielding.map(|one| one.standing.class).min() else { return Vec::new() };
+    let of_class = |class| {
+        listed.iter().filter(move |one| one.standing.can_yield() && one.standing.class == class)
     };
-    candidates.retain(|one| one.standing.class == class);
+    let mut candidates: Vec<_> = of_class(class).collect();
     // The logs of one deleted topic have the same expiry, so one topic goes before the next starts to.
     candidates.sort_by_key(|one| (one.standing.expires_at, one.entry.topic_id));
 
     let is_deleted_topic = class == TrashClass::DeletedTopic;
-    let needed = if is_deleted_topic {
-        volume.need_of_deleted_topics()
+    let is_expendable = class < TrashClass::PossibleLastCopy;
+    let needed = if is_expendable {
+        volume.need_of_expendable()
     } else {
         volume.need_of_last_copies(candidates.iter().map(|one| one.entry.bytes).sum())
     };
 
     // The number of an entry's files is unknown, so only one leaves for its inodes before the next count.
-    let needs_inodes = if is_deleted_topic {
+    let needs_inodes = if is_expendable {
         volume.inodes.is_near_reserve()
     } else {
         volume.needs_inodes_of_last_copy(candidates.len())
     };
 
+    // Lowering a retention makes space for deleted topics, as if its records were gone.
+    let removed_bytes: u64 =
+        of_class(TrashClass::ChangedRetention).map(|one| one.entry.bytes).sum();
+
     let (mut evicted, mut freed) = (Vec::new(), 0);
     for candidate in candidates {
-        let cause = if is_deleted_topic && volume.is_over_limit(freed) {
+        let cause = if is_deleted_topic && volume.is_over_limit(removed_bytes + freed) {
             EraseCause::VolumeLimit
         } else if freed < needed || (needs_inodes && evicted.is_empty()) {
             EraseCause::DiskFull

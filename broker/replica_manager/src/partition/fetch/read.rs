@@ -7,7 +7,9 @@ use base::{
     runtime::{blocking, observer::Event},
 };
 use bytes::Bytes;
-use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction};
+use protocol::{
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::AbortedTransaction,
+};
 use replica::{
     Acknowledgement, Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy,
 };
@@ -107,6 +109,10 @@ pub struct LogReadInfo {
     pub tombstones_removed_before: Option<Offset>,
     /// For a follower whose log starts earlier than this one.
     pub start_reason: Option<storage::StartReason>,
+    /// For such a follower: the log's [`storage::Log::trashed_offsets`].
+    pub trashed: Range<Offset>,
+    /// For a follower: when the records arrived at the leader; -1 if that is not recorded.
+    pub arrived_at: Timestamp,
     pub records: Option<LocatedRecords>,
 }
 
@@ -159,8 +165,13 @@ impl Partition {
             tombstones_removed_before: Some(state.log.tombstones_removed_before())
                 .filter(|offset| spec.follower.is_some() && *offset > spec.offset),
             start_reason: follower_starts_earlier.then(|| state.log.start_reason()),
+            trashed: Range::default(),
+            arrived_at: Timestamp::default(),
             records: None,
         };
+        if follower_starts_earlier {
+            read.trashed = state.log.trashed_offsets();
+        }
 
         // A fetcher whose log diverges must truncate before it gets records (KIP-595).
         if diverging.is_some() {
@@ -190,6 +201,13 @@ impl Partition {
         if spec.offset < bounds.up_to && wants_records {
             read.records =
                 Some(self.locate_records(&mut state, spec, spec.offset..bounds.up_to)?);
+
+            // A read ends with its segment, except that the uncommitted batches may come from memory.
+            if is_replica {
+                let is_committed = spec.offset < bounds.high_watermark;
+                let end = if is_committed { spec.offset.plus(1) } else { bounds.up_to };
+                read.arrived_at = state.log.arrival_of(&(spec.offset..end));
+            }
         }
         Ok(read)
     }
@@ -334,6 +352,11 @@ impl Partition {
     pub fn leader_log_start_offset(&self) -> Option<Offset> {
         let state = self.state();
         state.replica.leader().ok().map(|_| state.replica.log().log_start_offset)
+    }
+
+    /// See [`storage::Log::trashed_offsets`].
+    pub fn trashed_offsets(&self) -> Range<Offset> {
+        self.state().log.trashed_offsets()
     }
 
     /// As a leader: whether a follower is in the committed ISR.

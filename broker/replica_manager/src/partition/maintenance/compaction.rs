@@ -131,7 +131,9 @@ impl Partition {
                     state.observer.emit(&event)
                 }
             };
-            let swapped = this.swap(|log| log.begin_swap(&cleaned), report).await;
+            let trash_time = this.log_dir.cluster_now().unwrap_or(now);
+            let begin = |log: &Log| Some(log.keep_originals(log.begin_swap(&cleaned)?, trash_time));
+            let swapped = this.swap(begin, report).await;
             drop_on_pool(cleaned);
             if let Err(Refusal::Obsolete) = swapped {
                 return this.on_pool(move || cleaner.abort()).await.and(Err(Refusal::Obsolete));

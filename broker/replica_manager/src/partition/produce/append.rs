@@ -251,6 +251,7 @@ impl Partition {
                 state
                     .append_as_leader(bytes, &header, batch.marker, now)
                     .map_err(|error| state.handle_write_error(&error))?;
+                state.log.record_arrival(self.log_dir.cluster_time(now));
 
                 self.count_produced(bytes.len(), header.record_count);
                 state.request_due_syncs();

@@ -44,6 +44,16 @@ impl Partition {
         })
     }
 
+    /// See [`Log::is_retention_lowered`].
+    pub(crate) fn is_retention_lowered(&self) -> bool {
+        self.state().log.is_retention_lowered()
+    }
+
+    /// See [`Log::keep_in_trash`].
+    pub(crate) fn keep_in_trash(&self, offsets: Range<Offset>) {
+        self.state().log.keep_in_trash(offsets);
+    }
+
     /// The leader epoch of the local record before `offset`.
     pub(crate) fn epoch_before(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.state().log.epoch_for_offset(offset.plus(-1))

@@ -347,7 +347,7 @@ export interface TrashEntry {
   topic: string
   partition: number
   reason: string
-  class: 'deleted-topic' | 'possible-last-copy' | 'until-command'
+  class: 'deleted-topic' | 'changed-retention' | 'possible-last-copy' | 'until-command'
   start_offset: Long | null
   end_offset: Long | null
   bytes: number

@@ -167,6 +167,37 @@ fn retention() {
 }
 
 #[test]
+fn lowered_retention_into_the_trash() {
+    let mut fixture = Fixture::new();
+    let with_trash = LogConfig { trash_ms: 100_000, ..large_segments() };
+    let lowered = LogConfig { retention_ms: Some(0), ..with_trash.clone() };
+    fixture.log.set_config(with_trash.clone());
+    fixture.log.review_retention(Timestamp(1), Timestamp(1));
+    fixture.sync();
+    fixture.log.set_config(lowered);
+
+    // The second deletion continues the first one's entry.
+    let Fixture { run, mut log } = fixture;
+    let ends: Vec<_> = log.segment_base_offsets().skip(1).collect();
+    let outcomes = run.disk.crash_outcomes(|| {
+        for (time, end) in (10_000..).zip(&ends) {
+            log.delete_old_segments(Timestamp(time), *end, Vec::new).unwrap();
+        }
+    });
+    assert_eq!(log.log_dir().list_trash().unwrap().len(), 1);
+
+    // The mistake is corrected while the broker is down.
+    check_each(outcomes, |outcome| {
+        let (mut log, _) = open_log(&outcome.disk, with_trash.clone()).unwrap();
+        log.delete_old_segments(Timestamp(20_000), log.log_end_offset(), Vec::new).unwrap();
+
+        let mut removed = run.model.batches.clone();
+        removed.split_off(&log.log_start_offset());
+        assert_eq!(batches_in_trash(&outcome.disk, log.log_dir()), removed);
+    });
+}
+
+#[test]
 fn truncation_in_the_active_segment_at_its_start_and_across_segments() {
     for batch in [5, 4, 1] {
         let mut fixture = Fixture::new();

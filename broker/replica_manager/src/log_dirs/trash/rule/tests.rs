@@ -210,3 +210,14 @@ fn trash_yields_to_a_store_that_lacks_only_inodes() {
     };
     assert_eq!([count(0), count(100)], [1, 0]);
 }
+
+#[test]
+fn changed_retention_yields_only_at_the_reserve_and_before_last_copies() {
+    let reasons = [TrashReason::LossyTruncation, TrashReason::RetentionLowered];
+    let entries = (1..).zip(reasons).map(|(number, reason)| entry(number, OLD, reason));
+    let listed = list(&Cluster::new(), false, entries.collect());
+
+    assert_eq!(leaving(&listed, Timestamp(0), &volume(100)), []);
+    assert_eq!(leaving(&listed, Timestamp(0), &volume(50)), [(2, EraseCause::DiskFull)]);
+    assert_eq!(leaving(&listed, Timestamp(2 + DAY_MS), &volume(900)), [(2, EraseCause::Expired)]);
+}

@@ -10,7 +10,12 @@ import { pagedTable, tableParams } from '../table.js'
 import { badge, empty, figures, filterField, heading, loaded, muted, name, notice, toolbar } from '../widgets.js'
 
 /** @type {Record<TrashEntry['class'], Tone>} */
-const TONES = { 'deleted-topic': 'neutral', 'possible-last-copy': 'warning', 'until-command': 'info' }
+const TONES = {
+  'deleted-topic': 'neutral',
+  'changed-retention': 'neutral',
+  'possible-last-copy': 'warning',
+  'until-command': 'info',
+}
 
 /** @type {Layout<TrashEntry>} */
 const ENTRIES = {
