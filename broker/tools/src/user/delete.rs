@@ -150,7 +150,7 @@ fn describe(login: &OtherLogin) -> String {
 
     let means = match login.mechanism.is_empty() {
         true => "a client certificate".to_owned(),
-        false => mechanism.to_string(),
+        false => mechanism,
     };
     format!(
         "can still log in with {means} on listener {listener}, if one is issued for that name; \
