@@ -205,7 +205,9 @@ fn build_of(broker: &BrokerRegistration) -> NodeBuild {
     }
 }
 
-pub(crate) fn supports_current(features: &[BrokerFeature]) -> bool {
+/// Whether a node with these features can run at [`MetadataVersion::CURRENT`].
+#[must_use]
+pub fn supports_current(features: &[BrokerFeature]) -> bool {
     features.iter().any(|feature| {
         feature.name == MetadataVersion::FEATURE
             && feature.max_level >= MetadataVersion::CURRENT.level()
