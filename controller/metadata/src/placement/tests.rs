@@ -12,7 +12,13 @@ fn placer_for(racks: &[Option<&str>]) -> ReplicaPlacer {
         preferred_leader_count: 0,
     };
     let active = interleave_racks((1..).zip(racks).map(place).collect());
-    ReplicaPlacer { active, unavailable: Vec::new(), shut_down: Vec::new(), cordoned: Vec::new() }
+    ReplicaPlacer {
+        active,
+        unavailable: Vec::new(),
+        shut_down: Vec::new(),
+        starting: Vec::new(),
+        cordoned: Vec::new(),
+    }
 }
 
 fn place(placer: &ReplicaPlacer, partitions: usize, replication_factor: usize) -> Vec<Vec<i32>> {

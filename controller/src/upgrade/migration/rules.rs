@@ -124,7 +124,7 @@ mod tests {
     fn running(id: i32, max_version: i16, finalized: i16) -> Peer {
         let name = MetadataVersion::FEATURE.to_owned();
         let supported = vec![SupportedFeatureKey { name, min_version: 1, max_version }];
-        let build = PeerBuild { supported, finalized, holds_upgrade: false };
+        let build = PeerBuild { supported, finalized, holds_upgrade: false, settings: None };
         Peer { id: BrokerId(id), is_voter: true, build: Ok(build) }
     }
 
