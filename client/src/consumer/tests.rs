@@ -21,7 +21,7 @@ fn at(partition: i32) -> TopicPartition {
     TopicPartition { topic: "orders".into(), partition: PartitionIndex(partition) }
 }
 
-fn fill(broker: &FakeBroker, partition: i32, numbers: std::ops::Range<i64>) {
+fn fill(broker: &FakeBroker, partition: i32, numbers: Range<i64>) {
     let mut builder = BatchBuilder::new();
     for number in numbers {
         builder.append(Timestamp(number * 10), None, Some(number.to_string().as_bytes()), &[]);
