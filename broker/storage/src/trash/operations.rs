@@ -89,6 +89,7 @@ impl LogDir {
             open_transactions,
             recovery_point: self.recovery_point(partition).unwrap_or(Offset(-1)),
             cleaner_offset: self.cleaner_offset(partition).unwrap_or(Offset(-1)),
+            ..Description::default()
         };
         description.write(self, &path, may_be_last_copy)?;
         if may_be_last_copy {

@@ -302,7 +302,7 @@ pub(super) fn decide<'a>(
 
     let yielding = listed.iter().filter(|one| one.standing.can_yield());
     let Some(class) = yielding.map(|one| one.standing.class).min() else { return Vec::new() };
-    let of_class = |class| {
+    let of_class = |class: TrashClass| {
         listed.iter().filter(move |one| one.standing.can_yield() && one.standing.class == class)
     };
     let mut candidates: Vec<_> = of_class(class).collect();
