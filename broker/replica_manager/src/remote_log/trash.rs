@@ -10,7 +10,6 @@ use base::{
         log::{info, warn},
     },
 };
-use protocol::Uuid;
 use storage::{
     FirstBatch, LogExtent,
     trash::{Certainty, EntryDownload, TrashEntry, TrashReason},
