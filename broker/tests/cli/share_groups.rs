@@ -234,6 +234,33 @@ async fn share_consumer_reports_each_acknowledgement() {
 }
 
 #[tokio::test]
+async fn dead_letters_are_named_by_describe_and_can_be_queued_again() {
+    let node = node_with_jobs();
+    let options = ShareConsumerOptions::default();
+    let mut consumer = ShareConsumer::new(connect(&node).await, "workers", ["jobs"], options);
+    let records = poll_records(&mut consumer, 4).await;
+    consumer.acknowledge(&records[0], Acknowledgement::Reject);
+    for record in &records[1..] {
+        consumer.acknowledge(record, Acknowledgement::Accept);
+    }
+    assert_eq!(confirmed(&consumer.close().await), [0, 1, 2, 3]);
+
+    let finished = async {
+        while json_of(&node, "group describe workers")[0]["lag"] != 0 {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(WAIT_MAX, finished).await.unwrap();
+    let described = output(&node, "group describe workers");
+    assert!(described.contains("dead letters of jobs are in __jobs.dead-letters."), "{described}");
+
+    let read = "consume __jobs.dead-letters --group redrive --from-beginning --exit -o json";
+    Session::with(&node).run_with_input("produce jobs --replay", &output(&node, read));
+    assert_eq!(output(&node, "consume jobs --share-group workers -n 1"), "one\n");
+    assert_eq!(output(&node, read), "");
+}
+
+#[tokio::test]
 async fn streams_group_is_described_reset_and_deleted() {
     let node = node_with_jobs();
     // Creates the offsets topic.

@@ -102,7 +102,6 @@ public final class ShareChecks {
         this.name = name;
         partition = new TopicPartition(name, 0);
         admin.createTopics(List.of(new NewTopic(name, 1, (short) 1))).all().get();
-        configure("share.auto.offset.reset=earliest");
     }
 
     /** The next poll accepts the records of the last one, but closing the consumer releases them. */
@@ -145,6 +144,10 @@ public final class ShareChecks {
             acknowledge(consumer, ACCEPT, "next:1");
         }
         awaitLag(0);
+        try (var reader = new KafkaConsumer<String, String>(settings("auto.offset.reset=earliest"))) {
+            reader.assign(List.of(new TopicPartition("__" + name + ".dead-letters", 0)));
+            assertEqual(collect(1, reader::poll).get(0).value(), "poison");
+        }
     }
 
     /** Unlike Kafka's, a dead letter also keeps the headers of its record. */
@@ -237,7 +240,6 @@ public final class ShareChecks {
     }
 
     private void readCommitted() throws Exception {
-        configure("share.isolation.level=read_committed");
         try (var producer = producer("transactional.id=" + name); var consumer = consumer()) {
             producer.initTransactions();
             producer.beginTransaction();
