@@ -49,7 +49,7 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
 use crate::{
     admin::{AdminPort, NodePhase, Phase},

@@ -53,7 +53,7 @@ impl<'a> MinIsr<'a> {
 pub(super) struct PartitionCounts {
     pub(super) total: usize,
     pub(super) offline: usize,
-    pub(super) under_min_isr: Option<usize>,
+    pub(super) under_min_isr: usize,
     pub(super) under_replicated: usize,
     /// Partitions with records that no replica can read, whatever their state.
     #[serde(skip)]

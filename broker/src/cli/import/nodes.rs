@@ -10,6 +10,7 @@ use base::{
 use clap::Args;
 use controller::{Format, VoterEndpoint, VoterKey, format::format_with_records};
 use import::{Cluster, Layout, Node};
+use metadata::replication::FULL_REPLICATION_FACTOR;
 use protocol::BrokerId;
 use tracing::warn;
 
@@ -71,12 +72,20 @@ impl Nodes {
             ("compression.type", "producer".to_owned()),
             ("segment.bytes", offsets.segment_bytes.to_string()),
         ];
+        let offsets_factors = configs.iter().filter_map(|config| {
+            config
+                .static_overrides
+                .get("offsets.topic.replication.factor")?
+                .trim()
+                .parse::<usize>()
+                .ok()
+        });
         let cluster = Cluster {
             nodes: configs.iter().map(|config| self.node(config)).collect(),
             id,
             replication_factor: self.replication_factor.map(usize::from),
             offsets_partitions: offsets.partitions,
-            offsets_replication_factor: offsets.replication_factor.unsigned_abs().into(),
+            offsets_replication_factor: offsets_factors.max().unwrap_or(FULL_REPLICATION_FACTOR),
             offsets_configs: offsets_configs.map(|(key, value)| (key.to_owned(), value)).into(),
         };
         Ok((cluster, configs.into_iter().map(|config| (config.node_id, config)).collect()))
