@@ -88,7 +88,7 @@ fn config_selects_whole_names_and_never_internal_topics() {
     assert_eq!(keys.map(|key| config.copies_config(key)), [true, false, false, false, false]);
     assert_eq!(config.security, [("sasl.password".to_owned(), SECRET.to_owned())]);
     assert_eq!((&*config.topic_configs["flush.ms"], config.bytes_per_second_max), ("5", Some(9)));
-    assert_eq!((config.replication_factor, config.quiet_period.as_secs()), (-1, 5));
+    assert_eq!((config.replication_factor, config.quiet_period.as_secs()), (None, 5));
 }
 
 #[test]
