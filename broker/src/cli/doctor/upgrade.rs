@@ -153,8 +153,7 @@ const CHANGES: &[Change] = &[
 pub(super) async fn check(config: &BrokerConfig, broker: Option<&OwnBroker>) -> Vec<Finding> {
     let Some(broker) = broker else { return Vec::new() };
 
-    let pages =
-        broker.read(async |cluster| read_metadata(&*cluster.any().await?, None).await).await;
+    let pages = broker.read(async |cluster| read_metadata(&cluster.any().await?, None).await).await;
     match pages {
         Ok(pages) => judge(config, &Facts::new(config.node_id, &pages.records)),
         Err(reason) => {
