@@ -254,7 +254,8 @@ async fn dead_letters_are_named_by_describe_and_can_be_queued_again() {
     let described = output(&node, "group describe workers");
     assert!(described.contains("dead letters of jobs are in __jobs.dead-letters."), "{described}");
 
-    let read = "consume __jobs.dead-letters --group redrive --from-beginning --exit -o json";
+    let read =
+        "consume __jobs.dead-letters --group redrive --from-beginning --timeout-ms 2000 -o json";
     Session::with(&node).run_with_input("produce jobs --replay", &output(&node, read));
     assert_eq!(output(&node, "consume jobs --share-group workers -n 1"), "one\n");
     assert_eq!(output(&node, read), "");
