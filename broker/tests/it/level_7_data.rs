@@ -24,7 +24,7 @@ pub(crate) const DATA_SET: DataSet = DataSet {
     ended_at: Timestamp(1_799_056_581_000),
 };
 
-const SETTINGS: &[&str] = &[
+pub(crate) const SETTINGS: &[&str] = &[
     // A broker with a new port can register only when its stored session has expired.
     "broker.session.timeout.ms=2000",
     "broker.heartbeat.interval.ms=200",
@@ -68,7 +68,7 @@ async fn level_7_data_is_read_back_and_its_deleted_topic_is_undeleted() {
 }
 
 /// Waits until all replicas are in sync and no transaction is open, and compares the committed values.
-async fn assert_committed(nodes: &[TestNode], topic: &Topic, expected: &[&str]) {
+pub(crate) async fn assert_committed(nodes: &[TestNode], topic: &Topic, expected: &[&str]) {
     wait_for_isr(&nodes[0], topic, 0, &[1, 2, 3]).await;
 
     let values = wait_for(&format!("{} has {expected:?}", topic.name), async || {

@@ -57,6 +57,7 @@ mod level_4_data;
 mod level_5_data;
 mod level_6_data;
 mod level_7_data;
+mod level_8_data;
 mod list_offsets;
 mod listener_changes;
 mod log_dir_moves;
