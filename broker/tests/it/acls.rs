@@ -216,7 +216,7 @@ async fn running_node_without_an_authorizer_withdraws_while_there_are_acls() {
 
     root.call(3, &DeleteAclsRequest { filters: vec![AclFilter::from(acl).into()] }).await;
     cluster::wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
-    nodes[2].connect_as("alice").await.create_topic("t", 1, &[]).await;
+    nodes[2].connect().await.create_topic("t", 1, &[]).await;
 }
 
 #[tokio::test]

@@ -219,7 +219,7 @@ async fn deleting_a_user_ends_its_parked_fetch_its_tokens_and_their_sessions() {
     admin.delete_scram_credential("dave", protocol::ScramMechanism::Sha256).await.unwrap();
 
     assert!(parked.is_closed().await);
-    let request = protocol::api::metadata::MetadataRequest::default();
+    let request = MetadataRequest::default();
     assert!(holder.call(&request).await.is_err());
     assert!(!crate::scram_users::accepts(&node, by_token).await);
     bystander.assert_served().await;

@@ -177,6 +177,8 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "catch_up",
     "is_stale",
     "election_defaults",
+    "lists_other_logins",
+    "other_logins",
     "produced_bytes",
     "tombstones_removed_before",
     "log_start_reason",
