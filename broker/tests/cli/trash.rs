@@ -295,7 +295,7 @@ fn truncated_tail_is_restored_as_a_topic() {
     assert_eq!(cluster.run("consume lost --from-beginning --exit", ""), "lost\n");
     assert_eq!(cluster.run("consume orders --from-beginning --exit", ""), "shared\n");
 
-    let has_three = |isr: &serde_json::Value| isr.as_array().unwrap().len() == 3;
+    let has_three = |isr: &Value| isr.as_array().unwrap().len() == 3;
     cluster.wait("cluster metadata /topics/lost/partitions/0/isr", has_three);
 }
 
