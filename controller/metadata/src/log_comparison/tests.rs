@@ -13,6 +13,10 @@ use crate::{
 
 mod unregistered;
 
+/// With these configs, a replica that leaves the ISR does not stay eligible.
+const UNCLEAN_WITHOUT_ELR: &[(&str, &str)] =
+    &[("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true")];
+
 /// Topic `t` on brokers 1 to 3 with `min.insync.replicas=2`, led by broker 1.
 struct Case {
     cluster: TestCluster,
@@ -213,7 +217,7 @@ fn requested_election_ends_the_wait_with_the_best_available_log() {
 
 #[test]
 fn unclean_topic_waits_for_an_available_replica_only_until_the_time_limit() {
-    let mut case = Case::new("true");
+    let mut case = Case::on(&[1, 2, 3], UNCLEAN_WITHOUT_ELR);
     case.cluster.propose_isr("t", &[1]);
     case.cluster.fence(1);
     case.report(3, &[(0, 0)], 10, 5);
@@ -226,7 +230,7 @@ fn unclean_topic_waits_for_an_available_replica_only_until_the_time_limit() {
 fn unclean_topic_records_a_lossy_election() {
     // A single candidate is elected at once, and one of two after their reports.
     for replicas in [&[1, 2][..], &[1, 2, 3]] {
-        let mut case = Case::on(replicas, &[("unclean.leader.election.enable", "true")]);
+        let mut case = Case::on(replicas, UNCLEAN_WITHOUT_ELR);
         case.cluster.propose_isr("t", &[1]);
         case.cluster.fence(1);
         (2..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 5));

@@ -50,7 +50,8 @@ fn source(name: &str, partition_count: i32, epoch: i32) -> SourceTopic {
         source_topic_id: Uuid([222; 16]),
         partition_count,
         source_leader_epoch: LeaderEpoch(epoch),
-        ..SourceTopic::default()
+        configs: Vec::new(),
+        replication_factor: 1,
     }
 }
 

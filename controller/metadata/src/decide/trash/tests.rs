@@ -302,7 +302,7 @@ fn erased_logs_do_not_end_the_wait_for_a_complete_replica() {
 #[test]
 fn undeleted_partition_waits_for_its_unregistered_leader() {
     let mut cluster = TestCluster::with_brokers(3);
-    let id = cluster.create_and_delete("t", &[]);
+    let id = cluster.create_and_delete("t", &[("min.insync.replicas", "1")]);
     cluster.unregister(1);
     cluster.undelete(id, None);
     assert_eq!(cluster.elect(id, &[(2, 9), (3, 9)]), None);
