@@ -11,6 +11,8 @@ use protocol::{
 pub(super) const FORMS: [Option<Compression>; 4] =
     [Some(Compression::None), Some(Compression::Gzip), Some(Compression::Zstd), None];
 
+const HEADER_PREFIX: &str = "__dlq.errors.";
+
 /// Dead letters of one share-partition.
 pub(super) struct DeadLetterBatch {
     pub(super) group: GroupId,
@@ -78,8 +80,18 @@ impl DeadLetterBatch {
         let mut headers: Vec<RecordHeader> =
             record.map(|it| it.headers.clone()).unwrap_or_default();
         let errors = kafkas.into_iter().chain(ours.into_iter().flatten());
+
+        // A letter that was queued again still has the headers of its earlier failure.
+        let is_own_origin = |(name, value): &RecordHeader| {
+            name.strip_prefix(HEADER_PREFIX) == Some("topic")
+                && value.as_deref() == Some(self.partition.topic.as_str().as_bytes())
+        };
+        if headers.iter().any(is_own_origin) {
+            headers.retain(|(name, _)| !name.starts_with(HEADER_PREFIX));
+        }
+
         headers.extend(
-            errors.map(|(name, value)| (format!("__dlq.errors.{name}"), Some(value.into()))),
+            errors.map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), Some(value.into()))),
         );
         let origin = self
             .is_compacted

@@ -191,22 +191,10 @@ impl Task<'_> {
     ) -> Result<Offset, ErrorCode> {
         let SharePartitionHandle { partition, leader_epoch, first_high_watermark, .. } =
             &**self.handle;
-
-        // The group subscribed while the default was `latest`. It gets no record from before that, and
-        // misses none since. A coordinator of the last release does not say when it was.
-        let predates_default = settings.is_offset_reset_default && !stored.defaults_to_earliest;
-        let spec = match settings.offset_reset {
-            _ if predates_default && stored.create_timestamp.0 < 0 => {
-                return Ok(*first_high_watermark);
-            }
-            _ if predates_default => OffsetSpec::Time(stored.create_timestamp),
-            ShareOffsetReset::Latest => return Ok(*first_high_watermark),
-            ShareOffsetReset::Earliest => OffsetSpec::Earliest,
-            ShareOffsetReset::ByDuration(age) => {
-                let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-                OffsetSpec::Time(Timestamp(self.manager.clock.now().0.saturating_sub(age).max(0)))
-            }
+        let Some(spec) = first_start(stored, settings, self.manager.clock.now()) else {
+            return Ok(*first_high_watermark);
         };
+
         let (isolation, served_by) = (FetchIsolation::ReadUncommitted, ServedBy::Leader);
         let found =
             partition.find_offset(spec, isolation, served_by, *leader_epoch, Instant::now(), None);
@@ -296,5 +284,52 @@ impl Task<'_> {
                 () = handle.timers_changed.notified() => {}
             }
         }
+    }
+}
+
+/// The lookup for a partition's first start offset. `None` stands for `latest`.
+fn first_start(
+    stored: &ShareSnapshotValue,
+    settings: &ShareDelivery,
+    now: Timestamp,
+) -> Option<OffsetSpec> {
+    // The group subscribed while the default was `latest`. It gets no record from before that, and
+    // misses none since. A coordinator of the last release does not say when it was.
+    if settings.is_offset_reset_default && !stored.defaults_to_earliest {
+        return (stored.create_timestamp.0 >= 0)
+            .then_some(OffsetSpec::Time(stored.create_timestamp));
+    }
+
+    match settings.offset_reset {
+        ShareOffsetReset::Latest => None,
+        ShareOffsetReset::Earliest => Some(OffsetSpec::Earliest),
+        ShareOffsetReset::ByDuration(age) => {
+            let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+            Some(OffsetSpec::Time(Timestamp(now.0.saturating_sub(age).max(0))))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::config::{Layers, Overrides};
+
+    use super::*;
+
+    #[test]
+    fn partition_that_an_older_release_initialized_starts_at_its_subscription() {
+        let start = |stored: &ShareSnapshotValue, topic: &Overrides| {
+            let settings = ShareDelivery::resolve(&Layers { topic, ..Layers::default() });
+            first_start(stored, &settings, Timestamp(9000))
+        };
+        let unset = Overrides::new();
+        let earliest = [("share.auto.offset.reset".to_owned(), "earliest".to_owned())].into();
+        let old = ShareSnapshotValue { create_timestamp: Timestamp(5000), ..Default::default() };
+        let new = ShareSnapshotValue { defaults_to_earliest: true, ..old.clone() };
+
+        assert!(matches!(start(&old, &unset), Some(OffsetSpec::Time(Timestamp(5000)))));
+        assert!(matches!(start(&old, &earliest), Some(OffsetSpec::Earliest)));
+        assert!(matches!(start(&new, &unset), Some(OffsetSpec::Earliest)));
+        assert!(start(&ShareSnapshotValue::default(), &unset).is_none());
     }
 }

@@ -99,6 +99,25 @@ async fn largest_job_is_kept_beside_a_users_topic_of_the_same_name() {
 }
 
 #[tokio::test]
+async fn job_that_is_queued_again_has_only_the_headers_of_its_last_failure() {
+    let (node, mut client, topic) = queue(&[], &[]).await;
+    reject_first(&node, &mut client, &topic, "job").await;
+    let first = letters(&mut client).await.1.remove(0);
+
+    let mut again = BatchBuilder::new();
+    again.append(now(), None, first.value.as_deref(), &first.headers);
+    client.append(&topic, again.finish(&BatchOptions::default())).await;
+    let mut session = Session::new(&node, &topic, "two").await;
+    assert_eq!(session.wait_for_records().await, [(1, 1, 1)]);
+    session.fetch(&[(1, 1, REJECT)]).await;
+    wait_for_position(&mut client, (2, 0)).await;
+
+    let second = letters(&mut client).await.1.remove(1);
+    assert_eq!(second.headers.len(), first.headers.len());
+    assert!(second.headers.contains(&("__dlq.errors.offset".into(), Some("1".into()))));
+}
+
+#[tokio::test]
 async fn empty_topic_name_drops_a_rejected_job() {
     let (node, mut client, topic) = queue(&[], &[("errors.deadletterqueue.topic.name", "")]).await;
     reject_first(&node, &mut client, &topic, "job").await;
