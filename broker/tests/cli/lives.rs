@@ -67,6 +67,14 @@ impl Site {
         (node, cli)
     }
 
+    /// Starts a formatted node with a registry, and without the bucket.
+    fn start_without_store(&self, node: &str) -> (Node, Cli) {
+        let [logs, metadata] = self.directories(node);
+        let node = Node::start_with(&[&logs, &metadata, "ottla.registry.listener=127.0.0.1:0"]);
+        let cli = Cli::new(binary(), node.address());
+        (node, cli)
+    }
+
     /// Replaces the node's metadata with a backup, and starts it.
     fn recover(&self, node: &str, backup: &str) -> (Node, Cli) {
         let port = Port::reserve().unwrap();
@@ -248,12 +256,7 @@ fn schema_ids_stay_unique_while_the_snapshot_is_out_of_reach() {
 fn schema_ids_are_consecutive_until_a_record_is_discarded() {
     let site = Site::new();
     site.on_disks("node", &format!("format -t {CLUSTER_ID}"));
-    let [logs, metadata] = site.directories("node");
-    let start = || {
-        let node = Node::start_with(&[&logs, &metadata, "ottla.registry.listener=127.0.0.1:0"]);
-        let cli = Cli::new(binary(), node.address());
-        (node, cli)
-    };
+    let start = || site.start_without_store("node");
     let ids = |cli: &Cli| column(&cli.json("schema list").unwrap(), "/id");
     let (node, cli) = start();
     register(&cli, "A");
@@ -278,6 +281,29 @@ fn schema_ids_are_consecutive_until_a_record_is_discarded() {
     let (_node, cli) = start();
     register(&cli, "C");
     let ids = ids(&cli);
+    assert!(ids[0] == 1 && ids[1].as_i64() > Some(100_000), "{ids}");
+}
+
+#[test]
+fn short_log_of_a_sole_replica_skips_schema_ids() {
+    let site = Site::new();
+    site.on_disks("node", &format!("format -t {CLUSTER_ID}"));
+    let (node, cli) = site.start_without_store("node");
+    let segment = site.path("node/logs/_schemas-0/00000000000000000000.log");
+    register(&cli, "A");
+    let length = fs::metadata(&segment).unwrap().len();
+    register(&cli, "B");
+    node.stop();
+    fs::File::options().write(true).open(&segment).unwrap().set_len(length).unwrap();
+
+    let (node, _) = site.start_without_store("node");
+    node.wait_for_log(&["skipping schema ids"]);
+    wait_until("the margin", || fs::metadata(&segment).unwrap().len() > length);
+    node.stop();
+
+    let (_node, cli) = site.start_without_store("node");
+    register(&cli, "C");
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
     assert!(ids[0] == 1 && ids[1].as_i64() > Some(100_000), "{ids}");
 }
 

@@ -69,6 +69,11 @@ impl Node {
         Self { address: process.bootstrap().to_string(), process, directory }
     }
 
+    /// Shuts the node down cleanly.
+    pub(crate) fn stop(mut self) {
+        self.process.stop().unwrap();
+    }
+
     /// The client listener's address.
     pub(crate) fn address(&self) -> &str {
         &self.address

@@ -93,6 +93,11 @@ impl Partition {
         }
     }
 
+    /// Whether synced records were missing at the end of the log when it was opened.
+    pub fn was_opened_short(&self) -> bool {
+        self.state().log.lost_tail().is_some()
+    }
+
     /// See [`CommitState::tombstones_removed_before`].
     pub fn tombstones_removed_before(&self) -> Offset {
         self.state().log.tombstones_removed_before()

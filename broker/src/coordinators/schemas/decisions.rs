@@ -10,7 +10,7 @@ use base::{
     security::{Operation, Resource},
 };
 use metadata::{ClusterImage, SCHEMAS_TOPIC};
-use protocol::PartitionIndex;
+use protocol::{BrokerId, PartitionIndex};
 use registry::{Code, Decision, Error, Request, Right, Work};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -64,15 +64,18 @@ impl Waiting {
     }
 }
 
-/// Whether the leader of `_schemas` lacks records, or without a leader every replica.
+/// Whether the leader of `_schemas` has unreadable records, or without a leader every replica.
 fn is_log_damaged(image: &ClusterImage) -> bool {
     let topic = image.topics().get(SCHEMAS_TOPIC);
     let Some(partition) = topic.and_then(|topic| topic.partition(PartitionIndex(0))) else {
         return false;
     };
+    let has_hole = |replica: &BrokerId| {
+        partition.damage.iter().any(|damage| damage.broker == *replica && damage.kind.is_hole())
+    };
     match partition.leader {
-        Some(leader) => partition.is_damaged(leader),
-        None => partition.replicas.iter().all(|replica| partition.is_damaged(*replica)),
+        Some(leader) => has_hole(&leader),
+        None => partition.replicas.iter().all(has_hole),
     }
 }
 

@@ -145,7 +145,7 @@ impl SchemaRegistry {
                 biased;
                 () = self.cluster.metadata.watch_until(|image| topic_id(image) != id) => {}
                 () = Box::pin(self.follow(id.unwrap_or_default())), if id.is_some_and(|id| id != TopicId::ZERO) => {}
-                () = Box::pin(self.skip_ids_after_takeover()), if id.is_some() => {}
+                () = Box::pin(self.close_urgent_gaps()), if id.is_some() => {}
             }
         }
     }

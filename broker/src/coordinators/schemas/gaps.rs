@@ -9,8 +9,8 @@ use std::{future::pending, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use base::security::Principal;
 use bytes::Bytes;
-use metadata::{ClusterImage, SCHEMAS_TOPIC};
-use protocol::{LeaderEpoch, Offset, PartitionIndex, Uuid, bug};
+use metadata::{ClusterImage, Partition, SCHEMAS_TOPIC};
+use protocol::{LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid, bug};
 use registry::{LOSS_PREFIX, RawRecord, Request};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -59,9 +59,8 @@ impl SchemaRegistry {
             return gaps;
         };
 
-        if partition.lossy_epoch >= LeaderEpoch(0) {
-            gaps.push(format!("{LOSS_PREFIX}{topic_id}.{}", partition.lossy_epoch));
-        }
+        gaps.extend(self.election_gap(topic_id, partition));
+
         // The first change creates the topic, so its first leader has written to it. If every replica has lost its
         // disk, no election can tell.
         let is_emptied =
@@ -72,21 +71,24 @@ impl SchemaRegistry {
         gaps
     }
 
-    /// Stores the margin as soon as a mirror's copy of `_schemas` is writable. The mirror for the way back then copies it,
-    /// even if it misses the first new schema. Never returns.
-    pub(super) async fn skip_ids_after_takeover(&self) {
-        let metadata = &self.cluster.metadata;
+    /// The name of the gap that the last lossy election may have left. A sole replica's election after a crash always
+    /// counts as lossy. But it has synced every change, and knows whether its log is short.
+    fn election_gap(&self, topic_id: TopicId, partition: &Partition) -> Option<String> {
+        let may_lack_records = partition.replicas.len() > 1
+            || self.runtime.shard(PartitionIndex(0))?.partition().was_opened_short();
+        (may_lack_records && partition.lossy_epoch >= LeaderEpoch(0))
+            .then(|| format!("{LOSS_PREFIX}{topic_id}.{}", partition.lossy_epoch))
+    }
+
+    /// Stores the margins that cannot wait for a change. Never returns.
+    pub(super) async fn close_urgent_gaps(&self) {
         // This request needs no right, and changes nothing by itself.
         let request = Request::new("GET", "/", Bytes::new());
         let caller = Caller { principal: Principal::anonymous(), host: Ipv4Addr::LOCALHOST.into() };
 
         while !bug!(TakeoverReusesSchemaIds) {
-            metadata.watch_until(|image| self.stopped_mirror_of_led_topic(image).is_some()).await;
-            let state = self.replayed_when(|_| true).await;
-            let mirror_id = self.stopped_mirror_of_led_topic(&metadata.image());
-            if mirror_id.is_some_and(|id| state.registry.has_skipped_ids(&id.to_string())) {
-                break;
-            }
+            self.replayed_when(|_| true).await;
+            self.cluster.metadata.watch_until(|image| self.has_urgent_gap(image)).await;
 
             let mut waiting = Waiting::Leader;
             let changing = Box::pin(self.change(&caller, &request, &mut waiting));
@@ -96,11 +98,25 @@ impl SchemaRegistry {
         pending::<()>().await;
     }
 
-    /// The id of the mirror that has copied `_schemas`, if this broker can write to that topic now.
-    fn stopped_mirror_of_led_topic(&self, image: &ClusterImage) -> Option<Uuid> {
-        let copy = image.mirrors().topic(image.topics().get(SCHEMAS_TOPIC)?.id)?;
-        let can_write =
-            self.leader() == Some(self.cluster.node_id) && image.schemas_topic_defect().is_none();
-        can_write.then_some(copy.mirror_id)
+    /// Whether this broker can write to `_schemas`, and owes it one of these margins:
+    ///
+    /// - that of the mirror which has copied the topic, so that the mirror for the way back copies it even if it misses
+    ///   the first new schema;
+    /// - that of a sole replica's short log, which looks whole after the next restart.
+    fn has_urgent_gap(&self, image: &ClusterImage) -> bool {
+        let Some(topic) = image.topics().get(SCHEMAS_TOPIC) else { return false };
+        let Some(partition) = topic.partition(PartitionIndex(0)) else { return false };
+        if partition.leader != Some(self.cluster.node_id) || image.schemas_topic_defect().is_some()
+        {
+            return false;
+        }
+
+        let takeover = image.mirrors().topic(topic.id).map(|copy| copy.mirror_id.to_string());
+        let short_log =
+            self.election_gap(topic.id, partition).filter(|_| partition.replicas.len() == 1);
+        let is_open = |name: String| {
+            self.replayed().is_none_or(|state| !state.registry.has_skipped_ids(&name))
+        };
+        takeover.into_iter().chain(short_log).any(is_open)
     }
 }
