@@ -95,14 +95,17 @@ async fn topics_grow_with_the_cluster_and_then_need_two_copies() {
 
 #[tokio::test]
 async fn voter_that_has_never_started_gets_its_replica() {
-    let mut hosts = cluster::three_hosts(&[]);
+    let mut hosts: Vec<_> = (1..=3).map(|id| Host::new(&[&format!("node.id={id}")])).collect();
+    let servers: Vec<_> =
+        hosts.iter().map(|host| format!("127.0.0.1:{}", host.controller_port())).collect();
     let voter = |(id, host): (u8, &Host)| InitialController {
         id: BrokerId(id.into()),
         address: Address::new("127.0.0.1", host.controller_port()),
         directory_id: Uuid([id; 16]),
     };
     let voters = InitialControllers::Known((1..).zip(&hosts).map(voter).collect());
-    for host in &hosts {
+    for host in &mut hosts {
+        host.set(&format!("controller.quorum.bootstrap.servers={}", servers.join(",")));
         host.format(cluster::CLUSTER_ID, &voters).unwrap();
     }
     let late = hosts.remove(2);

@@ -54,7 +54,8 @@ fn topic_keys_and_defaults_match_kafka() {
         ("segment.ms", "604800000"),
         ("unclean.leader.election.enable", "false"),
     ];
-    let entries = describe_topic(&Layers::default());
+    let mut entries = describe_topic(&Layers::default());
+    crate::replication::describe_defaults(&mut entries, 1);
     let ours: Vec<_> =
         entries.iter().map(|e| (e.name.as_str(), e.value.as_deref().unwrap())).collect();
     assert_eq!(ours, kafka);

@@ -312,7 +312,7 @@ fn empty_partition_would_lose_only_future_records() {
 #[test]
 fn static_default_of_the_controller_elects_the_longest_log_uncleanly() {
     let mut cluster = cluster_in("abc");
-    let id = cluster.create_on("t", &[&[1, 2, 3]]);
+    let id = cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "1")]);
     cluster.propose_isr("t", &[1]);
     assert_eq!(kinds(&lose(&inputs_of(&cluster), "1")), [RecordsLost, Offline]);
 
