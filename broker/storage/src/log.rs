@@ -88,7 +88,8 @@ pub struct Log {
     path: PathBuf,
     topic_partition: TopicPartition,
     topic_id: Option<TopicId>,
-    config: LogConfig,
+    /// Boxed, which keeps a partition in a smaller size class of the allocator.
+    config: Box<LogConfig>,
     /// Never empty.
     segments: Segments,
     log_start_offset: Offset,
@@ -169,7 +170,7 @@ impl Log {
             topic_partition,
             topic_id,
             history: RetentionHistory::new(&config),
-            config,
+            config: Box::new(config),
             segments: Segments::new(BTreeMap::from([(start, Box::new(segment))])),
             log_start_offset: start,
             start_reason: StartReason::Checkpoint,
@@ -285,7 +286,7 @@ impl Log {
         if config.compact {
             self.schedule_postponed_checksums();
         }
-        self.config = config;
+        *self.config = config;
         self.record_limits();
     }
 

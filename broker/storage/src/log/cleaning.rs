@@ -102,7 +102,7 @@ impl Log {
         Ok(Some(LogToClean {
             dir: self.dir.clone(),
             path: self.path.clone(),
-            config: self.config.clone(),
+            config: self.config().clone(),
             now,
             first_dirty_offset,
             segments: segments.into(),

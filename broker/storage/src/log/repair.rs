@@ -164,7 +164,7 @@ impl Log {
         Some(RepairPlan::Ready(Box::new(Repair {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
-            config: self.config.clone(),
+            config: self.config().clone(),
             epochs: self.epochs.clone(),
             log_offsets: self.log_start_offset..self.log_end_offset,
             truncation_watch: self.watch_truncations(),

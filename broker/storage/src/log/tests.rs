@@ -195,6 +195,7 @@ fn arrival_outlasts_a_crash_once_a_check_has_stored_it() {
     let job = fixture.log.begin_checksums().unwrap();
     job.run().unwrap();
     fixture.log.finish_checksums(&job);
+    drop(job);
     assert!(!fixture.log.review_retention(Timestamp(9000), Timestamp(9000)), "nothing is new");
 
     let mut fixture = fixture.reopen(config, &mut ());
