@@ -137,6 +137,10 @@ impl Cli {
             Command::Tool(ref tool) if matches!(**tool, tools::Command::Verify(_)) => {
                 "warn,client=error"
             }
+            // The command has its own warning for a reset.
+            Command::Tool(ref tool) if matches!(**tool, tools::Command::Consume(_)) => {
+                "warn,client::position_reset=error"
+            }
             _ => "warn",
         };
         self.log.as_deref().unwrap_or(default)

@@ -251,7 +251,10 @@ fn open_and_aborted_transactions_are_shown_as_such() {
         console.wait_for(&route, |read| column(&read["records"], "/kind") == expected);
     };
     kinds("isolation=read_uncommitted", json!(["unstable"]));
-    kinds("", json!([]));
+    let committed: Value =
+        serde_json::from_str(&console.get("/api/records?topic=orders").body).unwrap();
+    assert_eq!(committed["records"], json!([]));
+    assert!(committed["warnings"].to_string().contains("an open transaction"), "{committed}");
     let open = &console.api("transactions?show=open")["rows"][0];
     assert_eq!([&open["id"], &open["state"]], ["<t>", "Ongoing"]);
     assert_eq!(open["partitions"]["topics"], json!([["orders", "0"]]));

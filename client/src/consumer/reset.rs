@@ -65,7 +65,7 @@ impl Consumer {
         let policy = self.options.offset_reset.when_resuming();
         let Some(spec) = policy.offset_spec(self.cluster.env().clock.now()) else { return false };
 
-        tracing::warn!(partition = %at, %cause, ?spec, "resetting the position");
+        tracing::warn!(target: "client::position_reset", partition = %at, %cause, ?spec, "resetting the position");
         if self.resets.len() < RESETS_MAX {
             self.resets.push(PositionReset { partition: at.clone(), cause });
         }

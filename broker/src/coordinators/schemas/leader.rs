@@ -41,7 +41,9 @@ impl SchemaRegistry {
         request: &Request,
         waiting: &mut Waiting,
     ) -> Result<CallRegistryResponse, Error> {
-        self.wait_for_store().await;
+        if !self.wait_for_store().await {
+            return Ok(not_leader());
+        }
 
         // One change at a time, from its decision to its commit, so that each sees the one before.
         let _changing =

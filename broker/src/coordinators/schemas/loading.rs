@@ -53,17 +53,23 @@ impl SchemaRegistry {
         }
     }
 
-    /// Delays a change that would skip ids because the store's snapshot is unread.
-    pub(super) async fn wait_for_store(&self) {
-        let Some(wait) = &self.store_wait else { return };
+    /// Delays a change that would skip ids because the store's snapshot is unread. Returns false if this broker
+    /// cannot decide a change yet.
+    pub(super) async fn wait_for_store(&self) -> bool {
+        let Some(wait) = &self.store_wait else { return true };
         let mut read = pin!(wait.read.notified());
         read.as_mut().enable();
 
-        let Some(gap) = self.unread_snapshot(&self.cluster.metadata.image()) else { return };
+        let Some(gap) = self.unread_snapshot(&self.cluster.metadata.image()) else { return true };
+        // The uploader starts only once the state is current, and the time until then is not the store's.
+        if !self.catch_up(Instant::now()).await {
+            return false;
+        }
         if self.replayed().is_none_or(|state| !state.registry.has_skipped_ids(&gap)) {
             wait.awaited.notify_one();
             let _elapsed = timeout(STORE_WAIT_MAX, read).await;
         }
+        true
     }
 
     /// The name of a gap, if this broker leads and has not read the store's snapshot since its election.
