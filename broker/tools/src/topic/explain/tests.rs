@@ -494,7 +494,10 @@ fn unregistered_last_leader_is_awaited_without_a_limit() {
     };
 
     let advice = remedies(&case);
-    assert!(advice.contains("It waits for broker 1,") && advice.contains("no limit"), "{advice}");
+    assert!(
+        advice.contains("It waits for broker 1,") && advice.contains("no time limit"),
+        "{advice}"
+    );
     assert!(!advice.contains("timeout.ms") && !advice.contains("reassign"), "{advice}");
 
     case.0.brokers.clear();
