@@ -106,7 +106,8 @@ impl DeletionJob {
 
         let first_left = self.segments.get(self.deleted);
         let end = first_left.map_or(Offset(i64::MAX), |segment| segment.base_offset);
-        renamed.and(entry.finish(end, self.files.kept_bytes()))
+        let finished = entry.finish(end, self.files.kept_bytes());
+        renamed.and(finished)
     }
 
     fn rename(&mut self) -> Result<(), Error> {
