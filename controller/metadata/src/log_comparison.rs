@@ -336,11 +336,12 @@ impl<'a> Reports<'a> {
 
     /// The winner, if every replica has reported and one with the most complete log is available.
     fn best_of_all(&self, image: &ClusterImage, partition: &Partition) -> Option<Winner> {
-        let is_awaited = |id: &BrokerId| {
-            self.of_replica(*id).is_none()
-                && !(bug!(ElectionSkipsUnregisteredBroker) && image.brokers().get(*id).is_none())
-                && !(bug!(ElectionSkipsFencedBroker) && !image.brokers().is_active(*id))
+        let is_skipped = |id: BrokerId| {
+            (bug!(ElectionSkipsUnregisteredBroker) && image.brokers().get(id).is_none())
+                || (bug!(ElectionSkipsFencedBroker) && !image.brokers().is_active(id))
         };
+        let is_awaited = |id: &BrokerId| self.of_replica(*id).is_none() && !is_skipped(*id);
+
         // An undecided log may still grow beyond its reported end.
         let has_undecided = self.reported.values().any(|report| report.is_undecided);
         if has_undecided || partition.replicas.iter().any(is_awaited) {
