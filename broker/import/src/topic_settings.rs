@@ -49,7 +49,11 @@ impl<'a> BrokerDefaults<'a> {
     pub(crate) fn new(configs: Vec<&'a Overrides>) -> Self {
         let mut values: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for static_broker in configs.iter().copied() {
-            for entry in describe_topic(&Layers { static_broker, ..Layers::default() }) {
+            // Kafka's default minimum ISR of 1 must not become an override, and a higher one must.
+            let mut entries = describe_topic(&Layers { static_broker, ..Layers::default() });
+            metadata::replication::describe_defaults(&mut entries, 1);
+
+            for entry in entries {
                 values.entry(entry.name).or_default().insert(entry.value);
             }
         }

@@ -211,6 +211,11 @@ fn config_changes(
 ) -> (Vec<ConfigChange>, Vec<Note>) {
     let (mut changes, mut notes) = (Vec::new(), Vec::new());
     for ConfigValue { name, value, .. } in stored {
+        // Kafka and release 0.4.0 store this default by themselves. It would override the cluster's safer one.
+        if name == metadata::config::MIN_INSYNC_REPLICAS && value == "1" {
+            continue;
+        }
+
         let own = existing
             .iter()
             .find(|entry| entry.name == *name && OWN_SOURCES.contains(&entry.config_source));
@@ -298,6 +303,16 @@ mod tests {
 
         let (changes, notes) = config_changes(&resource, &stored, &existing, true);
         assert_eq!((changes, notes.len()), (vec![ConfigChange::set("unset", "1")], 2));
+    }
+
+    #[test]
+    fn default_minimum_isr_is_restored_only_above_1() {
+        let resource = ResourceId::new(ResourceKind::Broker, "");
+        for (value, expected) in [("1", 0), ("3", 1)] {
+            let name = "min.insync.replicas".to_owned();
+            let stored = [ConfigValue { name, value: value.to_owned(), is_inherited: false }];
+            assert_eq!(config_changes(&resource, &stored, &[], false).0.len(), expected);
+        }
     }
 
     #[test]

@@ -56,6 +56,12 @@ fn inherited_value_is_pinned_if_the_new_brokers_would_change_it() {
 }
 
 #[test]
+fn inherited_minimum_isr_is_pinned_only_above_kafkas_default() {
+    assert_eq!(overrides("", "min.insync.replicas=1", ""), "");
+    assert_eq!(overrides("", "min.insync.replicas=2", ""), "min.insync.replicas=2");
+}
+
+#[test]
 fn new_brokers_keys_win_unless_they_delete_records() {
     assert_eq!(overrides("", "min.insync.replicas=1", "min.insync.replicas=2"), "");
     let week = "retention.ms=604800000";
