@@ -51,9 +51,10 @@ pub(super) async fn topic_grows_with_the_cluster_under_writes(world: World) -> R
     brokers[0].kill();
     world.wait_for_isr_size(&at, 2).await?;
     fixture.write(10).await?;
-    fixture.expect_acked_records().await?;
+
     brokers[0].start();
-    brokers[0].wait_until_serving().await
+    world.wait_for_isr_size(&at, 3).await?;
+    fixture.expect_acked_records().await
 }
 
 /// Both followers of a topic with three replicas are down. The leader alone acknowledges nothing.
