@@ -124,8 +124,9 @@ struct Shared {
     options: Arc<GroupOptions>,
     coordinator: Coordinator,
     membership: Mutex<Membership>,
-    /// Whether the group had read before, when a partition without a committed offset was last assigned.
-    has_offsets: AtomicBool,
+    /// Whether the group is known to have read before: it had offsets, or this member has had
+    /// partitions. It stays set, because the deletion of a topic also deletes its offsets.
+    has_read: AtomicBool,
     /// Wakes the membership task.
     wake_task: Notify,
     /// Wakes `poll` when the membership state has changed.
@@ -183,7 +184,7 @@ impl GroupConsumer {
                 cluster.env().entropy.uuid(),
                 Instant::now(),
             )),
-            has_offsets: AtomicBool::new(false),
+            has_read: AtomicBool::new(false),
             wake_task: Notify::new(),
             state_changed: Notify::new(),
             cluster,

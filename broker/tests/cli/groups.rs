@@ -68,7 +68,8 @@ fn group_never_jumps_to_the_end() {
         .run("consume orders --group billing -n 1 --timeout-ms 30000")
         .run("topic alter orders --partitions 2")
         .run_with_input("produce orders -p 1", "added\n")
-        .run("consume orders --group billing -n 1 --timeout-ms 30000");
+        .run("consume orders --group billing -n 1 --timeout-ms 30000")
+        .run("consume orders --group new --timeout-ms 100");
     assert_golden!(session, "group_never_jumps_to_the_end");
 }
 

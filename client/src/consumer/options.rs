@@ -11,7 +11,8 @@ use crate::offsets::{Isolation, OffsetSpec};
 pub enum OffsetReset {
     /// A new reader starts at the end of the log. One that has read before resumes at the log start
     /// offset, so it skips no record that the log still has. A group has read before if it has
-    /// any committed offset, so it reads an added partition from its start.
+    /// any committed offset, or the member has had partitions. So it reads an added partition, or a
+    /// topic that is created again, from its start.
     #[default]
     Auto,
     /// At the log start offset.

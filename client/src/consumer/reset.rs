@@ -29,7 +29,7 @@ pub enum ResetCause {
     Truncated(Offset),
     /// The topic was deleted and created again.
     TopicRecreated,
-    /// The group has committed offsets, but none for this partition.
+    /// The group has read before, but has no committed offset for this partition.
     NoCommittedOffset,
 }
 

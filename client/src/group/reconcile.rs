@@ -14,7 +14,10 @@ use super::{
     membership::AssignmentUpdate,
     rebalance::{Change, Rebalance},
 };
-use crate::{consumer::ResetCause, error::Error};
+use crate::{
+    consumer::{OffsetReset, ResetCause},
+    error::Error,
+};
 
 impl GroupConsumer {
     /// Applies all pending updates in order. Returns false if the deadline passed first; the next
@@ -94,11 +97,17 @@ impl GroupConsumer {
         for (partition, committed) in start_offsets {
             if let Some(OffsetAndMetadata { offset, leader_epoch, .. }) = committed {
                 self.consumer.seek_with_epoch(partition, *offset, *leader_epoch)?;
-            } else if self.shared.has_offsets.load(Ordering::Relaxed) {
+            } else if self.shared.has_read.load(Ordering::Relaxed) {
                 self.consumer.reset_position(partition, ResetCause::NoCommittedOffset);
             }
         }
-        self.notify_listener(&start_offsets.keys().cloned().collect(), Change::Assigned).await
+        let partitions = start_offsets.keys().cloned().collect();
+        let notified = self.notify_listener(&partitions, Change::Assigned).await;
+
+        // Not before the listener has returned: a cancelled assignment is applied again.
+        let is_auto = self.shared.options.consumer.offset_reset == OffsetReset::Auto;
+        self.shared.has_read.fetch_or(is_auto && !start_offsets.is_empty(), Ordering::Relaxed);
+        notified
     }
 
     async fn notify_listener(

@@ -138,7 +138,7 @@ async fn fetch_start_offsets(
             fetch(&connection, &options.group_id, None, Pending::Ignore).await
         });
         let has_offsets = fetching.await?.values().any(Option::is_some);
-        shared.has_offsets.store(has_offsets, Ordering::Relaxed);
+        shared.has_read.fetch_or(has_offsets, Ordering::Relaxed);
     }
 
     shared.membership.lock().on_committed_offsets(offsets);

@@ -493,6 +493,24 @@ async fn only_a_group_without_offsets_starts_at_the_end() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn member_that_has_read_does_not_return_to_the_end_without_offsets() {
+    for mut options in [options(), consumer_protocol_options()] {
+        let broker = FakeBroker::with_topic("orders", 1);
+        options.auto_commit = None;
+        options.consumer.offset_reset = OffsetReset::default();
+        let mut consumer = member(&broker, options).await;
+        poll_until_assigned([&mut consumer], [1]).await;
+        consumer.unsubscribe();
+        poll_until_assigned([&mut consumer], [0]).await;
+
+        fill(&broker, 0, 2);
+        consumer.subscribe(["orders"]);
+
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap()[0].offset, Offset(0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn removed_member_keeps_its_identity_until_it_polls() {
     for options in [options(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 1);

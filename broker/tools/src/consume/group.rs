@@ -34,10 +34,25 @@ impl Consume {
             let cluster = self.connect.cluster(false).await?;
             // A group consumer would wait for a missing topic. On the command line, that is likely
             // a typo.
-            let topics = self.subscription(&Admin::new(cluster.clone())).await?;
-            Ok((cluster, topics))
+            let admin = Admin::new(cluster.clone());
+            let topics = self.subscription(&admin).await?;
+
+            // If the lookup fails, so does the member, with a better message.
+            let starts_at_end = !self.range.is_from_beginning()
+                && admin
+                    .list_consumer_group_offsets(&group.into())
+                    .await
+                    .is_ok_and(|offsets| offsets.is_empty());
+            Ok((cluster, topics, starts_at_end))
         };
-        let (cluster, topics) = self.connect.within(setup).await?;
+        let (cluster, topics, starts_at_end) = self.connect.within(setup).await?;
+        // The group may not be new: its offsets may have expired, or gone with a deleted topic.
+        if starts_at_end {
+            printing.warn(format_args!(
+                "group {group} has no offsets, and starts after the stored records; --from-beginning includes them"
+            ));
+        }
+
         let options = GroupOptions {
             protocol: match self.group_protocol {
                 Protocol::Classic => GroupProtocol::Classic,
