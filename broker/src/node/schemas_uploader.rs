@@ -115,14 +115,25 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
     // An older state must not replace the last leader's upload.
     while !broker.schemas.catch_up(Instant::now()).await {}
 
+    // An empty mount point looks like a store without snapshots, unless the store has an id. So a log with records
+    // needs its snapshot as proof that the store was read.
+    let mut expects_snapshot =
+        broker.schemas.replayed().is_some_and(|state| state.position.offset > Offset(0));
+    if expects_snapshot && broker.cluster.store_identity().is_none() {
+        uploaded.avoid_unseen_ids(broker.env.entropy.uuid());
+    }
+
     loop {
         let started_at = Instant::now();
         let reviewing = async {
-            Box::pin(review(&mut uploaded, &to)).await?;
+            let has_found = Box::pin(review(&mut uploaded, &to)).await?;
+            expects_snapshot &= !has_found && broker.cluster.store_identity().is_none();
             if refused.is_none() {
                 refused = Some(Box::pin(review_lost_topics(&to)).await?);
             }
-            broker.schemas.end_store_wait(term);
+            if !expects_snapshot {
+                broker.schemas.end_store_wait(term);
+            }
             Ok::<(), Failure>(())
         };
         let reviewed = reviewing.await;
@@ -140,7 +151,14 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
             to.report_kept(has_kept).await;
         }
 
-        sleep((started_at.elapsed() * PAUSE_PER_DURATION).min(interval).max(PAUSE_MIN)).await;
+        if expects_snapshot {
+            uploaded.repeat_review();
+        }
+
+        // The first snapshot follows the first change at once, since the next leader expects it.
+        if !matches!(result, Ok(Offset(0))) {
+            sleep((started_at.elapsed() * PAUSE_PER_DURATION).min(interval).max(PAUSE_MIN)).await;
+        }
         match result {
             Ok(offset) => {
                 let changed = broker.schemas.replayed_when(|it| it.position.offset != offset);
@@ -164,10 +182,11 @@ async fn upload_changes(broker: &Broker, remote: &RemoteStorage, term: (TopicId,
     }
 }
 
-/// Decides about the snapshots of other leaders.
-async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<(), Failure> {
+/// Decides about the snapshots of other leaders. Returns whether there were any.
+async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<bool, Failure> {
     let schemas = &to.broker.schemas;
     let predecessors = Box::pin(uploaded.review::<SchemasUpload>(to)).await?;
+    let has_found = !predecessors.is_empty();
     for Predecessor { id, upload, ancestry } in predecessors {
         if ancestry == Ancestry::Included {
             uploaded.release(id);
@@ -192,7 +211,7 @@ async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<(), Fai
             uploaded.keep(id);
         }
     }
-    Ok(())
+    Ok(has_found)
 }
 
 /// Loads the snapshots of each earlier `_schemas` that the metadata has lost. Returns how many cannot be loaded.

@@ -59,6 +59,8 @@ pub(super) struct Uploaded {
     digest: Option<u64>,
     /// The first and the last id that this leader has taken.
     own: Option<(ObjectId, ObjectId)>,
+    /// Added to the sequence of each id.
+    sequence_offset: u64,
     /// Whether each upload of the last listing was read.
     is_reviewed: bool,
     /// The uploads that the caller has yet to release or keep. Nothing is written until it has.
@@ -115,6 +117,18 @@ impl Uploaded {
         Ok(found)
     }
 
+    /// Takes ids from a random start. A history that was rolled back has used the same epochs, and an upload of it that
+    /// the store shows only later must not pass for this leader's.
+    pub(super) fn avoid_unseen_ids(&mut self, random: Uuid) {
+        let [a, b, c, d, ..] = random.0;
+        self.sequence_offset = u64::from(u32::from_be_bytes([a, b, c, d]));
+    }
+
+    /// Has the next review list the store again.
+    pub(super) fn repeat_review(&mut self) {
+        self.is_reviewed = false;
+    }
+
     /// Lets the next upload replace a predecessor.
     pub(super) fn release(&mut self, id: ObjectId) {
         self.undecided.remove(&id);
@@ -163,9 +177,13 @@ impl Uploaded {
 
         if self.digest != Some(digest) {
             // A history that was rolled back has used the same epochs.
-            let mut id = remote.bucket.next_id(to.leader_epoch, broker_epoch);
+            let next_id = || {
+                let id = remote.bucket.next_id(to.leader_epoch, broker_epoch);
+                ObjectId { sequence: id.sequence + self.sequence_offset, ..id }
+            };
+            let mut id = next_id();
             while self.is_known(id) {
-                id = remote.bucket.next_id(to.leader_epoch, broker_epoch);
+                id = next_id();
             }
             self.own = Some((self.own.map_or(id, |(first, _)| first), id));
 

@@ -308,6 +308,35 @@ fn short_log_of_a_sole_replica_skips_schema_ids() {
 }
 
 #[test]
+fn empty_mount_point_of_a_store_without_an_id_skips_schema_ids() {
+    let site = Site::new();
+    let (node, cli) = site.start("node");
+    register(&cli, "A");
+    wait_until("the first snapshot", || site.has("schemas", "A-value"));
+    node.stop();
+    let (disk, copy) = (site.path("node"), site.path("copy"));
+    assert!(Command::new("cp").args(["-a", &disk, &copy]).status().unwrap().success());
+
+    let (node, cli) = site.start("node");
+    register(&cli, "B");
+    wait_until("the second snapshot", || site.has("schemas", "B-value"));
+    drop(node);
+    fs::remove_dir_all(&disk).unwrap();
+    fs::rename(&copy, &disk).unwrap();
+
+    let (node, cli) = site.without_bucket(|| {
+        let (node, cli) = site.start("node");
+        register(&cli, "C");
+        wait_until("the third snapshot", || site.has("schemas", "C-value"));
+        (node, cli)
+    });
+
+    node.wait_for_log(&["loaded schemas from the object store"]);
+    let ids = column(&cli.json("schema list").unwrap(), "/id");
+    assert!(ids[0] == 1 && ids[1] == 2 && ids[2].as_i64() > Some(100_000), "{ids}");
+}
+
+#[test]
 fn rollback_to_before_a_topic_hides_none_of_its_objects() {
     let site = Site::new();
     let (node, cli) = site.start("node");
