@@ -45,7 +45,8 @@ impl ClusterImage {
         for (requested, results) in request.topics.iter().zip(&decision.response.responses) {
             let Some(topic) = self.topics().get(requested.name.as_str()) else { continue };
             let mut targets = requested.partitions.iter().zip(&results.partitions);
-            if targets.any(|(target, result)| result.error_code.is_none() && lowers(topic, target))
+            if targets
+                .any(|(target, result)| result.error_code.is_none() && self.lowers(topic, target))
             {
                 lowered.insert(topic.id, topic.name.as_str());
             }
@@ -55,6 +56,21 @@ impl ClusterImage {
             lowered.into_iter().filter_map(|(id, name)| self.growth_record(name, id, false));
         decision.records.extend(fixed.map(MetadataRecord::from));
         decision
+    }
+
+    /// Whether the target has fewer replicas than the partition, or than its current target. An adding
+    /// replica whose broker is down or cordoned does not count: to drop it is no choice of a factor.
+    fn lowers(&self, topic: &Topic, target: &ReassignablePartition) -> bool {
+        let Some(partition) = topic.partition(target.partition_index) else { return false };
+        let is_lost = |id: &BrokerId| {
+            let takes_replicas = self.brokers().is_active(*id) && !self.is_cordoned(*id);
+            partition.adding_replicas.contains(id) && !takes_replicas
+        };
+
+        // In a move, the replica that was to leave takes the place of the lost one.
+        let remaining = partition.replicas.iter().filter(|id| !is_lost(id)).count();
+        let current = remaining.min(partition.target_replicas().count());
+        target.replicas.as_ref().is_some_and(|replicas| replicas.len() < current)
     }
 
     /// The reassignments of an operator, or of the controller itself.
@@ -187,12 +203,6 @@ impl ClusterImage {
             .map(|(name, partitions)| OngoingTopicReassignment { name: name.clone(), partitions });
         ListPartitionReassignmentsResponse { topics: topics.collect(), ..Default::default() }
     }
-}
-
-/// Whether the target has fewer replicas than the partition, or than its current target.
-fn lowers(topic: &Topic, target: &ReassignablePartition) -> bool {
-    let both = topic.partition(target.partition_index).zip(target.replicas.as_ref());
-    both.is_some_and(|(partition, replicas)| replicas.len() < partition.target_replicas().count())
 }
 
 fn cancel(reassignment: &Reassignment<'_>) -> Result<PartitionChangeRecord, Refusal> {

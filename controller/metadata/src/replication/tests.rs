@@ -134,6 +134,23 @@ fn move_or_cancellation_does_not_end_growth() {
 }
 
 #[test]
+fn dropped_adding_replica_ends_growth_only_if_its_broker_could_take_it() {
+    for (is_lost, expected) in [(true, 1), (false, 0)] {
+        let mut cluster = TestCluster::with_brokers(1);
+        create(&mut cluster, "t", -1);
+        cluster.join(2);
+        assert_eq!(grow(&mut cluster), 1);
+        if is_lost {
+            cluster.fence(2);
+        }
+
+        cluster.reassign("t", Some(&[1])).unwrap();
+        cluster.join(3);
+        assert_eq!(grow(&mut cluster), expected);
+    }
+}
+
+#[test]
 fn configured_factor_is_stated_and_only_internal_topics_follow_its_change() {
     let pins = [("default.replication.factor", "1"), ("offsets.topic.replication.factor", "1")];
     let mut cluster = TestCluster::empty();
