@@ -116,6 +116,23 @@ impl Reassignment<'_> {
         Ok(self.record(&after).expect("a reassignment is in progress"))
     }
 
+    /// The record that removes the replicas of `absent` nodes, which have never been brokers. They hold
+    /// no records, so nothing waits for the other replicas, unless a reassignment is in progress.
+    pub(crate) fn remove_absent(&self, absent: &[BrokerId]) -> Option<PartitionChangeRecord> {
+        let before = self.partition;
+        let is_kept = |id: &BrokerId| !absent.contains(id) || self.relies_on(*id);
+        let target: Vec<_> = before.target_replicas().filter(is_kept).collect();
+        if target.is_empty() || target.len() == before.target_replicas().count() {
+            return None;
+        }
+
+        if before.is_reassigning() {
+            self.start(&target, |_| DirectoryId::ZERO)
+        } else {
+            self.record(&self.end_with(target))
+        }
+    }
+
     /// Whether a replica has all committed records or, if none is known to, may have them.
     fn relies_on(&self, id: BrokerId) -> bool {
         let partition = self.partition;

@@ -105,7 +105,8 @@ fn topic_to_create(name: &TopicName, broker: &Broker) -> CreatableTopic {
 
     // The state of a coordinator needs two copies, even if the cluster's default for topics is 1. With
     // fewer than three replicas, an override would keep the minimum from rising as the topic grows.
-    let is_full = factor >= FULL_REPLICATION_FACTOR;
+    // A voter that has yet to register may turn out to be no broker.
+    let is_full = factor.min(image.brokers().len()) >= FULL_REPLICATION_FACTOR;
     let min_isr = |configured: Option<i64>| match configured {
         Some(count) => Some(entry(MIN_INSYNC_REPLICAS, count)),
         None => is_full.then(|| entry(MIN_INSYNC_REPLICAS, default_min_insync_replicas(factor))),

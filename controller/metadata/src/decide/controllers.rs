@@ -6,9 +6,10 @@ use protocol::BrokerId;
 
 use super::{Decision, ELECTION_KEYS, Settings};
 use crate::{
-    ClusterImage, MetadataRecord, MetadataVersion,
+    ClusterImage, MetadataRecord, MetadataVersion, Topic,
     config::shared_values,
-    election::ElectionTrigger,
+    election::{ElectionTrigger, TopicConfigs},
+    reassignment::Reassignment,
     record::{ControllerRecord, StaticValue},
 };
 
@@ -51,7 +52,7 @@ impl ClusterImage {
         }
 
         let own = self.controller_change(settings.controller_record(node));
-        self.with_elections(Vec::from_iter(own), settings)
+        self.controller_changes(Vec::from_iter(own), settings)
     }
 
     /// Records the other members of the quorum, and forgets former ones. `found` has all that are not
@@ -67,7 +68,10 @@ impl ClusterImage {
         }
 
         // A new cluster's silent voter counts as a starting broker, if all the other members are brokers.
-        let is_dedicated = |member: &FoundController| matches!(member, FoundController::Running(record) if !record.is_starting_broker);
+        let is_dedicated = |member: &FoundController| match member {
+            FoundController::Running(record) => !record.is_starting_broker,
+            FoundController::SilentVoter | FoundController::SilentObserver => false,
+        };
         let presumes_brokers = self.brokers().last_epoch().0 < 0
             && settings.controller_record(node).is_starting_broker
             && !found.values().any(is_dedicated);
@@ -94,18 +98,68 @@ impl ClusterImage {
             record.node_id != node && self.brokers().get(record.node_id).is_none()
         });
         let changes = wanted.into_iter().filter_map(|record| self.controller_change(record));
-        Decision { records: self.with_elections(changes.collect(), settings), response: () }
+        Decision { records: self.controller_changes(changes.collect(), settings), response: () }
     }
 
     /// The record, unless the metadata has its content already.
-    fn controller_change(&self, mut record: ControllerRecord) -> Option<MetadataRecord> {
+    fn controller_change(&self, mut record: ControllerRecord) -> Option<ControllerRecord> {
         let id = record.node_id;
         record.is_starting_broker &= self.brokers().get(id).is_none();
 
         let values = record.values.iter().map(|entry| (entry.name.as_str(), entry.value.as_str()));
         let is_recorded = shared_values(values) == self.static_values_of(id)
             && record.is_starting_broker == self.starting_brokers().any(|other| other == id);
-        (!is_recorded).then(|| record.into())
+        (!is_recorded).then_some(record)
+    }
+
+    /// The controllers' records, with the partition changes that follow from them.
+    fn controller_changes(
+        &self,
+        changes: Vec<ControllerRecord>,
+        settings: &Settings,
+    ) -> Vec<MetadataRecord> {
+        // Such a voter has turned out to be no broker, or has left the quorum without ever starting.
+        let is_absent = |id: &BrokerId| {
+            changes.iter().any(|change| change.node_id == *id && !change.is_starting_broker)
+        };
+        let absent: Vec<_> = self.starting_brokers().filter(is_absent).collect();
+
+        let mut records: Vec<_> = changes.into_iter().map(MetadataRecord::from).collect();
+        if !absent.is_empty() {
+            records.extend(self.remove_absent_replicas(&absent, settings));
+        }
+        self.with_elections(records, settings)
+    }
+
+    /// Shrinks the topics whose factor was derived from a count that included the `absent` nodes. A
+    /// stated factor stays: its minimum ISR must not fall, and the balancer replaces the replica.
+    fn remove_absent_replicas(
+        &self,
+        absent: &[BrokerId],
+        settings: &Settings,
+    ) -> Vec<MetadataRecord> {
+        let is_derived = |topic: &&Topic| {
+            let configured =
+                self.configured_replication_factor(topic.name.as_str(), &settings.static_config);
+            self.growth_target(topic).is_some() && configured.is_none()
+        };
+
+        let (mut records, mut configs) = (Vec::new(), TopicConfigs::new(self, settings));
+        for topic in self.topics().iter().filter(is_derived) {
+            let config = configs.of(topic);
+            for (index, partition) in topic.partitions() {
+                if self.awaits_log_reports(partition) {
+                    continue;
+                }
+
+                let may_lead =
+                    &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
+                let reassignment =
+                    Reassignment { topic_id: topic.id, index, partition, config, may_lead };
+                records.extend(reassignment.remove_absent(absent).map(MetadataRecord::from));
+            }
+        }
+        records
     }
 
     /// Extends records that may change the cluster's static values by the partition changes that

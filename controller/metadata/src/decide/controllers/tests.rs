@@ -67,6 +67,32 @@ fn first_topic_has_replicas_on_voters_that_are_still_starting() {
 }
 
 #[test]
+fn voter_that_turns_out_to_be_no_broker_loses_its_replicas() {
+    // It responds, leaves the quorum, or becomes the active controller.
+    for (active, others) in [(1, vec![running(3, &[])]), (1, Vec::new()), (3, Vec::new())] {
+        let mut cluster = TestCluster::empty();
+        cluster.settings = settings(&[COMBINED]);
+        survey(&mut cluster, 1, &[running(2, &[COMBINED]), silent(3)]);
+        cluster.join(1);
+        cluster.join(2);
+        for (name, factor) in [("t", -1), ("__consumer_offsets", -1), ("stated", 3)] {
+            assert_eq!(cluster.create(topic(name, 1, factor, &[])).replication_factor, 3);
+        }
+        cluster.fence(2);
+
+        cluster.settings = settings(&[]);
+        survey(&mut cluster, active, &others);
+        for name in ["t", "__consumer_offsets"] {
+            let partition = cluster.partition(name, 0);
+            assert!(!partition.replicas.contains(&BrokerId(3)) && !partition.is_reassigning());
+            assert_eq!((&partition.isr, &partition.elr), (&brokers(&[1]), &brokers(&[])));
+        }
+        assert_eq!(cluster.partition("stated", 0).replicas.len(), 3);
+        cluster.check();
+    }
+}
+
+#[test]
 fn silent_voter_is_no_broker_beside_dedicated_controllers_or_once_unregistered() {
     let mut mixed = TestCluster::empty();
     mixed.settings = settings(&[COMBINED]);
