@@ -135,7 +135,7 @@ pub async fn restore(
     let manifest = &backup.manifest;
     plan::check_consistency(manifest, options)?;
     plan::check_key(manifest, repository.key.is_some(), options)?;
-    let Selection { topics: chosen, schemas } =
+    let Selection { topics: chosen, schemas, dead_letters } =
         plan::select(repository.topics(manifest).await?, options)?;
 
     let target = Box::pin(Target::connect(cluster, manifest.run, options.timeout)).await?;
@@ -147,7 +147,27 @@ pub async fn restore(
     }
     Box::pin(topics::begin(&target, &mut plans, true)).await?;
 
+    // Dead letters outlive their topic, so the cluster may have them still. That must not keep it from returning.
     let mut report = RestoreReport::default();
+    for source in dead_letters {
+        let name = source.name.clone();
+        let planning = async {
+            let factor = options.replication_factor;
+            let mut plan =
+                [TopicPlan::new(name.clone(), source, factor, target.broker_count, &defaults)?];
+            topics::begin(&target, &mut plan, true).await.map(|()| plan)
+        };
+
+        match Box::pin(planning).await {
+            Ok(plan) => plans.extend(plan),
+            Err(Error::Refused { cause, .. }) => {
+                let detail = format!("{cause}; `--topic {name}=NAME` restores these dead letters");
+                report.notes.push(Note::new(NoteKind::LeftOut, name.as_str(), detail));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+
     for plan in plans.iter().filter(|plan| !plan.was_finished) {
         report.notes.extend_from_slice(&plan.notes);
     }

@@ -99,7 +99,14 @@ fn find(
 ) -> Result<Target, RefusedBatch> {
     let image = broker.image();
     let topic = image.topics().by_id(requested.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-    topic_access::authorize(broker, context, Operation::Write, &topic.name)?;
+    // Only brokers may write dead letters, but whoever restores their source restores them too.
+    let guarding = image.dead_letter_source(topic.name.as_str()).map(protocol::TopicName::from);
+    topic_access::authorize(
+        broker,
+        context,
+        Operation::Write,
+        guarding.as_ref().unwrap_or(&topic.name),
+    )?;
 
     let state = image.mirrors().topic(topic.id);
     let Some(state) = state.filter(|state| state.is_restore() && state.mirror_id == restore_id)

@@ -61,6 +61,7 @@ async fn describe(
     let known =
         coordinator.serve(Work::Long, |shard, _| shard.groups().share_partitions(&group_id)).await;
     let known: BTreeSet<PartitionKey> = known.map_err(failure)?.into_iter().flatten().collect();
+    let known_topics: BTreeSet<_> = known.iter().map(|(topic_id, _)| *topic_id).collect();
 
     let mut wanted = BTreeMap::<TopicName, BTreeSet<PartitionIndex>>::new();
     match topics {
@@ -68,11 +69,14 @@ async fn describe(
             .into_iter()
             .for_each(|it| wanted.entry(it.topic_name).or_default().extend(it.partitions)),
         None => {
-            for (id, index) in &known {
+            for id in &known_topics {
                 if let Some(topic) = image.topics().by_id(*id)
                     && context.may_see(broker, Operation::Describe, Resource::Topic(&topic.name))
                 {
-                    wanted.entry(topic.name.clone()).or_default().insert(*index);
+                    wanted.insert(
+                        topic.name.clone(),
+                        topic.partitions().map(|(index, _)| index).collect(),
+                    );
                 }
             }
         }
@@ -101,7 +105,14 @@ async fn describe(
         let topic_id = topic.topic_id;
         topic.partitions.iter_mut().map(move |it| ((topic_id, it.partition_index), it))
     });
-    let (keys, partitions): (Vec<_>, Vec<_>) = all.filter(|(key, _)| known.contains(key)).unzip();
+    let (with_state, mut added): (Vec<_>, Vec<_>) = all.partition(|(key, _)| known.contains(key));
+    // A mirror copies a start offset for each partition that has one in its source.
+    added.retain(|((id, _), _)| {
+        known_topics.contains(id) && image.mirrors().topic(*id).is_none_or(|state| state.is_stopped)
+    });
+    describe_added(broker, added).await;
+
+    let (keys, partitions): (Vec<_>, Vec<_>) = with_state.into_iter().unzip();
     let key = |(topic_id, partition)| ShareSnapshotKey {
         group_id: group_id.clone(),
         topic_id,
@@ -124,4 +135,18 @@ async fn describe(
         }
     }
     Ok(topics)
+}
+
+/// Describes partitions that a topic has gained since the group's last heartbeat. The group will read them
+/// from their start.
+async fn describe_added(broker: &Broker, added: Vec<(PartitionKey, &mut ResponsePartition)>) {
+    let keys: Vec<_> = added.iter().map(|(key, _)| *key).collect();
+    let bounds = broker.shares.log_bounds(&keys).await;
+
+    for (key, partition) in added {
+        if let Some(log) = bounds.get(&key) {
+            partition.start_offset = log.start;
+            partition.lag = (log.end.0 - log.start.0).max(0);
+        }
+    }
 }

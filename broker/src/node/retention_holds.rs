@@ -52,13 +52,11 @@ pub(super) async fn find(
     }
 
     let topic_ids: BTreeSet<_> = due.iter().map(|(topic_id, _)| *topic_id).collect();
-    match broker.share_coordinator.lowest_starts(&Vec::from_iter(topic_ids)).await {
+    match broker.share_coordinator.starts(&Vec::from_iter(topic_ids)).await {
         Ok(starts) => {
             for key in due {
-                match starts.get(&key) {
-                    Some(&from) => {
-                        holds.insert(key, RetentionHold { from, delay_ms: DELAY_MS_MAX })
-                    }
+                match starts.lowest(key) {
+                    Some(from) => holds.insert(key, RetentionHold { from, delay_ms: DELAY_MS_MAX }),
                     None => holds.remove(&key),
                 };
             }

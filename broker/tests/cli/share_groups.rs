@@ -234,7 +234,7 @@ async fn share_consumer_reports_each_acknowledgement() {
 }
 
 #[tokio::test]
-async fn dead_letters_are_named_by_describe_and_can_be_queued_again() {
+async fn dead_letters_are_described_queued_again_and_restored() {
     let node = node_with_jobs();
     let options = ShareConsumerOptions::default();
     let mut consumer = ShareConsumer::new(connect(&node).await, "workers", ["jobs"], options);
@@ -254,11 +254,27 @@ async fn dead_letters_are_named_by_describe_and_can_be_queued_again() {
     let described = output(&node, "group describe workers");
     assert!(described.contains("dead letters of jobs are in __jobs.dead-letters."), "{described}");
 
-    let read =
-        "consume __jobs.dead-letters --group redrive --from-beginning --timeout-ms 2000 -o json";
+    let read = "consume __jobs.dead-letters --from-beginning --exit -o json";
     Session::with(&node).run_with_input("produce jobs --replay", &output(&node, read));
     assert_eq!(output(&node, "consume jobs --share-group workers -n 1"), "one\n");
-    assert_eq!(output(&node, read), "");
+
+    // A restore of the topic brings its letters along, unless the cluster still has them.
+    let store = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", store.path().display());
+    output(&node, &format!("backup create {url}"));
+    let (restore, empty) = (format!("backup restore {url} --topic jobs"), Node::start_with(&[]));
+    output(&empty, &restore);
+    assert_eq!(
+        json_of(&empty, "consume __jobs.dead-letters --from-beginning --exit")["value"],
+        "one"
+    );
+
+    output(&node, "topic delete jobs");
+    let restored = output(&node, &restore);
+    assert!(
+        restored.contains("left-out") && restored.contains("__jobs.dead-letters"),
+        "{restored}"
+    );
 }
 
 #[tokio::test]

@@ -18,7 +18,8 @@ use crate::{
     topic_name::collision_key,
 };
 
-const SOURCE_KEY: &str = "ottla.dead.letter.source";
+/// The topic key that marks a dead-letter topic, and names its source.
+pub const DEAD_LETTER_SOURCE: &str = "ottla.dead.letter.source";
 
 crate::config_keys! {
     /// Kafka lacks this key, so a topic describes it only where it is set.
@@ -45,7 +46,7 @@ const FIXED_CONFIGS: [(&str, &str); 5] = [
 const DURABILITY_KEYS: [&str; 3] = ["flush.messages", "flush.ms", "min.insync.replicas"];
 
 fn source_in<'a>(topic: &str, configs: &'a Overrides) -> Option<&'a str> {
-    let source = configs.get(SOURCE_KEY)?;
+    let source = configs.get(DEAD_LETTER_SOURCE)?;
     names(source).any(|name| name.as_str() == topic).then_some(source.as_str())
 }
 
@@ -58,7 +59,8 @@ pub(crate) fn check_source_unchanged(
     if source_in(topic, current) == source_in(topic, desired) {
         return Ok(());
     }
-    let message = format!("{SOURCE_KEY} cannot be changed: it decides who may read the topic.");
+    let message =
+        format!("{DEAD_LETTER_SOURCE} cannot be changed: it decides who may read the topic.");
     Err(Refusal::new(ErrorCode::InvalidConfig, message))
 }
 
@@ -126,7 +128,8 @@ impl ClusterImage {
 
         let retention_ms = TopicConfig::resolve(layers).retention_ms;
         let retention_ms = retention_ms.map_or(-1, |ms| ms.max(RETENTION_MS_MIN)).to_string();
-        let own = [(SOURCE_KEY, source.name.as_str()), ("retention.ms", retention_ms.as_str())];
+        let own =
+            [(DEAD_LETTER_SOURCE, source.name.as_str()), ("retention.ms", retention_ms.as_str())];
         let inherited = DURABILITY_KEYS
             .into_iter()
             .filter_map(|key| Some((key, layers.topic.get(key)?.as_str())));

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use archive::{Manifest, Note, NoteKind, Partition, Topic};
-use metadata::{SCHEMAS_TOPIC, config::Overrides};
-use protocol::{LeaderEpoch, Offset, TopicId, TopicName, api::manage_restore::RestorableTopic};
+use metadata::{DEAD_LETTER_SOURCE, SCHEMAS_TOPIC, config::Overrides};
+use protocol::{
+    LeaderEpoch, Offset, TopicId, TopicName, api::manage_restore::RestorableTopic,
+    dead_letter_topic,
+};
 
 use super::{RestoreOptions, RestoredTopic, TopicChoice, target::listed, topic_configs};
 use crate::{
@@ -19,6 +22,8 @@ pub(super) struct Selection {
     pub(super) topics: BTreeMap<TopicName, Topic>,
     /// The backup's `_schemas`, if it is merged into the cluster's.
     pub(super) schemas: Option<Topic>,
+    /// The dead-letter topics of chosen topics that keep their names, unless they are chosen themselves.
+    pub(super) dead_letters: Vec<Topic>,
 }
 
 /// One topic, and the progress of its restore.
@@ -90,7 +95,11 @@ fn is_about_other_topics(note: &Note, options: &RestoreOptions) -> bool {
     // The coordinators' topics have the groups and transactions of every topic.
     let is_shared = matches!(topic, OFFSETS_TOPIC | TRANSACTIONS_TOPIC)
         || (topic == SCHEMAS_TOPIC && options.restores_schemas);
-    !is_shared && options.topics.iter().all(|choice| choice.source.as_str() != topic)
+    let is_read = |choice: &TopicChoice| {
+        choice.source.as_str() == topic
+            || dead_letter_names(choice).any(|name| name.as_str() == topic)
+    };
+    !is_shared && !options.topics.iter().any(is_read)
 }
 
 /// A finished restore is not repeated, so a second run with the key could not add the users.
@@ -116,7 +125,7 @@ pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Sel
         // A partial backup has a note for a topic without partitions, which must not keep the others from returning.
         stored.retain(|_, topic| !(options.accepts_inconsistent && topic.partitions.is_empty()));
         let schemas = stored.remove(SCHEMAS_TOPIC).filter(|_| options.restores_schemas);
-        return Ok(Selection { topics: stored, schemas });
+        return Ok(Selection { topics: stored, schemas, dead_letters: Vec::new() });
     }
 
     let (mut topics, mut merges_schemas) = (BTreeMap::new(), options.restores_schemas);
@@ -153,7 +162,21 @@ pub(super) fn select(stored: Vec<Topic>, options: &RestoreOptions) -> Result<Sel
     }
 
     let schemas = stored.remove(SCHEMAS_TOPIC).filter(|_| merges_schemas || names_schemas);
-    Ok(Selection { topics, schemas })
+    let dead_letters = options
+        .topics
+        .iter()
+        .flat_map(dead_letter_names)
+        .filter(|name| !topics.contains_key(name))
+        .filter_map(|name| stored.remove(&name))
+        .filter(|topic| topic.configs.iter().any(|config| config.name == DEAD_LETTER_SOURCE))
+        .collect();
+    Ok(Selection { topics, schemas, dead_letters })
+}
+
+/// The names under which a backup may have the dead letters that return with a topic. A topic that keeps
+/// its name gets its groups back, and those have passed their rejected records.
+fn dead_letter_names(choice: &TopicChoice) -> impl Iterator<Item = TopicName> {
+    dead_letter_topic::names(choice.source.as_str()).filter(|_| choice.source == choice.target)
 }
 
 /// The names of the topics that no earlier run has finished.

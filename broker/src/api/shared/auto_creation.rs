@@ -229,12 +229,14 @@ fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
     created
 }
 
-/// Whether the principal has Create on the cluster, or else on the topic.
+/// Whether the principal has Create on the cluster, or else on the topic. Brokers trust a dead-letter
+/// topic with their jobs, so for its name only Alter on the cluster counts, which a restore has.
 pub(in crate::api) fn may_create(
     broker: &Broker,
     context: &RequestContext,
     name: &TopicName,
 ) -> bool {
-    context.may_see(broker, Operation::Create, Resource::Cluster)
+    let on_cluster = if is_for_clients(name) { Operation::Create } else { Operation::Alter };
+    context.may_see(broker, on_cluster, Resource::Cluster)
         || context.allows(broker, Operation::Create, Resource::Topic(name))
 }

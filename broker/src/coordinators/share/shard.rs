@@ -14,13 +14,13 @@ use coordinator::{
 };
 use protocol::{
     DecodeError, ErrorCode, LeaderEpoch, Offset, TopicId, Versioned,
+    api::list_share_starts::ShareStart,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
 };
 
 use super::{
     SHARE_STATE_TOPIC,
     dead_letters::{Leaders, RESUME_INTERVAL},
-    starts::{LowestStarts, lower},
 };
 use crate::coordinators::runtime::{
     Effects, Keyspace, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -112,15 +112,20 @@ impl ShareShard {
     pub(super) fn add_starts(
         &self,
         topic_ids: &BTreeSet<TopicId>,
-        starts: &mut LowestStarts,
+        starts: &mut Vec<ShareStart>,
     ) -> Result<(), store::Error> {
-        let stored = self.view.scan(&[], None, SCAN_PAGE_SIZE).map(|entry| Ok(entry?.0));
-        for bytes in stored.chain(self.appended.keys().cloned().map(Ok::<_, store::Error>)) {
+        let in_view =
+            self.view.scan(&[], None, SCAN_PAGE_SIZE).map(|entry| entry.map(|(key, _)| key));
+        let in_view_only =
+            in_view.filter(|key| !key.as_ref().is_ok_and(|key| self.appended.contains_key(key)));
+
+        for bytes in in_view_only.chain(self.appended.keys().cloned().map(Ok)) {
             if let Ok(key) = ShareSnapshotKey::from_bytes(bytes?)
                 && topic_ids.contains(&key.topic_id)
                 && let Ok(StoredState { value: Some(value), .. }) = self.read(&key)?
             {
-                lower(starts, (key.topic_id, key.partition), value.start_offset);
+                let ShareSnapshotKey { topic_id, partition, .. } = key;
+                starts.push(ShareStart { topic_id, partition, start_offset: value.start_offset });
             }
         }
         Ok(())

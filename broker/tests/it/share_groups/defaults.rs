@@ -7,10 +7,12 @@ use protocol::{
     TopicName,
     acl::{
         Acl, CLUSTER_NAME,
-        Operation::{All, ClusterAction, Read},
+        Operation::{All, ClusterAction, Create, Read},
         ResourceType,
     },
     api::{
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+        create_topics::{CreatableTopic, CreateTopicsRequest},
         list_offsets::EARLIEST,
         metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponseTopic},
     },
@@ -18,7 +20,10 @@ use protocol::{
 };
 
 use super::*;
-use crate::security_fixture::{ADMIN, AUTHORIZER, start_secured};
+use crate::{
+    cluster::produce_until_acknowledged,
+    security_fixture::{ADMIN, AUTHORIZER, start_secured},
+};
 
 const DEAD_LETTERS: &str = "__jobs.dead-letters";
 
@@ -144,6 +149,7 @@ async fn dead_letters_have_the_readers_of_their_source() {
     let acls = [
         Acl::allow("User:alice", All, ResourceType::Topic, "jobs"),
         Acl::allow("User:bob", All, ResourceType::Topic, "*"),
+        Acl::allow("User:bob", Create, ResourceType::Cluster, CLUSTER_NAME),
         Acl::deny("User:bob", All, ResourceType::Topic, "jobs"),
         Acl::allow("User:carol", Read, ResourceType::Topic, DEAD_LETTERS),
         Acl::allow("User:carol", ClusterAction, ResourceType::Cluster, CLUSTER_NAME),
@@ -153,6 +159,15 @@ async fn dead_letters_have_the_readers_of_their_source() {
     let (mut alice, denied) = (node.connect_as("alice").await, ErrorCode::TopicAuthorizationFailed);
     let early = describe(&mut alice, DEAD_LETTERS).await;
     assert_eq!(early.error_code, ErrorCode::UnknownTopicOrPartition);
+
+    let forged = CreatableTopic {
+        name: DEAD_LETTERS.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![forged], ..Default::default() };
+    assert_eq!(node.connect_as("bob").await.call(7, &request).await.topics[0].error_code, denied);
 
     reject_first(&node, &mut client, &topic, "secret").await;
 
@@ -217,4 +232,23 @@ async fn default_retention_waits_for_unfinished_jobs_but_not_for_ever() {
 
     let (_node, mut client) = restart_on_day(node, 36).await;
     wait_for_expiry(&mut client, &abandoned).await;
+}
+
+#[tokio::test]
+async fn partition_that_is_added_to_an_idle_queue_is_described_and_kept() {
+    let (node, mut client, jobs) = queue(&["log.retention.check.interval.ms=100"], &[]).await;
+    assert_eq!(alter(&mut client, &jobs, 0).await, ErrorCode::None);
+    let more = CreatePartitionsTopic { name: jobs.name.clone(), count: 2, assignments: None };
+    let request =
+        CreatePartitionsRequest { topics: vec![more], timeout_ms: 10_000, validate_only: false };
+    assert_eq!(client.call(3, &request).await.results[0].error_code, ErrorCode::None);
+    produce_until_acknowledged(&node, &jobs, 1, "job").await;
+    let no_queue = client.create_topic("no-queue", 1, &[]).await;
+    client.append(&no_queue, batch(&["record"])).await;
+
+    let (_node, mut client) = restart_on_day(node, 10).await;
+    wait_for_expiry(&mut client, &no_queue).await;
+
+    // This is the position in the last partition.
+    wait_for_position(&mut client, (0, 1)).await;
 }

@@ -13,7 +13,7 @@ crate::api! {
         topic_ids: Vec<TopicId> { 0.. },
     }
 
-    /// The partitions in which some share group has state.
+    /// One entry for each group that has state in a partition.
     response ListShareStartsResponse {
         error_code: ErrorCode { 0.. },
         starts: Vec<ShareStart> { 0.. },
@@ -22,7 +22,7 @@ crate::api! {
     struct ShareStart {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
-        /// The lowest start offset of the groups; -1 if one has none yet.
+        /// -1 if the group has none yet.
         start_offset: Offset { 0.. },
     }
 }

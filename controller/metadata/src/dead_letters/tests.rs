@@ -93,7 +93,7 @@ fn access_is_that_of_the_source_even_for_the_longest_name() {
 #[test]
 fn users_topic_with_the_name_gets_no_letters_and_keeps_its_acls() {
     // The second name collides with the first. The third topic claims a source that is not its name's.
-    let claim = [(SOURCE_KEY, "other")];
+    let claim = [(DEAD_LETTER_SOURCE, "other")];
     for (taken, configs) in
         [(PLAIN_NAME, &[][..]), ("__jobs_dead-letters", &[][..]), (PLAIN_NAME, &claim[..])]
     {
