@@ -102,7 +102,7 @@ pub(super) async fn copy(
 
     let mut copied = Copied { problems, under_replicated, ..Copied::default() };
     for topics in selected.chunks(TOPICS_PER_REQUEST_MAX.get()) {
-        copy_topics(mirror, &image, topics, &mut copied).await?;
+        copy_topics(mirror, &image, topics, response.brokers.len(), &mut copied).await?;
     }
 
     copied.compared =
@@ -231,6 +231,7 @@ async fn copy_topics(
     mirror: &Mirror,
     image: &ClusterImage,
     topics: &[(&TopicName, &MetadataResponseTopic)],
+    source_brokers: usize,
     Copied { problems, configs: counts, .. }: &mut Copied,
 ) -> Result<(), Problem> {
     let described = describe_configs(mirror, topics.iter().map(|(name, _)| *name)).await?;
@@ -259,6 +260,12 @@ async fn copy_topics(
             }
         };
 
+        // A single node's one replica was no choice, so the copy gets this cluster's default.
+        let replication_factor = match replication_factor(topic) {
+            1 if source_brokers == 1 => 0,
+            factor => factor.try_into().unwrap_or(i16::MAX),
+        };
+
         let epochs = topic.partitions.iter().map(|partition| partition.leader_epoch);
         let change = SourceTopic {
             name: name.clone(),
@@ -266,7 +273,7 @@ async fn copy_topics(
             partition_count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
             source_leader_epoch: epochs.fold(LeaderEpoch(0), LeaderEpoch::max),
             configs,
-            replication_factor: replication_factor(topic).try_into().unwrap_or(i16::MAX),
+            replication_factor,
         };
         changes.extend(match local {
             Some(local) => as_change_of(image, local, change),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::explain::Cluster;
+use crate::{explain::Cluster, node::Node};
 
 /// The replicas of a topic's first partition, in the controller's metadata.
 fn replicas(topic: &str) -> String {
@@ -35,6 +35,17 @@ fn mirror_keeps_the_factor_of_its_source() {
     target.wait("topic list", |topics| has_length(topics, 2));
     assert!(has_length(&target.json(&replicas("orders")), 4));
     assert!(has_length(&target.json(&replicas("clicks")), 2));
+}
+
+#[test]
+fn mirror_of_a_single_node_gets_the_default_factor() {
+    let (source, target) = (Node::start(), Cluster::start());
+    let create = ["topic", "create", "orders", "-b", source.address()];
+    assert!(crate::node::ottla().args(create).output().unwrap().status.success());
+
+    target.run(&format!("mirror create old --source {}", source.address()), "");
+    target.wait("topic list", |topics| has_length(topics, 1));
+    assert!(has_length(&target.json(&replicas("orders")), 3));
 }
 
 #[test]

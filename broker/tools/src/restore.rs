@@ -35,8 +35,8 @@ use crate::{
 /// The most topics or groups that are being restored at once.
 const CONCURRENCY_MAX: usize = 16;
 
-/// The replication factor of a restored `_schemas`, if there are enough brokers.
-const SCHEMAS_REPLICAS: i16 = 3;
+/// The replication factor of `_schemas` and of a single node's topics, if there are enough brokers.
+const DEFAULT_REPLICAS: i16 = 3;
 
 /// The flags of `ottla restore`, other than those of the node's configuration.
 #[derive(Debug, Args)]
@@ -234,7 +234,7 @@ impl RestoreFlags {
         if let Some(target) = target {
             let factor = self
                 .replication_factor
-                .unwrap_or_else(|| target.broker_count().min(SCHEMAS_REPLICAS));
+                .unwrap_or_else(|| target.broker_count().min(DEFAULT_REPLICAS));
             let result =
                 self.connect.within(target.restore_schemas(&records, &snapshot, factor)).await;
             view.finish(&result);
@@ -301,16 +301,22 @@ impl RestoreFlags {
         report: &mut Report,
         failures: &mut Vec<Error>,
     ) -> BTreeSet<&'a TopicName> {
+        // A bucket without any replicated topic is taken for a single node's, which had no choice.
+        let was_replicated = plan.topics.iter().any(|topic| topic.replication_factor > 1);
+
         let restoring = plan.topics.iter().map(|topic| async move {
             let old = topic.replication_factor;
-            let default = target.map_or(old, |target| old.min(target.broker_count()));
+            let wanted = if was_replicated { old } else { DEFAULT_REPLICAS };
+            let default = target.map_or(old, |target| wanted.min(target.broker_count()));
             let factor = self.replication_factor.unwrap_or(default);
+
             let mut view = TopicView::planned(topic, factor);
             let Some(target) = target else { return (topic, view, None) };
             let result = Box::pin(self.restore_topic(target, topic, factor)).await;
             view.finish(topic, &result);
             (topic, view, result.err())
         });
+
         let mut restoring = stream::iter(restoring).buffered(CONCURRENCY_MAX);
         let mut restored = BTreeSet::new();
         while let Some((topic, view, failure)) = restoring.next().await {

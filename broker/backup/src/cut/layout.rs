@@ -29,6 +29,7 @@ pub(super) struct Layout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TopicLayout {
     pub(super) topic_id: TopicId,
+    /// 0 leaves it to the cluster that restores the topic.
     pub(super) replication_factor: i16,
     /// By partition index.
     pub(super) leaders: Vec<Option<Leader>>,
@@ -74,7 +75,12 @@ impl Layout {
             let Some(name) = topic.name.as_ref().filter(|_| !is_deleted) else { continue };
             check(topic.error_code, format_args!("topic {name}"), None)?;
 
-            let found = TopicLayout::new(&topic);
+            // A single node's one replica was no choice.
+            let mut found = TopicLayout::new(&topic);
+            if layout.brokers.len() == 1 && found.replication_factor == 1 {
+                found.replication_factor = 0;
+            }
+
             match name.as_str() {
                 OFFSETS_TOPIC => layout.offsets_topic = Some(found),
                 TRANSACTIONS_TOPIC => layout.transactions_topic = Some(found),
@@ -181,6 +187,19 @@ pub(super) mod tests {
         let found = TopicLayout::new(&orders);
         assert_eq!(found.leaders, [Some(Leader { id: BrokerId(1), epoch: LeaderEpoch(5) }), None]);
         assert_eq!(found.replication_factor, 2);
+    }
+
+    #[test]
+    fn one_replica_is_recorded_only_beside_other_brokers() {
+        let factor = |brokers| {
+            let mut orders = topic("orders", 1, &[(1, 5)]);
+            orders.partitions[0].replica_nodes.truncate(1);
+            let mut response = MetadataResponse { topics: vec![orders], ..Default::default() };
+            response.brokers.resize_with(brokers, Default::default);
+            Layout::new(response).unwrap().topics.into_values().next().unwrap().replication_factor
+        };
+
+        assert_eq!([factor(1), factor(2)], [0, 1]);
     }
 
     #[test]

@@ -204,7 +204,7 @@ impl TopicPlan {
             ));
         }
 
-        // The backup knows no factor of a topic that was unavailable.
+        // The backup knows no factor of a topic that was unavailable, or on a single node.
         let own = Some(source.replication_factor).filter(|factor| *factor > 0);
         let factor = replication_factor.or_else(|| own.map(|own| own.min(broker_count)));
         let replicas_max = factor.unwrap_or(broker_count);
