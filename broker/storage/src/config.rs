@@ -26,6 +26,10 @@ pub struct LogConfig {
     pub trash_ms: i64,
     /// `retention.bytes`: the log size to retain. `None` is unlimited.
     pub retention_bytes: Option<u64>,
+    /// The `retention.ms` and `retention.bytes` of a mirror, which only its source applies.
+    pub source_retention_ms: Option<i64>,
+    /// See `source_retention_ms`.
+    pub source_retention_bytes: Option<u64>,
     /// Whether `cleanup.policy` includes `compact`. A compacted log may have offset gaps.
     pub compact: bool,
     /// Whether `cleanup.policy` includes `delete`, which enables retention by time and size.
@@ -88,6 +92,8 @@ impl Default for LogConfig {
             ages_from_arrival: false,
             trash_ms: 0,
             retention_bytes: None,
+            source_retention_ms: None,
+            source_retention_bytes: None,
             compact: false,
             delete: true,
             is_tiered: false,

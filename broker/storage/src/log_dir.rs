@@ -5,6 +5,7 @@
 //! it serves no more reads or writes ([`Error::LogDirOffline`]). After a
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
+mod arrival_bound;
 mod bad_blocks;
 mod before_checksums;
 mod bulk_creation;
@@ -24,6 +25,7 @@ use std::{
     },
 };
 
+use arrival_bound::ArrivalBound;
 pub(crate) use bad_blocks::BLOCK_BYTES;
 use checkpoint::Checkpoint;
 pub(crate) use moves::CheckpointedOffsets;
@@ -87,6 +89,7 @@ pub struct LogDir {
     is_checksums_marker_current: Mutex<bool>,
     journal: Journal,
     trash: TrashIndex,
+    arrival_bound: ArrivalBound,
     /// The files and block numbers at which reads have failed.
     bad_blocks: Mutex<BTreeSet<(PathBuf, u64)>>,
     failure: OnceLock<String>,
@@ -145,6 +148,7 @@ impl LogDir {
             is_checksums_marker_current: Mutex::default(),
             journal,
             trash: TrashIndex::default(),
+            arrival_bound: ArrivalBound::read(&*disk, path),
             bad_blocks: Mutex::default(),
             failure: OnceLock::new(),
             disk: Arc::new(ObservedDisk {

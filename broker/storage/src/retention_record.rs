@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use protocol::{Offset, Timestamp};
+use protocol::{Offset, Timestamp, api::fetch::RetentionChange};
 
 use crate::LogConfig;
 
@@ -51,14 +51,21 @@ protocol::wire_struct! {
         arrivals: Vec<Arrival> { 0.. },
         /// The log end offset up to which `arrivals` is complete.
         recorded_end: Offset { 0.. },
+        /// The records before this offset are from before compaction. Their first one may come long after
+        /// the change, because it waits for a roll. 0 once it has come.
+        uncompacted_end: Offset { 0.. },
+        /// The offset before which DeleteRecords has deleted the records.
+        deleted_before: Offset { 0.. },
     }
 }
 
 impl Limits {
     pub(crate) fn of(config: &LogConfig) -> Self {
+        let retention_ms = config.retention_ms.or(config.source_retention_ms);
+        let retention_bytes = config.retention_bytes.or(config.source_retention_bytes);
         Self {
-            retention_ms: config.retention_ms.filter(|_| config.delete).unwrap_or(i64::MAX),
-            retention_bytes: config.retention_bytes.filter(|_| config.delete).unwrap_or(u64::MAX),
+            retention_ms: retention_ms.filter(|_| config.delete).unwrap_or(i64::MAX),
+            retention_bytes: retention_bytes.filter(|_| config.delete).unwrap_or(u64::MAX),
             is_compacted: config.compact,
         }
     }
@@ -97,6 +104,41 @@ impl RetentionRecord {
         self.former_limits =
             if is_recent { self.former_limits.most_generous(limits) } else { limits };
         before != limits
+    }
+
+    /// The recent change, for the followers; the default if there is none.
+    pub(crate) fn change(&self) -> RetentionChange {
+        if self.changed_at < Timestamp(0) && self.uncompacted_end == Offset(0) {
+            return RetentionChange::default();
+        }
+
+        let Limits { retention_ms, retention_bytes, is_compacted } = self.former_limits;
+        RetentionChange {
+            changed_at: self.changed_at,
+            retention_ms,
+            retention_bytes: i64::try_from(retention_bytes).unwrap_or(i64::MAX),
+            is_compacted,
+            uncompacted_end: self.uncompacted_end,
+        }
+    }
+
+    /// Adds the leader's [`RetentionRecord::change`] to this log's own. The log is compacted up to `cleaned_end`.
+    pub(crate) fn adopt_change(&mut self, change: &RetentionChange, cleaned_end: Offset) {
+        if change.uncompacted_end > cleaned_end {
+            self.uncompacted_end = self.uncompacted_end.max(change.uncompacted_end);
+        }
+        if change.changed_at < Timestamp(0) {
+            return;
+        }
+
+        let retention_bytes = match change.retention_bytes {
+            i64::MAX => u64::MAX,
+            bytes => bytes.unsigned_abs(),
+        };
+        let RetentionChange { retention_ms, is_compacted, .. } = *change;
+        let former = Limits { retention_ms, retention_bytes, is_compacted };
+        self.former_limits = self.former_limits.most_generous(former);
+        self.changed_at = self.changed_at.max(change.changed_at);
     }
 
     /// Whether recent settings kept records for longer, or more of them.
@@ -226,6 +268,20 @@ mod tests {
             is_lowered_at(&mut record, 5000)
         });
         assert_eq!(lowered, [true, true, false, false, true]);
+    }
+
+    #[test]
+    fn new_replica_ends_its_leaders_change_at_the_same_time() {
+        let mut leader = RetentionRecord::new(keeping(700));
+        leader.set_limits(keeping(3));
+        assert!(is_lowered_at(&mut leader, 5000));
+
+        let mut follower = RetentionRecord::new(keeping(3));
+        follower.adopt_change(&leader.change(), Offset(0));
+        assert_eq!(follower, leader);
+
+        assert_eq!([5999, 6000].map(|at| is_lowered_at(&mut follower, at)), [true, false]);
+        assert_eq!(follower.change(), RetentionChange::default());
     }
 
     #[test]

@@ -168,6 +168,8 @@ pub struct TrashEntry {
     pub reason: TrashReason,
     /// When it entered the trash; `None` if that is not recorded.
     pub time: Option<Timestamp>,
+    /// When it got its first records, if later ones have renewed `time`.
+    pub opened_at: Option<Timestamp>,
     /// The size of its files.
     pub bytes: u64,
     /// `None` if the log was not open, or a crash or a full disk has cost the description.

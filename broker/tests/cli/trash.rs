@@ -363,3 +363,17 @@ fn records_that_a_new_compaction_has_removed_are_restored() {
     shop.restore_only_entry("newly compacted", 2);
     shop.wait_for_records("saved", "1\n2\n");
 }
+
+#[test]
+fn purge_of_a_topic_counts_the_records_in_its_trash() {
+    let shop = Shop::start(&["log.retention.check.interval.ms=100"]);
+    shop.run("topic alter orders --config retention.ms=30");
+    let has_entry = || {
+        ensure!(column(&shop.json("trash list")["entries"], "end_offset") == json!([2]));
+        Ok(())
+    };
+    wait::retry(format_args!("the trash has an entry"), WAIT_MAX, has_entry).unwrap();
+
+    let output = shop.run("topic delete orders --purge");
+    assert!(output.contains("about 2 in the trash"), "{output}");
+}

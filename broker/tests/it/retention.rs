@@ -4,8 +4,9 @@
 use std::{path::PathBuf, time::Duration};
 
 use protocol::{
-    ErrorCode, Offset, Timestamp,
+    ErrorCode, Offset, PartitionIndex, Timestamp,
     api::{
+        delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         describe_configs::RESOURCE_TOPIC,
         describe_trash::{DescribeTrashRequest, TrashEntryDescription},
         incremental_alter_configs::SET,
@@ -170,7 +171,7 @@ pub(crate) async fn trash(node: &TestNode) -> Vec<TrashEntryDescription> {
 }
 
 /// Waits until a node's trash has one entry of a lowered retention, with the records up to `end`.
-async fn wait_for_trashed(node: &TestNode, end: i64) {
+pub(crate) async fn wait_for_trashed(node: &TestNode, end: i64) {
     eventually("the records are in the trash", async || {
         matches!(
             &trash(node).await[..],
@@ -246,4 +247,39 @@ async fn backfill_stays_for_its_retention_also_on_a_new_replica() {
 
     change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", Some("200")).await;
     assert_eq!(wait_for_log_start_above(&mut client, &topic, 0).await, Offset(1));
+}
+
+#[tokio::test]
+async fn replica_that_is_younger_than_the_change_keeps_what_it_removes() {
+    let nodes = start_three(SETTINGS).await;
+    let topic = create_on(&nodes[0], "t", &[&[1]], &[]).await;
+    let mut client = nodes[0].connect().await;
+    change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", Some("30")).await;
+
+    reassign(&nodes[0], "t", Some(&[2])).await.unwrap();
+    wait_for_isr(&nodes[1], &topic, 0, &[2]).await;
+    produce_until_acknowledged(&nodes[1], &topic, 0, "a").await;
+    wait_for_trashed(&nodes[1], 1).await;
+}
+
+#[tokio::test]
+async fn follower_that_has_missed_a_deletion_erases_its_entry() {
+    let mut nodes = start_three(SETTINGS).await;
+    let topic = create_on(&nodes[0], "t", &[&[1, 2, 3]], &[]).await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "a").await;
+    let mut client = nodes[0].connect().await;
+    change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", Some("30")).await;
+    wait_for_trashed(&nodes[2], 1).await;
+    change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", None).await;
+
+    let stopped = nodes.pop().unwrap().stop().await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "b").await;
+    let partition =
+        DeleteRecordsPartition { partition_index: PartitionIndex(0), offset: Offset(2) };
+    let topics = vec![DeleteRecordsTopic { name: topic.name.clone(), partitions: vec![partition] }];
+    let response = client.call(2, &DeleteRecordsRequest { topics, timeout_ms: 30_000 }).await;
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::None);
+
+    let node = stopped.start().await;
+    wait_for("the entry is erased", async || trash(&node).await.is_empty().then_some(())).await;
 }

@@ -29,6 +29,11 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     {
         resolved.flush_messages = Some(1);
     }
+    // A mirror notices a lowered retention of its source by the configs that it copies.
+    if resolved.mirror.as_ref().is_some_and(|state| !state.is_stopped && !state.is_restore()) {
+        resolved.source_retention_ms = resolved.retention_ms;
+        resolved.source_retention_bytes = resolved.retention_bytes;
+    }
     // A mirror deletes records when its source does, and an unfinished restore deletes none.
     if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);

@@ -282,11 +282,9 @@ impl Partition {
         now.is_some_and(|now| self.state().log.review_retention(now, expiry_time))
     }
 
-    /// The log start offset, if DeleteRecords has moved it last, or else 0.
-    pub(crate) fn deleted_before(&self) -> Offset {
-        let log = &self.state().log;
-        let is_deleted = log.start_reason() == StartReason::DeleteRecords;
-        if is_deleted { log.log_start_offset() } else { Offset(0) }
+    /// See [`Log::deleted_before`].
+    pub fn deleted_before(&self) -> Offset {
+        self.state().log.deleted_before()
     }
 
     /// Deletes a few of the old segments before `end`. Returns how many it deleted.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base::runtime::log::error;
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
-    api::fetch::{EpochEndOffset, PartitionData},
+    api::fetch::{EpochEndOffset, PartitionData, RetentionChange},
     records::BatchHeader,
     sometimes,
 };
@@ -128,7 +128,7 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), Refusal> {
         let leader_start = data.log_start_offset;
-        self.follow_trashed_offsets(&fetch, &data);
+        self.follow_trash(&fetch, &data);
 
         if data.diverging_epoch != EpochEndOffset::default() {
             sometimes!("a fetch response has a diverging epoch");
@@ -208,13 +208,19 @@ impl Partition {
         if has_space { Ok(()) } else { Err(Refusal::Failed) }
     }
 
-    /// Notes the records that the leader has moved to its trash, before this log drops them.
-    fn follow_trashed_offsets(&self, fetch: &FetchPosition, data: &PartitionData) {
-        if data.trashed_from < data.trashed_until {
-            let mut state = self.state();
-            if state.replica.can_apply_fetch_response(fetch) {
-                state.log.keep_in_trash(data.trashed_from..data.trashed_until);
-            }
+    /// Notes which records go to the trash and which must not, before this log drops them.
+    fn follow_trash(&self, fetch: &FetchPosition, data: &PartitionData) {
+        let trashed = data.trashed_from..data.trashed_until;
+        let has_change = data.retention_change != RetentionChange::default();
+        if trashed.is_empty() && data.deleted_before == Offset(0) && !has_change {
+            return;
+        }
+
+        let mut state = self.state();
+        if state.replica.can_apply_fetch_response(fetch) {
+            state.log.exclude_from_trash(data.deleted_before);
+            state.log.keep_in_trash(trashed);
+            state.log.follow_retention_change(&data.retention_change);
         }
     }
 
@@ -297,7 +303,7 @@ impl Partition {
             return FetchOutcome::Failed;
         }
 
-        self.follow_trashed_offsets(&fetch, &data);
+        self.follow_trash(&fetch, &data);
         self.truncate(DropReason::OutOfRange { fetch, leader_start }, None, now).await.into()
     }
 }

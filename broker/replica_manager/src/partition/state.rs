@@ -332,6 +332,8 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         ages_from_arrival: config.ages_from_arrival,
         trash_ms: config.retention_trash_ms,
         retention_bytes: config.retention_bytes,
+        source_retention_ms: config.source_retention_ms,
+        source_retention_bytes: config.source_retention_bytes,
         compact: config.cleanup_policy.compact,
         delete: config.cleanup_policy.delete,
         is_tiered: config.remote_log.is_some(),

@@ -373,9 +373,12 @@ impl Leader {
             self.expiry_at = Instant::now() + self.context.storage().config.task_interval;
         }
 
-        self.advance_start(start, requested_start, config.retention_trash_ms);
-        self.release_trash(config.retention_trash_ms, expiry_time);
+        // A mirror requests its source's log start, which retention has moved.
+        let is_mirror = config.mirror.as_ref().is_some_and(|state| !state.is_stopped);
+        let deleted = if is_mirror { Offset(0) } else { requested_start };
         let start = start.max(requested_start);
+        self.advance_start(start, deleted, config.retention_trash_ms);
+        self.release_trash(config.retention_trash_ms, expiry_time);
 
         let local = Retention {
             ms: config.remote.local_retention_ms,
@@ -402,6 +405,7 @@ impl Leader {
     fn advance_start(&mut self, expired: Offset, requested: Offset, trash_ms: i64) {
         let Context { manager, partition, .. } = &*self.context;
         if requested > self.manifest.start_offset {
+            partition.exclude_from_trash(requested);
             self.manifest.trash.clear();
             self.manifest.advance_start(requested, partition.epoch_before(requested));
             self.commit_at = Some(Instant::now());

@@ -49,6 +49,7 @@ impl BucketEntry {
             topic_id,
             reason: TrashReason::RetentionLowered,
             time: Some(range.trashed_at),
+            opened_at: Some(range.opened_at),
             bytes: range.size,
             extent: Some(LogExtent {
                 log_start_offset: range.start_offset,

@@ -166,6 +166,8 @@ impl<'a> Fetch<'a> {
             tombstones_removed_before,
             start_reason,
             trashed,
+            deleted_before,
+            retention_change,
             arrived_at,
             records,
         } = read;
@@ -240,6 +242,8 @@ impl<'a> Fetch<'a> {
             arrived_at,
             trashed_from: trashed.start,
             trashed_until: trashed.end,
+            deleted_before,
+            retention_change,
             ..PartitionData::default()
         };
 
@@ -285,6 +289,7 @@ impl<'a> Fetch<'a> {
             let trashed = partition.trashed_offsets();
             data.trashed_from = trashed.start;
             data.trashed_until = trashed.end;
+            data.deleted_before = partition.deleted_before();
         }
         if error_code == ErrorCode::OffsetMovedToTieredStorage {
             let offsets = requested.log_start_offset..requested.fetch_offset;

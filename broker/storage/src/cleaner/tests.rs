@@ -97,6 +97,22 @@ impl Fixture {
         true
     }
 
+    /// Runs one cleaning round as the broker does.
+    fn clean_keeping_originals(&mut self) {
+        let mut cleaner = self.cleaner(MEMORY_BYTES).unwrap();
+        loop {
+            let cleaned = match cleaner.step(self.now).unwrap() {
+                CleanerStep::Worked(_) => continue,
+                CleanerStep::Cleaned(cleaned) => cleaned,
+                CleanerStep::Done => break,
+            };
+            let job = self.log.begin_swap(&cleaned).unwrap();
+            let mut job = self.log.keep_originals(job, self.now);
+            job.run().unwrap();
+            self.log.finish_swap(&job);
+        }
+    }
+
     fn path(&self, name: &str) -> PathBuf {
         self.root.path().join("users-0").join(name)
     }
@@ -559,18 +575,7 @@ fn new_compaction_keeps_each_original_once_in_one_entry() {
         written += fixture.log.size_in_bytes() - before;
 
         fixture.log.set_config(LogConfig { trash_ms: 1000, ..compacted() });
-        let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
-        loop {
-            let cleaned = match cleaner.step(fixture.now).unwrap() {
-                CleanerStep::Worked(_) => continue,
-                CleanerStep::Cleaned(cleaned) => cleaned,
-                CleanerStep::Done => break,
-            };
-            let job = fixture.log.begin_swap(&cleaned).unwrap();
-            let mut job = fixture.log.keep_originals(job, fixture.now);
-            job.run().unwrap();
-            fixture.log.finish_swap(&job);
-        }
+        fixture.clean_keeping_originals();
     }
 
     let entries = fixture.log.log_dir().list_trash().unwrap();
@@ -582,4 +587,24 @@ fn new_compaction_keeps_each_original_once_in_one_entry() {
     let kept: u64 = segments.map(|path| OsDisk.file_len(&path).unwrap()).sum();
     assert_eq!((kept, entry.extent.unwrap().log_end_offset), (written, Offset(6)));
     assert!(fixture.log.size_in_bytes() < written / 2);
+}
+
+#[test]
+fn records_from_before_compaction_are_kept_at_their_first_however_late() {
+    let mut fixture = Fixture::new(LogConfig { trash_ms: 1000, ..LogConfig::default() });
+    fixture.write_with(&[("a", Some("1")), ("a", Some("2"))], BatchOptions::default());
+    fixture.log.set_config(LogConfig { trash_ms: 1000, ..compacted() });
+    for now in [Timestamp(1000), Timestamp(9000)] {
+        fixture.log.review_retention(now, now);
+    }
+
+    fixture.now = Timestamp(9000);
+    fixture.roll_and_sync();
+    fixture.clean_keeping_originals();
+    let entries = fixture.log.log_dir().list_trash().unwrap();
+    assert_eq!(entries[0].extent.unwrap().log_end_offset, Offset(2));
+
+    fixture.write(&[("a", Some("3"))]);
+    fixture.clean_keeping_originals();
+    assert_eq!(fixture.log.log_dir().list_trash().unwrap(), entries);
 }

@@ -269,7 +269,9 @@ impl Log {
         if let Some(recovered_from) = recovered_from {
             log.remove_torn_snapshots(recovered_from)?;
         }
-        log.recover_retention_record(checksums, recovered_from, now);
+        // A log from the trash may have been written by this process.
+        let bound = dir.previous_arrival_bound().filter(|_| !files.is_restored);
+        log.recover_retention_record(checksums, recovered_from, bound.unwrap_or(now).min(now));
         let reindex = log.load_txn_indexes(&files.txn_indexes, checksums, recovered_from)?;
         log.replay_and_reindex(replay, &reindex)?;
 

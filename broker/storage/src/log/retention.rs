@@ -319,8 +319,13 @@ impl Log {
 
         if offset > log_start_offset {
             self.dir.before_write()?;
+
+            // The former reason is about to be replaced.
+            self.exclude_from_trash(self.deleted_before());
             match reason {
-                StartReason::Retention if self.is_retention_lowered() => {
+                StartReason::Retention | StartReason::MirrorSource
+                    if self.is_retention_lowered() =>
+                {
                     self.keep_in_trash(log_start_offset..offset);
                 }
                 StartReason::DeleteRecords => self.exclude_from_trash(offset),

@@ -2,13 +2,14 @@
 //! erasing what it removes and moving that to the trash.
 //!
 //! The record is stored with the checksums: after a roll, by a deletion, at a shutdown, and by the
-//! retention check once the appends pause. After a crash, the later records count as arriving then.
+//! retention check once the appends pause. After a crash, the later records count as arriving then,
+//! by the log directory's bound.
 
 use std::ops::Range;
 
-use protocol::{Offset, Timestamp};
+use protocol::{Offset, Timestamp, api::fetch::RetentionChange};
 
-use super::{Log, SwapJob};
+use super::{Log, StartReason, SwapJob};
 use crate::{
     Error, LogConfig,
     checksums::Checksums,
@@ -78,7 +79,8 @@ impl Log {
 
     /// Sends the segments with these offsets to the trash, once the log start offset has passed them.
     pub fn keep_in_trash(&mut self, offsets: Range<Offset>) {
-        let start = offsets.start.max(self.log_start_offset);
+        let start =
+            offsets.start.max(self.log_start_offset).max(self.history.record.deleted_before);
         if self.config.trash_ms == 0 || start >= offsets.end {
             return;
         }
@@ -101,19 +103,60 @@ impl Log {
         }
     }
 
+    /// The offset before which a user has deleted the records, and the log has dropped them.
+    #[must_use]
+    pub fn deleted_before(&self) -> Offset {
+        match self.start_reason {
+            StartReason::DeleteRecords => self.log_start_offset,
+            _ => self.history.record.deleted_before.min(self.log_start_offset),
+        }
+    }
+
     /// Keeps the records before `offset` out of the trash, because a user has deleted them.
-    pub(super) fn exclude_from_trash(&mut self, offset: Offset) {
-        let trashed = self.trashed_offsets();
-        if !trashed.is_empty() && offset > trashed.start {
-            self.history.record.trashed_from = offset;
+    pub fn exclude_from_trash(&mut self, offset: Offset) {
+        let record = &mut self.history.record;
+        record.deleted_before = record.deleted_before.max(offset);
+
+        if !record.trashed().is_empty() && offset > record.trashed_from {
+            record.trashed_from = offset;
             self.retention_record_changed();
         }
     }
 
+    /// The recent change of the settings, for the followers; the default if there is none.
+    #[must_use]
+    pub fn retention_change(&self) -> RetentionChange {
+        if self.config.trash_ms == 0 {
+            return RetentionChange::default();
+        }
+        self.history.record.change()
+    }
+
+    /// Takes over the leader's [`Log::retention_change`], which this log may be too young to have seen.
+    pub fn follow_retention_change(&mut self, change: &RetentionChange) {
+        let (before, cleaned_end) = (self.history.record.change(), self.cleaned_end());
+        self.history.record.adopt_change(change, cleaned_end);
+        if self.history.record.change() != before {
+            self.retention_record_changed();
+        }
+    }
+
+    /// Notes that compaction has replaced the segments with these offsets.
+    pub(super) fn segments_compacted(&mut self, offsets: &Range<Offset>) {
+        let record = &mut self.history.record;
+        record.join_arrivals(offsets);
+        if offsets.end >= record.uncompacted_end {
+            record.uncompacted_end = Offset(0);
+        }
+    }
+
     /// Makes the swap of a cleaned segment move its originals to the trash, if the log was not
-    /// compacted until recently.
+    /// compacted until recently, or they are from that time.
     pub fn keep_originals(&self, job: SwapJob, now: Timestamp) -> SwapJob {
-        if self.config.trash_ms == 0 || !self.history.record.is_newly_compacted() {
+        let record = &self.history.record;
+        let is_protected =
+            record.is_newly_compacted() || job.offsets.start < record.uncompacted_end;
+        if self.config.trash_ms == 0 || !is_protected {
             return job;
         }
 
@@ -200,9 +243,8 @@ impl Log {
             return;
         };
 
-        let settings = |record: &RetentionRecord| {
-            (record.limits, record.former_limits, record.changed_at, record.trashed())
-        };
+        let settings =
+            |record: &RetentionRecord| (record.limits, record.change(), record.trashed());
         history.has_unstored_change = settings(stored) != settings(&history.record);
         history.has_unstored_arrival = stored.recorded_end != history.record.recorded_end
             || stored.arrivals.last() != history.record.arrivals.last();
@@ -215,9 +257,24 @@ impl Log {
 
     /// Compares the configuration with the settings that the record has.
     pub(super) fn record_limits(&mut self) {
-        if self.history.record.set_limits(Limits::of(&self.config)) {
-            self.retention_record_changed();
+        let was_compacted = self.history.record.limits.is_compacted;
+        if !self.history.record.set_limits(Limits::of(&self.config)) {
+            return;
         }
+
+        if self.config.compact != was_compacted {
+            let end = if self.config.compact { self.log_end_offset } else { Offset(0) };
+            self.history.record.uncompacted_end = end;
+        }
+
+        // A mirror may learn of its source's new retention only after it has followed the log start.
+        let first = self.first_base_offset();
+        let has_followed = self.start_reason == StartReason::MirrorSource;
+        if has_followed && self.is_retention_lowered() && self.trashed_offsets().end <= first {
+            self.history.record.trashed_from = first;
+            self.history.record.trashed_until = self.log_start_offset;
+        }
+        self.retention_record_changed();
     }
 
     /// Forgets the records that the log no longer has.
@@ -241,11 +298,12 @@ impl Log {
     }
 
     /// Completes the record of a log that is opened. `recovered_from` is its recovery point after a crash.
+    /// The records without a stored arrival have arrived by `arrived_by`.
     pub(super) fn recover_retention_record(
         &mut self,
         checksums: Option<&Checksums>,
         recovered_from: Option<Offset>,
-        now: Timestamp,
+        arrived_by: Timestamp,
     ) {
         let end = self.log_end_offset;
         if checksums.is_none_or(|checksums| checksums.retention.is_none()) {
@@ -264,7 +322,8 @@ impl Log {
         let recorded_end = self.history.record.recorded_end;
         if recorded_end < end {
             let base_offset = self.floor_base_offset(recorded_end);
-            let time = if self.config.ages_from_arrival { now } else { Timestamp::default() };
+            let time =
+                if self.config.ages_from_arrival { arrived_by } else { Timestamp::default() };
             self.history.record.add_arrival(base_offset, end, time);
             self.history.has_unstored_arrival = true;
         }

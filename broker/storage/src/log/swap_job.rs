@@ -334,7 +334,7 @@ impl Log {
         self.dir_changes.changed += 1;
 
         if job.repair.is_none() {
-            self.history.record.join_arrivals(&job.offsets);
+            self.segments_compacted(&job.offsets);
         }
         self.inherit_tombstones_removed_before(job.checksums.tombstones_removed_before);
         self.forget_damage(|base_offset| job.offsets.contains(&base_offset));

@@ -325,6 +325,10 @@ impl Log {
 
         if log_start_offset < self.log_start_offset {
             self.stored_start = self.stored_start.min(log_start_offset);
+            // Other records will have the offsets of the deleted ones.
+            let record = &mut self.history.record;
+            record.deleted_before = record.deleted_before.min(log_start_offset);
+
             // Without `Restarting`, recovery after a crash would report the offsets before the first
             // segment as lost.
             let is_restart = log_start_offset < self.first_base_offset();

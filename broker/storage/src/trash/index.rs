@@ -292,6 +292,7 @@ impl LogDir {
             topic_id: description.topic_id,
             reason: name.reason,
             time,
+            opened_at: Some(description.opened_at).filter(|time| *time >= Timestamp(0)),
             bytes,
             extent,
             open_transactions: description.open_transactions,

@@ -470,3 +470,22 @@ fn retention_erases_again_a_day_after_it_was_lowered() {
     assert!(log.delete_old_segments(Timestamp(6000), log.log_end_offset(), Vec::new).unwrap() > 0);
     assert_eq!(log.log_dir().list_trash().unwrap(), []);
 }
+
+#[test]
+fn outage_after_a_crash_does_not_make_records_younger() {
+    let disk = SimDisk::new(1);
+    let config = LogConfig { ages_from_arrival: true, ..config() };
+    let dir = open_dir(&disk).unwrap();
+    dir.renew_arrival_bound(NOW).unwrap();
+    let mut log = dir.create_log(&partition(), Some(TOPIC_ID), config.clone(), NOW).unwrap();
+    append(&mut log, &mut Model::default(), &mut Rng::new(1)).unwrap();
+    log.record_arrival(NOW);
+
+    disk.crash(Crash::Process);
+    let dir = open_dir(&disk.reopen()).unwrap();
+    let days_later = Timestamp(500_000_000);
+    let log = dir.open_log(&partition(), Some(TOPIC_ID), config, days_later, &mut ()).unwrap();
+
+    let arrival = log.arrival_of(&(Offset(0)..Offset(1)));
+    assert!((NOW..Timestamp(300_000)).contains(&arrival), "{arrival}");
+}

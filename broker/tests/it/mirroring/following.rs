@@ -181,3 +181,21 @@ async fn acls_follow_on_request_and_local_ones_stay() {
     theirs.delete_acls(&[orders.into()]).await.unwrap().remove(0).unwrap();
     wait_for_acls(&[&local, &group, &prefix]).await;
 }
+
+#[tokio::test]
+async fn mirror_keeps_what_a_lowered_retention_of_its_source_removes() {
+    let checks_often = ["log.retention.check.interval.ms=50"];
+    let (source, destination) = start_with(&[], &checks_often).await;
+    create_topic(&source, "orders", &["a", "b"]).await;
+    let _mirror = Mirror::create(&source, &destination, &[]).await;
+    assert_copied(&source, &destination, "orders", (0, 2)).await;
+
+    let mut client = source.connect().await;
+    change(&mut client, (RESOURCE_TOPIC, "orders"), "retention.ms", Some("3600000")).await;
+    wait_for_config(&destination, "retention.ms", "3600000").await;
+
+    // To the mirror, this looks like the source's retention.
+    delete_records(&source, "orders", 2).await.unwrap();
+
+    crate::retention::wait_for_trashed(&destination, 2).await;
+}

@@ -22,8 +22,8 @@ use crate::{
     topic_pattern::TopicSelection,
     trash::{
         has_trash,
-        purge::{erase_entries, purge_topics, warn_of_unreached},
-        survey::Survey,
+        purge::{count_records, erase_entries, purge_topics, warn_of_unreached},
+        survey::{Entry, Survey},
     },
 };
 
@@ -117,6 +117,12 @@ impl Delete {
             Undo::Possible => Box::pin(undo::full_directories(&cluster, limit)).await,
             Undo::Impossible(_) | Undo::Unknown => FullDirectories::new(),
         };
+        let in_trash = match undo {
+            Undo::Impossible(_) if has_trash => {
+                Box::pin(entries_of(&cluster, &topics, limit)).await
+            }
+            _ => Vec::new(),
+        };
         let deleted = self.delete(&admin, &names, &counts, &mut outcomes).await?;
         if deleted.is_empty() {
             return outcomes.finish(context, &self.output);
@@ -131,11 +137,10 @@ impl Delete {
             }
             Undo::Unknown => context.note(UNDO_UNKNOWN),
             Undo::Impossible(reason) => {
-                let uncounted = RecordCount::unknown(1);
-                let each =
-                    deleted.iter().map(|name| counts.get(name).copied().unwrap_or(uncounted));
-                let count: RecordCount = each.sum();
-                context.note(format_args!("this cannot be undone, and destroys {count}: {reason}"));
+                let destroyed = destroyed_records(&deleted, &counts, in_trash);
+                context.note(format_args!(
+                    "this cannot be undone, and destroys {destroyed}: {reason}"
+                ));
             }
         }
 
@@ -180,6 +185,32 @@ impl Delete {
 
     fn may_be_missing(&self, error: &client::Error) -> bool {
         self.if_exists && error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+    }
+}
+
+/// The entries that the topics have in the trash, on the brokers that respond. Brokers erase them as soon
+/// as a topic is purged, so call it before the deletion.
+async fn entries_of(cluster: &Cluster, topics: &[Arc<Topic>], limit: Duration) -> Vec<Entry> {
+    let ids = topics.iter().filter_map(|topic| topic.id).collect();
+    let survey = Survey::fetch(cluster, Some(ids), limit).await;
+    survey.map(|survey| survey.entries).unwrap_or_default()
+}
+
+/// The records of the deleted topics in words, with those in their entries of the trash.
+fn destroyed_records(
+    deleted: &[TopicName],
+    counts: &RecordCounts,
+    mut entries: Vec<Entry>,
+) -> String {
+    let uncounted = RecordCount::unknown(1);
+    let each = deleted.iter().map(|name| counts.get(name).copied().unwrap_or(uncounted));
+    let count: RecordCount = each.sum();
+
+    let names = BTreeSet::from_iter(deleted);
+    entries.retain(|entry| names.contains(&entry.log.topic));
+    match count_records(&entries) {
+        0 => count.to_string(),
+        in_trash => format!("{count} in the log, and about {in_trash} in the trash"),
     }
 }
 

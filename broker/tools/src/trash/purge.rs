@@ -172,7 +172,7 @@ impl Purged {
 }
 
 /// The offsets that the entries cover, counting those of a partition only once.
-fn count_records(entries: &[Entry]) -> u64 {
+pub(crate) fn count_records(entries: &[Entry]) -> u64 {
     let mut ranges: Vec<_> = entries.iter().map(|entry| &entry.log).collect();
     ranges.retain(|log| log.first_offset.0 >= 0);
     ranges.sort_by_key(|log| log.first_offset);

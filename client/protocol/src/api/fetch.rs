@@ -152,9 +152,25 @@ crate::api! {
         trashed_from: Offset { 15.., tag 10413 },
         /// The offset after those records.
         trashed_until: Offset { 15.., tag 10414 },
+        /// With them: the offset before which DeleteRecords has deleted the records.
+        deleted_before: Offset { 15.., tag 10415 },
+        /// Ottla's extension, for a follower: set while the topic's settings count as just changed.
+        retention_change: RetentionChange { 15.., tag 10416 },
         /// Ottla's extension, with OFFSET_MOVED_TO_TIERED_STORAGE: the offset at which the follower restarts,
         /// and the place of the producer snapshot in the bucket.
         tiered_start: Option<Bytes> { 15.., tag 10450 },
+    }
+
+    /// A topic's settings before they became stricter. A replica that was created since learns them this way.
+    struct RetentionChange {
+        /// -1 if only `uncompacted_end` still counts.
+        changed_at: Timestamp { 15.. },
+        /// The highest value is no limit.
+        retention_ms: i64 { 15.. },
+        retention_bytes: i64 { 15.. },
+        is_compacted: bool { 15.. },
+        /// The records before this offset are from before compaction, and await their first.
+        uncompacted_end: Offset { 15.. },
     }
 
     struct EpochEndOffset {

@@ -185,6 +185,8 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "arrived_at",
     "trashed_from",
     "trashed_until",
+    "deleted_before",
+    "retention_change",
     "sequence",
     "leader_epochs",
     "coordinator_partitions",

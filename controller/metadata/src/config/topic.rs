@@ -74,6 +74,10 @@ pub struct TopicConfig {
     pub segment_jitter_ms: i64,
     /// The age at which a segment is rolled.
     pub segment_ms: i64,
+    /// The `retention_bytes` of a mirror, which only its source applies. [`TopicConfig::resolve`] leaves it to the caller.
+    pub source_retention_bytes: Option<u64>,
+    /// The same for `retention_ms`.
+    pub source_retention_ms: Option<i64>,
     /// Whether a replica that lacks acknowledged records may become leader.
     pub unclean_leader_election_enable: bool,
 }
@@ -180,6 +184,8 @@ impl TopicConfig {
             segment_index_bytes: bytes("segment.index.bytes"),
             segment_jitter_ms: long("segment.jitter.ms"),
             segment_ms: long("segment.ms"),
+            source_retention_bytes: None,
+            source_retention_ms: None,
             unclean_leader_election_enable: value("unclean.leader.election.enable").boolean(),
         }
     }

@@ -12,6 +12,7 @@ use base::runtime::{
     log_levels::DATA_LOSS,
     observer::EraseCause,
 };
+use metadata::MetadataVersion;
 use protocol::{Uuid, limit, variation::Limit};
 use storage::trash::{TrashClass, TrashEntry};
 use tokio::time::{Instant, timeout};
@@ -186,6 +187,8 @@ impl Evictor {
             return true;
         }
 
+        self.renew_arrival_bound();
+
         let failed_writes = self.take_failed_writes(now);
         if now >= self.retry_stuck_at {
             self.stuck.clear();
@@ -227,6 +230,16 @@ impl Evictor {
             self.handle.measure_space();
         }
         !leaving.is_empty()
+    }
+
+    /// This task does it because it runs for each directory, and more often than the bound needs. Blocks.
+    fn renew_arrival_bound(&self) {
+        let image = self.manager.image.load_full();
+        if image.is_some_and(|image| image.metadata_version() >= MetadataVersion::CURRENT) {
+            let now = self.handle.cluster_time(self.manager.env.clock.now());
+            // A full or offline directory is reported elsewhere.
+            let _retried = self.handle.dir.renew_arrival_bound(now);
+        }
     }
 
     fn take_failed_writes(&mut self, now: Instant) -> FailedWrites {

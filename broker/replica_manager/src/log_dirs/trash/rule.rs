@@ -307,7 +307,11 @@ pub(super) fn decide<'a>(
     };
     let mut candidates: Vec<_> = of_class(class).collect();
     // The logs of one deleted topic have the same expiry, so one topic goes before the next starts to.
-    candidates.sort_by_key(|one| (one.standing.expires_at, one.entry.topic_id));
+    // An entry that keeps growing is as old as its first records.
+    candidates.sort_by_key(|ListedEntry { entry, standing }| match class {
+        TrashClass::ChangedRetention => (entry.opened_at.or(entry.time), entry.topic_id),
+        _ => (standing.expires_at, entry.topic_id),
+    });
 
     let is_deleted_topic = class == TrashClass::DeletedTopic;
     let is_expendable = class < TrashClass::PossibleLastCopy;

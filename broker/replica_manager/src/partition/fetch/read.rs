@@ -8,7 +8,8 @@ use base::{
 };
 use bytes::Bytes;
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::AbortedTransaction,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::fetch::{AbortedTransaction, RetentionChange},
 };
 use replica::{
     Acknowledgement, Fetch, FetchIsolation, FetchSender, Follower, Operation, Served, ServedBy,
@@ -111,6 +112,10 @@ pub struct LogReadInfo {
     pub start_reason: Option<storage::StartReason>,
     /// For such a follower: the log's [`storage::Log::trashed_offsets`].
     pub trashed: Range<Offset>,
+    /// For such a follower: the log's [`storage::Log::deleted_before`].
+    pub deleted_before: Offset,
+    /// For a follower: the log's [`storage::Log::retention_change`].
+    pub retention_change: RetentionChange,
     /// For a follower: when the records arrived at the leader; -1 if that is not recorded.
     pub arrived_at: Timestamp,
     pub records: Option<LocatedRecords>,
@@ -166,11 +171,17 @@ impl Partition {
                 .filter(|offset| spec.follower.is_some() && *offset > spec.offset),
             start_reason: follower_starts_earlier.then(|| state.log.start_reason()),
             trashed: Range::default(),
+            deleted_before: Offset(0),
+            retention_change: RetentionChange::default(),
             arrived_at: Timestamp::default(),
             records: None,
         };
         if follower_starts_earlier {
             read.trashed = state.log.trashed_offsets();
+            read.deleted_before = state.log.deleted_before();
+        }
+        if is_replica {
+            read.retention_change = state.log.retention_change();
         }
 
         // A fetcher whose log diverges must truncate before it gets records (KIP-595).

@@ -49,6 +49,11 @@ impl Partition {
         self.state().log.is_retention_lowered()
     }
 
+    /// See [`Log::exclude_from_trash`].
+    pub(crate) fn exclude_from_trash(&self, offset: Offset) {
+        self.state().log.exclude_from_trash(offset);
+    }
+
     /// See [`Log::keep_in_trash`].
     pub(crate) fn keep_in_trash(&self, offsets: Range<Offset>) {
         self.state().log.keep_in_trash(offsets);

@@ -18,6 +18,7 @@ fn entry(number: u8, topic_id: TopicId, reason: TrashReason) -> TrashEntry {
         topic_id,
         reason,
         time: Some(Timestamp(number.into())),
+        opened_at: None,
         bytes: 10 * MIB,
         extent: None,
         open_transactions: Vec::new(),
@@ -220,4 +221,16 @@ fn changed_retention_yields_only_at_the_reserve_and_before_last_copies() {
     assert_eq!(leaving(&listed, Timestamp(0), &volume(100)), []);
     assert_eq!(leaving(&listed, Timestamp(0), &volume(50)), [(2, EraseCause::DiskFull)]);
     assert_eq!(leaving(&listed, Timestamp(2 + DAY_MS), &volume(900)), [(2, EraseCause::Expired)]);
+}
+
+#[test]
+fn entry_that_keeps_growing_yields_before_a_later_mistake() {
+    let later = entry(2, OLD, TrashReason::RetentionLowered);
+    let growing = TrashEntry {
+        opened_at: Some(Timestamp(1)),
+        ..entry(3, NEW, TrashReason::RetentionLowered)
+    };
+    let listed = list(&Cluster::new(), false, vec![later, growing]);
+
+    assert_eq!(leaving(&listed, Timestamp(0), &volume(95)), [(3, EraseCause::DiskFull)]);
 }
