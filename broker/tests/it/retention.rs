@@ -255,11 +255,16 @@ async fn replica_that_is_younger_than_the_change_keeps_what_it_removes() {
     let topic = create_on(&nodes[0], "t", &[&[1]], &[]).await;
     let mut client = nodes[0].connect().await;
     change(&mut client, (RESOURCE_TOPIC, "t"), "retention.ms", Some("30")).await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "a").await;
+    wait_for_trashed(&nodes[0], 1).await;
 
     reassign(&nodes[0], "t", Some(&[2])).await.unwrap();
     wait_for_isr(&nodes[1], &topic, 0, &[2]).await;
-    produce_until_acknowledged(&nodes[1], &topic, 0, "a").await;
-    wait_for_trashed(&nodes[1], 1).await;
+    produce_until_acknowledged(&nodes[1], &topic, 0, "b").await;
+    eventually("the new replica has an entry", async || {
+        trash(&nodes[1]).await.iter().any(|entry| entry.log_end_offset == Offset(2))
+    })
+    .await;
 }
 
 #[tokio::test]

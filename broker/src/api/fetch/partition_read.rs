@@ -290,6 +290,8 @@ impl<'a> Fetch<'a> {
             data.trashed_from = trashed.start;
             data.trashed_until = trashed.end;
             data.deleted_before = partition.deleted_before();
+            // A new replica of an emptied log may lead before it gets another response.
+            data.retention_change = partition.retention_change();
         }
         if error_code == ErrorCode::OffsetMovedToTieredStorage {
             let offsets = requested.log_start_offset..requested.fetch_offset;

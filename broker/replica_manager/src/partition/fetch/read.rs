@@ -365,6 +365,11 @@ impl Partition {
         state.replica.leader().ok().map(|_| state.replica.log().log_start_offset)
     }
 
+    /// See [`storage::Log::retention_change`].
+    pub fn retention_change(&self) -> RetentionChange {
+        self.state().log.retention_change()
+    }
+
     /// See [`storage::Log::trashed_offsets`].
     pub fn trashed_offsets(&self) -> Range<Offset> {
         self.state().log.trashed_offsets()
