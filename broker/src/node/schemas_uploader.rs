@@ -193,7 +193,15 @@ async fn review(uploaded: &mut Uploaded, to: &Destination<'_>) -> Result<bool, F
             continue;
         }
 
-        let state = schemas.replayed_when(|it| it.position.topic_id == to.directory.topic_id).await;
+        // After a crash, the high watermark may still be below records that the log has. They are not lost.
+        let is_in_log = ancestry != Ancestry::Lost && upload.descent.last_epoch >= LeaderEpoch(0);
+        let known_end = if is_in_log { upload.descent.end_offset } else { Offset(0) };
+        let state = schemas
+            .replayed_when(|state| {
+                state.position.topic_id == to.directory.topic_id
+                    && state.position.offset >= known_end
+            })
+            .await;
         let comparing = blocking::spawn(move || {
             let snapshot = registry_of(upload);
             let is_lost = ancestry == Ancestry::Lost || snapshot.is_ahead_of(&state.registry);
