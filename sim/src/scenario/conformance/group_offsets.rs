@@ -299,8 +299,13 @@ pub(in crate::scenario) async fn offset_expiry_conforms(world: World) -> Result<
     expect!(offsets(&consumers).await?, "orders=7");
     producer.finish(false).await?;
     sleep_ms(25_000).await;
-    for group in [&left, &renewed, &pending, &only_pending, &consumers] {
+    for group in [&left, &renewed, &pending, &only_pending] {
         expect!((group.id, delete_group(group).await?), (group.id, GroupIdNotFound));
     }
+
+    // Unlike in Kafka, a consumer group's retention also starts when its last member has left.
+    expect!(offsets(&consumers).await?, "orders=7");
+    sleep_ms(65_000).await;
+    expect!(delete_group(&consumers).await?, GroupIdNotFound);
     Ok(())
 }
