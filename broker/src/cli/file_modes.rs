@@ -52,7 +52,7 @@ pub(super) fn restrict_umask() {
 pub(super) fn restrict_umask_by_default(environment: &[(String, String)], sets: &[String]) {
     let variable = environment.iter().find(|(name, _)| name == VARIABLE);
     let set = sets.iter().rev().find_map(|set| set.strip_prefix(KEY)?.strip_prefix('='));
-    let value = set.or(variable.map(|(_, value)| value.as_str()));
+    let value = set.or_else(|| variable.map(|(_, value)| value.as_str()));
 
     if !value.is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) {
         restrict_umask();
@@ -148,6 +148,7 @@ fn close(path: &Path, metadata: &Metadata) -> bool {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_methods)] // The tests use real directories.
 mod tests {
     use super::*;
 

@@ -170,7 +170,7 @@ fn retention() {
 fn lowered_retention_into_the_trash() {
     let mut fixture = Fixture::new();
     let with_trash = LogConfig { trash_ms: 100_000, ..large_segments() };
-    let lowered = LogConfig { retention_ms: Some(0), ..with_trash.clone() };
+    let lowered = LogConfig { retention_ms: Some(0), ..with_trash };
     fixture.log.set_config(with_trash.clone());
     fixture.log.review_retention(Timestamp(1), Timestamp(1));
     fixture.sync();
