@@ -376,6 +376,8 @@ scenarios! {
     }
     CREDENTIALS on (credentials::scram_between_brokers) {
         credentials::revoked_credential_stays_revoked,
+    }
+    LASTING_SESSIONS on (credentials::lasting_sessions) {
         credentials::deleted_user_loses_its_sessions,
     }
     ACLS on (acls::separate_controllers) {

@@ -47,6 +47,11 @@ pub(super) fn scram_between_brokers() -> ClusterSpec {
         .with("delegation.token.secret.key=key")
 }
 
+/// Without re-authentication, only a revocation ends a session.
+pub(super) fn lasting_sessions() -> ClusterSpec {
+    scram_between_brokers().with("connections.max.reauth.ms=0")
+}
+
 /// A controller is down and a broker is isolated during the changes, and both learn of them from a
 /// snapshot. Then each controller restarts without a quorum, and finally the cluster loses power.
 pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()> {
