@@ -42,7 +42,7 @@ pub(crate) struct Before {
 /// The subject of a request, and its response.
 #[derive(Debug)]
 pub(crate) enum Answer {
-    Fetch { offset: Offset, is_read_committed: bool, response: PartitionData },
+    Fetch { offset: Offset, is_read_committed: bool, response: Box<PartitionData> },
     ListOffsets(Timestamp, ListOffsetsPartitionResponse),
     EpochEnd(LeaderEpoch, EpochEndOffset),
 }

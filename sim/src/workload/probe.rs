@@ -139,7 +139,11 @@ pub(crate) async fn probe(world: &World, pool: &Pool, at: &TopicPartition) -> Op
             };
             let mut response = connection.call_at(&request, VERSION_WITH_TOPIC_NAMES).await.ok()?;
             let response = response.responses.pop()?.partitions.pop()?;
-            Answer::Fetch { offset, is_read_committed: isolation_level == 1, response }
+            Answer::Fetch {
+                offset,
+                is_read_committed: isolation_level == 1,
+                response: Box::new(response),
+            }
         }
     };
     world.observer.check_answer(at, &before, &answer);
