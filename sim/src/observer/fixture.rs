@@ -53,8 +53,9 @@ impl Fixture {
         Self::with(&[("min.insync.replicas", "2")])
     }
 
+    /// With a minimum ISR of 1, so that the elected replica commits records alone.
     pub(crate) fn unclean_allowed() -> Self {
-        Self::with(&[("unclean.leader.election.enable", "true")])
+        Self::with(&[("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true")])
     }
 
     pub(crate) fn with_sync_per_batch() -> Self {
