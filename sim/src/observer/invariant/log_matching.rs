@@ -199,7 +199,8 @@ mod tests {
 
     #[test]
     fn unclean_election_replaces_a_committed_log_that_ends_in_the_leaders_compaction_gap() {
-        let mut fixture = Fixture::with(&[("log.cleanup.policy", "compact")]);
+        let mut fixture =
+            Fixture::with(&[("min.insync.replicas", "1"), ("log.cleanup.policy", "compact")]);
         fixture.request_unclean().commit_isr(&[1], None).assign(1);
         fixture.append(1, 2).append(1, 2).append(1, 2).claim_high_watermark(1, 6);
         fixture.kill(1).compact(1, 1).commit_isr(&[2], Some(2)).assign(2);
