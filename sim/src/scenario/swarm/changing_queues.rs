@@ -122,6 +122,7 @@ pub(super) async fn check_fairness(part: &Part<'_>) -> Result<()> {
         .await;
         sent.into_iter().try_for_each(|(_, result)| result.map(drop))?;
     }
+
     let queue = Queue::new(world, cluster, &partitions[0].topic, QueueSettings::DEFAULT).await?;
     let mut member = Member::new(cluster, &queue.topic, "fair");
     let is_assigned = async || {
@@ -130,6 +131,12 @@ pub(super) async fn check_fairness(part: &Part<'_>) -> Result<()> {
         Ok(())
     };
     eventually(GROUP_PROGRESS, DRAIN_TIME_MAX, is_assigned).await?;
+
+    let leader_epochs = || -> Vec<_> {
+        let own = world.view.partitions().into_iter().filter(|(at, _)| partitions.contains(at));
+        own.map(|(_, partition)| partition.leader_epoch).collect()
+    };
+    let first_epochs = leader_epochs();
     let mut session =
         Session::connect(&queue, "fair", world.leader(&partitions[0]).await?.id()).await?;
     let fetch = Fetch {
@@ -157,6 +164,12 @@ pub(super) async fn check_fairness(part: &Part<'_>) -> Result<()> {
         }
     }
     session.close(Acknowledgements::new()).await?;
+
+    // A move by the balancer starts a new leader epoch. The partition then loads again, and misses turns.
+    if leader_epochs() != first_epochs {
+        return Ok(());
+    }
+
     let is_fair = turns.windows(count).all(|round| BTreeSet::from_iter(round).len() == count);
     require(
         is_fair,
