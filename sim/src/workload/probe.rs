@@ -80,6 +80,7 @@ pub(crate) async fn probe(world: &World, pool: &Pool, at: &TopicPartition) -> Op
     let Before { leader, leader_epoch: current_leader_epoch, start_min, end, .. } = before;
     let start = world.observer.highest_manifest(at).map_or(start_min, |it| it.start_offset);
     let (mut rng, connection) = (task_rng(), pool.connection(leader).await.ok()?);
+
     let near = [start, world.observer.local_start(at, leader), end][rng.gen_range(0..3)];
     let offset = match rng.gen_bool(0.5) {
         true => Offset((near.0 + rng.gen_range(-8..8)).clamp(0, end.0)),
@@ -87,6 +88,7 @@ pub(crate) async fn probe(world: &World, pool: &Pool, at: &TopicPartition) -> Op
     };
     let (batch, topic, partition) =
         (world.observer.committed_batch(at, offset), at.topic.clone(), at.partition);
+
     let answer = match (rng.gen_range(0..10), batch) {
         (0..2, Some(batch)) => {
             let leader_epoch = LeaderEpoch((batch.epoch.0 - rng.gen_range(0..2)).max(0));
@@ -146,6 +148,7 @@ pub(crate) async fn probe(world: &World, pool: &Pool, at: &TopicPartition) -> Op
             }
         }
     };
+
     world.observer.check_answer(at, &before, &answer);
     Some(answer)
 }

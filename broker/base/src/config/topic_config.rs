@@ -22,6 +22,7 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
     resolved.ages_from_arrival = image.ages_from_arrival(&config.static_overrides);
     resolved.retention_trash_ms = image.retention_trash_ms(&config.static_overrides);
+
     // A power loss must not leave a transaction's records or markers without the state that ends it.
     if depends_on_other_topics(topic)
         && has_synced_topic(image)
@@ -29,6 +30,7 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     {
         resolved.flush_messages = Some(1);
     }
+
     // A mirror notices a lowered retention of its source by the configs that it copies.
     if resolved.mirror.as_ref().is_some_and(|state| !state.is_stopped && !state.is_restore()) {
         resolved.source_retention_ms = resolved.retention_ms;
@@ -38,6 +40,7 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);
     }
+
     // `delete.retention.ms` must not pass for a tombstone before any consumer can read it.
     if resolved.mirror.as_ref().is_some_and(|state| state.is_restoring()) {
         (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
@@ -46,6 +49,7 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
         (resolved.remote.local_retention_ms, resolved.remote.local_retention_bytes) = (None, None);
         (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
     }
+
     resolved
 }
 
