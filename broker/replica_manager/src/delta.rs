@@ -508,7 +508,8 @@ impl<'a> ChangedConfigs<'a> {
         let names = resources.map(|resource| resource.name.as_str());
         let configured = names
             .chain([topic_config::DEPENDENT_TOPIC])
-            .filter_map(|name| Some(self.image.topics().get(name)?.id));
+            .flat_map(|name| [self.image.topics().get(name), self.image.dead_letter_topic(name)])
+            .filter_map(|topic| Some(topic?.id));
         Some(configured.chain(remote_logs.iter().chain(mirror_topics).copied()).collect())
     }
 
@@ -527,11 +528,14 @@ impl<'a> ChangedConfigs<'a> {
         let (topic_id, _) = partition.key();
         let is_affected_by_other_topics = topic_config::depends_on_other_topics(topic)
             && (!self.delta.configs.is_empty() || self.delta.features.is_some());
+        let is_configured =
+            |name: &str| self.delta.configs.contains_key(&ConfigResource::topic(name));
         let may_have_changed = self.all_topics
             || is_affected_by_other_topics
             || self.delta.remote_logs.contains(&topic_id)
             || self.delta.mirror_topics.contains(&topic_id)
-            || self.delta.configs.contains_key(&ConfigResource::topic(topic));
+            || is_configured(topic)
+            || self.image.dead_letter_source(topic).is_some_and(is_configured);
         if !may_have_changed {
             return None;
         }

@@ -36,7 +36,6 @@ use base::{
 };
 pub use committed::CommitState;
 pub(crate) use dropping::RemovedLog;
-pub use dropping::RetentionHold;
 pub use fetch::{
     read::{FetchOrigin, LogReadInfo, OwnRead, ReadSpec},
     records::{LocatedRecords, ReadShortcuts, Records},

@@ -216,8 +216,8 @@ async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
 
     for partition in partitions {
         let expiry_time = broker.cluster.clock.expiry_time();
-        let hold = holds.get(&partition.key()).copied();
-        partition.delete_old_segments(expiry_time, broker.env.clock.now(), hold).await;
+        let held_from = holds.get(&partition.key()).copied();
+        partition.delete_old_segments(expiry_time, broker.env.clock.now(), held_from).await;
     }
 }
 

@@ -8,23 +8,20 @@ use std::{
     sync::Arc,
 };
 
-use base::config::topic_config;
-use metadata::{MetadataVersion, config::has_default_retention};
+use metadata::MetadataVersion;
 use protocol::{Offset, PartitionIndex, Timestamp, TopicId};
-use replica_manager::partition::{Partition, RetentionHold};
+use replica_manager::partition::Partition;
 use tracing::warn;
 
 use crate::{api::Broker, coordinators::share::SHARE_STATE_TOPIC};
 
-/// Four weeks. A share group never expires, so one that nobody uses must not keep records for ever.
-const DELAY_MS_MAX: i64 = 28 * 24 * 3_600_000;
-
-/// The holds for one retention check of `partitions`, by the time `expiry_time`.
+/// The first offset that a share group has not finished, for each of `partitions` whose retention has
+/// to wait at `expiry_time`.
 pub(super) async fn find(
     broker: &Broker,
     partitions: &[Arc<Partition>],
     expiry_time: Timestamp,
-) -> BTreeMap<(TopicId, PartitionIndex), RetentionHold> {
+) -> BTreeMap<(TopicId, PartitionIndex), Offset> {
     // A share coordinator of the last release cannot be asked.
     let image = broker.cluster.metadata.owned_image();
     if image.metadata_version() < MetadataVersion::CURRENT
@@ -35,14 +32,12 @@ pub(super) async fn find(
 
     let (mut due, mut holds) = (Vec::new(), BTreeMap::new());
     for partition in partitions {
-        let topic = partition.topic().as_str();
-        if !topic_config::with_layers(&broker.config, &image, topic, has_default_retention) {
+        if !partition.waits_for_share_groups() {
             continue;
         }
 
         // Without a response nothing counts as finished, also if this broker is elected meanwhile.
-        let everything = RetentionHold { from: Offset(0), delay_ms: DELAY_MS_MAX };
-        holds.insert(partition.key(), everything);
+        holds.insert(partition.key(), Offset(0));
         if partition.has_expired_segments(expiry_time).await {
             due.push(partition.key());
         }
@@ -56,7 +51,7 @@ pub(super) async fn find(
         Ok(starts) => {
             for key in due {
                 match starts.lowest(key) {
-                    Some(from) => holds.insert(key, RetentionHold { from, delay_ms: DELAY_MS_MAX }),
+                    Some(from) => holds.insert(key, from),
                     None => holds.remove(&key),
                 };
             }

@@ -18,6 +18,8 @@ pub struct LogConfig {
     pub index_interval_bytes: u32,
     /// `retention.ms`: how long records are kept. `None` is unlimited.
     pub retention_ms: Option<i64>,
+    /// How much longer the owner may keep records for a share group.
+    pub retention_hold_ms: i64,
     /// If the topic was restored from a backup: the time from which `retention_ms` counts for older records.
     pub restored_at: Option<Timestamp>,
     /// Whether a segment's age counts from its arrival at the leader, if that is later than its timestamps.
@@ -88,6 +90,7 @@ impl Default for LogConfig {
             segment_index_bytes: 10 << 20,
             index_interval_bytes: 4096,
             retention_ms: Some(WEEK_MS),
+            retention_hold_ms: 0,
             restored_at: None,
             ages_from_arrival: false,
             trash_ms: 0,

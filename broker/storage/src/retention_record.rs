@@ -17,9 +17,11 @@ protocol::wire_struct! {
     /// The settings that decide which records a log keeps. The highest value of a type is no limit.
     #[derive(Copy, Eq)]
     Limits {
+        /// With the time for which it waits for share groups.
         retention_ms: i64 { 0.. },
         retention_bytes: u64 { 0.. },
         is_compacted: bool { 0.. },
+        ignores_arrival: bool { 0.., tag 0 },
     }
 }
 
@@ -53,20 +55,22 @@ protocol::wire_struct! {
         recorded_end: Offset { 0.. },
         /// The records before this offset are from before compaction. Their first one may come long after
         /// the change, because it waits for a roll. 0 once it has come.
-        uncompacted_end: Offset { 0.. },
+        uncompacted_end: Offset { 0.., tag 0 },
         /// The offset before which DeleteRecords has deleted the records.
-        deleted_before: Offset { 0.. },
+        deleted_before: Offset { 0.., tag 1 },
     }
 }
 
 impl Limits {
     pub(crate) fn of(config: &LogConfig) -> Self {
         let retention_ms = config.retention_ms.or(config.source_retention_ms);
+        let retention_ms = retention_ms.map(|ms| ms.saturating_add(config.retention_hold_ms));
         let retention_bytes = config.retention_bytes.or(config.source_retention_bytes);
         Self {
             retention_ms: retention_ms.filter(|_| config.delete).unwrap_or(i64::MAX),
             retention_bytes: retention_bytes.filter(|_| config.delete).unwrap_or(u64::MAX),
             is_compacted: config.compact,
+            ignores_arrival: !config.ages_from_arrival,
         }
     }
 
@@ -75,6 +79,7 @@ impl Limits {
             retention_ms: self.retention_ms.max(other.retention_ms),
             retention_bytes: self.retention_bytes.max(other.retention_bytes),
             is_compacted: self.is_compacted && other.is_compacted,
+            ignores_arrival: self.ignores_arrival && other.ignores_arrival,
         }
     }
 }
@@ -112,12 +117,14 @@ impl RetentionRecord {
             return RetentionChange::default();
         }
 
-        let Limits { retention_ms, retention_bytes, is_compacted } = self.former_limits;
+        let Limits { retention_ms, retention_bytes, is_compacted, ignores_arrival } =
+            self.former_limits;
         RetentionChange {
             changed_at: self.changed_at,
             retention_ms,
             retention_bytes: i64::try_from(retention_bytes).unwrap_or(i64::MAX),
             is_compacted,
+            ignores_arrival,
             uncompacted_end: self.uncompacted_end,
         }
     }
@@ -135,8 +142,8 @@ impl RetentionRecord {
             i64::MAX => u64::MAX,
             bytes => bytes.unsigned_abs(),
         };
-        let RetentionChange { retention_ms, is_compacted, .. } = *change;
-        let former = Limits { retention_ms, retention_bytes, is_compacted };
+        let RetentionChange { retention_ms, is_compacted, ignores_arrival, .. } = *change;
+        let former = Limits { retention_ms, retention_bytes, is_compacted, ignores_arrival };
         self.former_limits = self.former_limits.most_generous(former);
         self.changed_at = self.changed_at.max(change.changed_at);
     }
@@ -145,6 +152,7 @@ impl RetentionRecord {
     pub(crate) fn is_lowered(&self) -> bool {
         self.limits.retention_ms < self.former_limits.retention_ms
             || self.limits.retention_bytes < self.former_limits.retention_bytes
+            || (self.limits.ignores_arrival && !self.former_limits.ignores_arrival)
     }
 
     /// Whether recent settings did not compact the log, and the present ones do.
@@ -240,7 +248,7 @@ mod tests {
     const DAY: i64 = 1000;
 
     fn keeping(retention_ms: i64) -> Limits {
-        Limits { retention_ms, retention_bytes: u64::MAX, is_compacted: false }
+        Limits { retention_ms, retention_bytes: u64::MAX, ..Limits::default() }
     }
 
     fn is_lowered_at(record: &mut RetentionRecord, time: i64) -> bool {
@@ -294,6 +302,24 @@ mod tests {
         };
         assert_eq!(after(keeping(700), compacted), (false, true));
         assert_eq!(after(compacted, keeping(700)), (true, false));
+    }
+
+    #[test]
+    fn end_of_the_wait_for_share_groups_or_of_arrival_times_lowers_the_retention() {
+        let config = |retention_ms, retention_hold_ms, ages_from_arrival| LogConfig {
+            retention_ms: Some(retention_ms),
+            retention_hold_ms,
+            ages_from_arrival,
+            ..LogConfig::default()
+        };
+        let is_lowered_by = |after: LogConfig| {
+            let mut record = RetentionRecord::new(Limits::of(&config(7, 28, true)));
+            record.set_limits(Limits::of(&after));
+            record.is_lowered()
+        };
+
+        let changes = [config(14, 0, true), config(35, 0, true), config(7, 28, false)];
+        assert_eq!(changes.map(is_lowered_by), [true, false, true]);
     }
 
     #[test]

@@ -126,7 +126,9 @@ impl Produce {
         self.transactions.check(&options)?;
         let (name, files) = self.topic_and_files();
         let framing = self.framing();
-        let input = Input::new(&files, framing.clone(), options.request_bytes_max);
+        let expansion = if self.replay.replay { replay::LINE_BYTES_PER_BYTE_MAX } else { 1 };
+        let record_bytes_max = options.request_bytes_max.saturating_mul(expansion);
+        let input = Input::new(&files, framing.clone(), record_bytes_max);
         let size = input.size_in_bytes().map_err(|error| self.explain_missing_file(error))?;
         let builder = self.recipe.builder(name.clone());
         if self.encoding.encodes_keys() && !builder.has_keys() && !self.replay.replay {

@@ -7,8 +7,9 @@
 use protocol::{BrokerId, Timestamp, api::describe_upgrade::DescribeUpgradeResponse};
 
 use crate::{
-    AUTO_UPGRADE_KEY, BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion,
+    AUTO_UPGRADE_KEY, BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion, Settings,
     config::Overrides,
+    election::TopicConfigs,
     record::{BrokerFeature, FeatureLevelRecord},
 };
 
@@ -106,6 +107,7 @@ impl ClusterImage {
         &self,
         controllers: &[NodeBuild],
         now: TimeBounds,
+        settings: &Settings,
     ) -> Option<FeatureLevelRecord> {
         if self.metadata_version() != MetadataVersion::PREVIOUS {
             return None;
@@ -123,7 +125,9 @@ impl ClusterImage {
                 ..record(MetadataVersion::PREVIOUS)
             }),
             Some(since) => {
-                (now.earliest >= due_at(since)).then(|| record(MetadataVersion::CURRENT))
+                let is_due = now.earliest >= due_at(since);
+                (is_due && self.writes_stopped_by_upgrade(settings).is_none())
+                    .then(|| record(MetadataVersion::CURRENT))
             }
         }
     }
@@ -134,6 +138,7 @@ impl ClusterImage {
         &self,
         controllers: &[NodeBuild],
         now: Timestamp,
+        settings: &Settings,
     ) -> DescribeUpgradeResponse {
         let mut response = DescribeUpgradeResponse::default();
         if self.metadata_version() == MetadataVersion::CURRENT {
@@ -169,7 +174,31 @@ impl ClusterImage {
                 .blockers
                 .push(format!("{AUTO_UPGRADE_KEY} is false for node {}", ids.join(", ")));
         }
+        response.blockers.extend(self.writes_stopped_by_upgrade(settings));
         response
+    }
+
+    /// Names a partition that takes `acks=all` now, and would lack replicas for the next level's minimum ISR.
+    pub(crate) fn writes_stopped_by_upgrade(&self, settings: &Settings) -> Option<String> {
+        let level = MetadataVersion::CURRENT;
+        let mut raised = self.clone();
+        raised.replay(&FeatureLevelRecord::new(MetadataVersion::FEATURE, level.level()).into());
+        let mut configs_now = TopicConfigs::new(self, settings);
+        let mut configs_then = TopicConfigs::new(&raised, settings);
+
+        self.topics().iter().find_map(|topic| {
+            let (now, then) = (configs_now.of(topic), configs_then.of(topic));
+            let (index, _) = topic.partitions().find(|(_, partition)| {
+                let stopping = partition.effective_min_insync_replicas(now)
+                    ..partition.effective_min_insync_replicas(then);
+                partition.leader.is_some() && stopping.contains(&partition.isr.len())
+            })?;
+            Some(format!(
+                "{}-{index} has too few in-sync replicas for the minimum of metadata.version {level}, and \
+                 would refuse writes (bring its replicas back, or set min.insync.replicas on the topic)",
+                topic.name
+            ))
+        })
     }
 
     fn upgrade_blockers(&self, controllers: &[NodeBuild]) -> Blockers {

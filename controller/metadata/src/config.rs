@@ -48,9 +48,7 @@ pub use remote::{REMOTE_STORAGE_ENABLE, RemoteConfig};
 pub(crate) use remote::{affects_remote_limits, validate_remote_limits};
 pub use sasl_keys::is_sasl_key;
 pub use schemas::{SCHEMA_KEYS, SubjectStrategy};
-pub use share::{
-    DeadLetterTopic, ShareDelivery, ShareOffsetReset, ShareOverrides, has_default_retention,
-};
+pub use share::{DeadLetterTopic, ShareDelivery, ShareOffsetReset, ShareOverrides};
 pub use shared::{MIN_INSYNC_REPLICAS, SHARED_KEYS, parse_shared_feature, shared_value_features};
 pub(crate) use shared::{caution, shared_values};
 pub use streams::StreamsOverrides;

@@ -29,7 +29,7 @@ crate::config_keys! {
     "ottla.dead.letter.source": String = null;
 }
 
-/// Thirty days, which outlast a holiday. A source with a longer retention passes that on.
+/// Thirty days, which outlast a holiday.
 const RETENTION_MS_MIN: i64 = 30 * 24 * 3_600_000;
 
 /// The settings under which no default of the brokers refuses or removes a letter. A letter is larger
@@ -48,6 +48,12 @@ const DURABILITY_KEYS: [&str; 3] = ["flush.messages", "flush.ms", "min.insync.re
 fn source_in<'a>(topic: &str, configs: &'a Overrides) -> Option<&'a str> {
     let source = configs.get(DEAD_LETTER_SOURCE)?;
     names(source).any(|name| name.as_str() == topic).then_some(source.as_str())
+}
+
+/// The retention of a dead-letter topic that sets none. `None` is unlimited.
+#[must_use]
+pub fn dead_letter_retention_ms(source: &TopicConfig) -> Option<i64> {
+    source.retention_ms.map(|ms| ms.max(RETENTION_MS_MIN))
 }
 
 /// Refuses a change of configs that would put a topic's records under other ACLs.
@@ -126,10 +132,7 @@ impl ClusterImage {
         // The source may still list replicas on brokers that have left or are cordoned.
         let replicas = source.replication_factor_max().min(self.usable_brokers());
 
-        let retention_ms = TopicConfig::resolve(layers).retention_ms;
-        let retention_ms = retention_ms.map_or(-1, |ms| ms.max(RETENTION_MS_MIN)).to_string();
-        let own =
-            [(DEAD_LETTER_SOURCE, source.name.as_str()), ("retention.ms", retention_ms.as_str())];
+        let own = [(DEAD_LETTER_SOURCE, source.name.as_str())];
         let inherited = DURABILITY_KEYS
             .into_iter()
             .filter_map(|key| Some((key, layers.topic.get(key)?.as_str())));

@@ -46,7 +46,7 @@ mod test_cluster;
 
 pub use cordon::{CORDONED_LOG_DIRS, Cordon};
 pub use damage_event::DamageEvent;
-pub use dead_letters::DEAD_LETTER_SOURCE;
+pub use dead_letters::{DEAD_LETTER_SOURCE, dead_letter_retention_ms};
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTION_KEYS, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX,

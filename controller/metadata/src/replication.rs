@@ -4,12 +4,12 @@
 //! cluster. With three replicas, `acks=all` needs two: one broker may then be down, and an
 //! acknowledged record still survives the loss of a disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{TopicId, TopicName, effective_min_insync_replicas};
+use protocol::{BrokerId, TopicId, TopicName, effective_min_insync_replicas};
 
 use crate::{
-    ClusterImage, MetadataVersion, SCHEMAS_TOPIC, Topic,
+    ClusterImage, MetadataVersion, Partition, SCHEMAS_TOPIC, Topic,
     auto_upgrade::supports_current,
     config::{ConfigEntry, ConfigSource, MIN_INSYNC_REPLICAS, Overrides},
     generation::reports::INTERNAL_TOPICS,
@@ -130,6 +130,7 @@ impl ClusterImage {
     }
 
     /// The topics that have fewer replicas than they are to have on the active brokers, with that number.
+    /// A topic whose replicas share a rack while another has none of them is among these.
     #[must_use]
     pub fn topics_to_grow(&self) -> BTreeMap<TopicName, usize> {
         // The registration of an older release lacks the factors that its configuration sets.
@@ -138,15 +139,39 @@ impl ClusterImage {
         }
 
         let active = self.brokers().iter().filter(|broker| broker.is_active());
-        let open = active.filter(|broker| !self.is_cordoned(broker.id)).count();
+        let open: Vec<_> =
+            active.map(|broker| broker.id).filter(|id| !self.is_cordoned(*id)).collect();
+        let has_racks = self.brokers().iter().all(|broker| broker.rack.is_some());
+        let open_racks =
+            if has_racks { self.racks_of(open.iter().copied()) } else { BTreeSet::new() };
+
         let to_grow = |topic: &Topic| {
-            let factor = self.growth_target(topic)?.min(open);
+            let target = self.growth_target(topic)?;
+            let factor = target.min(open.len());
+            let must_grow = |partition: &Partition| {
+                let count = partition.target_replicas().count();
+                count < factor || (count <= target && self.lacks_rack(partition, &open_racks))
+            };
             let mut partitions = topic.partitions();
-            let is_short =
-                partitions.any(|(_, partition)| partition.target_replicas().count() < factor);
-            is_short.then(|| (topic.name.clone(), factor))
+            partitions
+                .any(|(_, partition)| must_grow(partition))
+                .then(|| (topic.name.clone(), factor))
         };
         self.topics().iter().filter_map(to_grow).collect()
+    }
+
+    /// Whether a replica could move into one of `open_racks` that has none, and leave no rack empty.
+    fn lacks_rack(&self, partition: &Partition, open_racks: &BTreeSet<&str>) -> bool {
+        if open_racks.len() < 2 {
+            return false;
+        }
+        let racks = self.racks_of(partition.target_replicas());
+        racks.len() < partition.target_replicas().count() && !open_racks.is_subset(&racks)
+    }
+
+    /// The racks of those of the brokers that have one.
+    pub(crate) fn racks_of(&self, brokers: impl Iterator<Item = BrokerId>) -> BTreeSet<&str> {
+        brokers.filter_map(|id| self.brokers().get(id)?.rack.as_deref()).collect()
     }
 
     /// The record that sets whether a topic grows. `None` if that changes nothing, or cannot be stored yet.

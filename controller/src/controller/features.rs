@@ -52,7 +52,10 @@ impl Controller {
             });
         }
 
-        self.decide(move |image, _| image.update_features(&request, version)).await
+        self.decide(move |image, context| {
+            image.update_features(&request, version, context.settings)
+        })
+        .await
     }
 
     /// Handles DescribeUpgrade.
@@ -70,6 +73,6 @@ impl Controller {
 
         let controllers = controller_builds(&self.survey, &self.settings, SURVEY_TIME_MAX).await;
         let now = self.clock.bounds().map_or_else(|| self.clock.own.stamp_time(), |now| now.latest);
-        Ok(self.image().describe_upgrade(&controllers, now))
+        Ok(self.image().describe_upgrade(&controllers, now, &self.settings))
     }
 }

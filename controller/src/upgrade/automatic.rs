@@ -72,12 +72,13 @@ impl AutoUpgrade {
         let controllers = controller_builds(&self.survey, &self.settings, REQUEST_TIMEOUT).await;
 
         // Even a decision without records would cost a round trip to the quorum.
-        if self.published.current().image.auto_upgrade(&controllers, now).is_none() {
+        if self.published.current().image.auto_upgrade(&controllers, now, &self.settings).is_none()
+        {
             return;
         }
 
-        let decided = self.proposer.submit(move |image, _| {
-            let record = image.auto_upgrade(&controllers, now);
+        let decided = self.proposer.submit(move |image, context| {
+            let record = image.auto_upgrade(&controllers, now, context.settings);
             Decision { records: record.iter().cloned().map(Into::into).collect(), response: record }
         });
         let Ok(Some(record)) = decided.await else { return };

@@ -3,13 +3,14 @@
 
 use metadata::{
     ClusterImage, ConfigResource, Topic,
-    config::{ConfigEntry, Layers, TopicConfig, describe_topic},
-    replication,
+    config::{ConfigEntry, ConfigSource, Layers, TopicConfig, describe_topic},
+    dead_letter_retention_ms, replication,
 };
 
 use crate::config::BrokerConfig;
 
 const FLUSH_MESSAGES: &str = "flush.messages";
+const RETENTION_MS: &str = "retention.ms";
 
 /// The topic's effective configuration. While a disaster recovery is open it deletes nothing,
 /// because the recovered settings may be older than the ones that the records were kept under.
@@ -19,6 +20,13 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     resolved.remote_log = topic_id.and_then(|id| image.remote_logs().active(id)).cloned();
     // The controller refuses the combination, but cannot see this broker's static default.
     resolved.cleanup_policy.compact &= resolved.remote_log.is_none();
+    if resolved.remote_log.is_some() {
+        resolved.retention_hold_ms = 0;
+    }
+    if let Some(source) = retention_source(config, image, topic) {
+        resolved.retention_ms = dead_letter_retention_ms(&source);
+    }
+
     resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
     resolved.ages_from_arrival = image.ages_from_arrival(&config.static_overrides);
     resolved.retention_trash_ms = image.retention_trash_ms(&config.static_overrides);
@@ -58,7 +66,26 @@ pub fn describe(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Vec
     let mut entries = with_layers(config, image, topic, describe_topic);
     let factor = image.topics().get(topic).map_or(1, Topic::replication_factor_max);
     replication::describe_defaults(&mut entries, factor);
+
+    if let Some(source) = retention_source(config, image, topic)
+        && let Some(entry) = entries.iter_mut().find(|entry| entry.name == RETENTION_MS)
+    {
+        entry.value = Some(dead_letter_retention_ms(&source).unwrap_or(-1).to_string());
+        entry.source = ConfigSource::Default;
+        entry.synonyms.clear();
+    }
     entries
+}
+
+/// The configuration of the source of a dead-letter topic that sets no retention of its own.
+fn retention_source(
+    config: &BrokerConfig,
+    image: &ClusterImage,
+    topic: &str,
+) -> Option<TopicConfig> {
+    let source = image.dead_letter_source(topic)?;
+    let is_unset = image.configs().get(&ConfigResource::topic(topic), RETENTION_MS).is_none();
+    is_unset.then(|| with_layers(config, image, source, TopicConfig::resolve))
 }
 
 /// The one topic whose configuration depends on that of others.
@@ -93,7 +120,9 @@ pub fn with_layers<T>(
 
 #[cfg(test)]
 mod tests {
-    use metadata::record::{MirrorTopicRecord, RecoveryRecord, RemoteLogRecord, TopicRecord};
+    use metadata::record::{
+        ConfigRecord, MirrorTopicRecord, RecoveryRecord, RemoteLogRecord, TopicRecord,
+    };
     use protocol::Uuid;
 
     use super::*;
@@ -115,6 +144,33 @@ mod tests {
 
         image.replay(&RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into());
         assert_eq!(resolve(&config, &image, "t").remote.local_retention_ms, None);
+    }
+
+    #[test]
+    fn dead_letters_stay_as_long_as_their_source_does_now() {
+        const LETTERS: &str = "__jobs.dead-letters";
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let mut image = ClusterImage::default();
+        let mut retention_after = |topic: &str, name: &str, value: &str| {
+            let record = ConfigRecord {
+                resource_type: ConfigResource::topic(topic).kind.code(),
+                resource_name: topic.to_owned(),
+                name: name.to_owned(),
+                value: Some(value.to_owned()),
+            };
+            image.replay(&record.into());
+
+            let resolved = resolve(&config, &image, LETTERS).retention_ms.unwrap_or(-1);
+            let mut described = describe(&config, &image, LETTERS).into_iter();
+            let entry = described.find(|entry| entry.name == RETENTION_MS).unwrap();
+            assert_eq!(entry.value, Some(resolved.to_string()));
+            resolved
+        };
+
+        assert_eq!(retention_after(LETTERS, "ottla.dead.letter.source", "jobs"), 2_592_000_000);
+        assert_eq!(retention_after("jobs", RETENTION_MS, "9000000000"), 9_000_000_000);
+        assert_eq!(retention_after("jobs", RETENTION_MS, "-1"), -1);
+        assert_eq!(retention_after(LETTERS, RETENTION_MS, "5"), 5);
     }
 
     #[test]

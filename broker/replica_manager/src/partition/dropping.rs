@@ -51,15 +51,6 @@ pub(crate) enum RemovedLog<Entry = TrashEntry> {
     Deleted(Removal),
 }
 
-/// Records that outlast `retention.ms`, because a share group has not finished them.
-#[derive(Clone, Copy, Debug)]
-pub struct RetentionHold {
-    /// The first of them.
-    pub from: Offset,
-    /// How much longer they stay.
-    pub delay_ms: i64,
-}
-
 impl PartitionState {
     /// Drops the records that the replica decides on. The caller's job removes their bytes, if it has one.
     pub(super) fn drop_records(&mut self, reason: &DropReason) -> Result<DropJob, Refusal> {
@@ -211,12 +202,13 @@ impl Partition {
     /// Deletes the segments that retention or the log start offset has made obsolete. None above the
     /// last stable offset goes: its transaction could still commit, without its first records.
     ///
-    /// Segments expire by `expiry_time`. `now` is the creation time of a new active segment.
+    /// Segments expire by `expiry_time`. `now` is the creation time of a new active segment. A share group
+    /// has not finished the records from `held_from` on.
     pub async fn delete_old_segments(
         self: &Arc<Self>,
         expiry_time: Timestamp,
         now: Timestamp,
-        hold: Option<RetentionHold>,
+        held_from: Option<Offset>,
     ) {
         let must_store = self.review_retention(expiry_time);
 
@@ -226,13 +218,16 @@ impl Partition {
         let end = {
             let mut state = self.state();
             // One broker's wrong clock or default must not cost a copy. A disk that fills up cannot wait for a leader.
-            let follows = state.replica.leader().is_err()
-                && self.log_dir.disk_space_state() == DiskSpaceState::Normal;
+            let has_space = self.log_dir.disk_space_state() == DiskSpaceState::Normal;
+            let follows = state.replica.leader().is_err() && has_space;
             state.log.set_follows_start(follows);
-            state.replica.last_stable_offset()
+
+            let undecided_from = state.log.check_source_start().filter(|_| has_space);
+            let stable_end = state.replica.last_stable_offset();
+            undecided_from.map_or(stable_end, |from| from.min(stable_end))
         };
         // Delete a few segments at a time, so that syncs can run in between.
-        for (expiry_time, end) in self.retention_passes(expiry_time, end, hold) {
+        for (expiry_time, end) in self.retention_passes(expiry_time, end, held_from) {
             let step = async move |partition: Arc<Self>| {
                 partition.delete_segment_batch(expiry_time, now, end).await
             };
@@ -254,15 +249,21 @@ impl Partition {
         &self,
         expiry_time: Timestamp,
         end: Offset,
-        hold: Option<RetentionHold>,
+        held_from: Option<Offset>,
     ) -> Vec<(Timestamp, Offset)> {
-        match hold.filter(|_| self.log_dir.disk_space_state() == DiskSpaceState::Normal) {
-            Some(RetentionHold { from, delay_ms }) => {
-                let delayed = Timestamp(expiry_time.0.saturating_sub(delay_ms));
+        match held_from.filter(|_| self.log_dir.disk_space_state() == DiskSpaceState::Normal) {
+            Some(from) => {
+                let hold_ms = self.state().config.retention_hold_ms;
+                let delayed = Timestamp(expiry_time.0.saturating_sub(hold_ms));
                 vec![(expiry_time, end.min(from.max(Offset(0)))), (delayed, end)]
             }
             None => vec![(expiry_time, end)],
         }
+    }
+
+    /// Whether retention waits for the records that a share group has not finished.
+    pub fn waits_for_share_groups(&self) -> bool {
+        self.state().config.retention_hold_ms > 0
     }
 
     /// Whether this replica leads, and retention would delete a segment by `expiry_time`.

@@ -328,6 +328,7 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         segment_index_bytes: config.segment_index_bytes,
         index_interval_bytes: config.index_interval_bytes,
         retention_ms: config.retention_ms,
+        retention_hold_ms: config.retention_hold_ms,
         restored_at: config.restored_at(),
         ages_from_arrival: config.ages_from_arrival,
         trash_ms: config.retention_trash_ms,

@@ -135,6 +135,16 @@ const CHANGES: &[Change] = &[
         },
     },
     Change {
+        moment: Moment::NewLevel,
+        previous: ("log.retention.hours", "168"),
+        effect: |config, facts| {
+            let is_set = |key: &&str| facts.value(config, key).is_some();
+            let waits = facts.has_topic("__share_group_state")
+                && !["log.retention.ms", "log.retention.minutes"].iter().any(is_set);
+            waits.then(|| "the default retention waits up to 28 days for share groups".to_owned())
+        },
+    },
+    Change {
         moment: Moment::Restart,
         previous: ("ottla.admin.login.required", "false"),
         effect: |config, _| {
@@ -194,7 +204,9 @@ impl Change {
         }
 
         let effect = (self.effect)(config, facts)?;
-        let remedy = format!("none, unless you need the previous behaviour: {key}={value}");
+        let remedy = format!(
+            "none, unless you need the previous behaviour: {key}={value} in server.properties"
+        );
         Some(self.moment.about().warning(effect, remedy))
     }
 }

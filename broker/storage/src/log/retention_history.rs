@@ -28,12 +28,18 @@ pub(super) struct RetentionHistory {
     pub(super) record: RetentionRecord,
     has_unstored_arrival: bool,
     has_unstored_change: bool,
+    start_at_last_check: Offset,
 }
 
 impl RetentionHistory {
     pub(super) fn new(config: &LogConfig) -> Box<Self> {
         let record = RetentionRecord::new(Limits::of(config));
-        Box::new(Self { record, has_unstored_arrival: false, has_unstored_change: true })
+        Box::new(Self {
+            record,
+            has_unstored_arrival: false,
+            has_unstored_change: true,
+            start_at_last_check: Offset(0),
+        })
     }
 }
 
@@ -75,6 +81,16 @@ impl Log {
     #[must_use]
     pub fn trashed_offsets(&self) -> Range<Offset> {
         self.history.record.trashed()
+    }
+
+    /// Notes a retention check. Returns the offset from which segments have to await the next one: a mirror
+    /// follows its source's log start at once, but learns only later whether a lowered retention moved it.
+    pub fn check_source_start(&mut self) -> Option<Offset> {
+        let checked =
+            std::mem::replace(&mut self.history.start_at_last_check, self.log_start_offset);
+        let has_followed = self.start_reason == StartReason::MirrorSource;
+        (has_followed && self.config.trash_ms > 0 && checked < self.log_start_offset)
+            .then_some(checked)
     }
 
     /// Sends the segments with these offsets to the trash, once the log start offset has passed them.

@@ -17,6 +17,9 @@ use serdes::{Encoder, Part, Registry, SchemaId};
 use super::encoding::Encoders;
 use crate::registry::off_runtime;
 
+/// How much longer than its record a line may be. JSON writes a control character in six bytes.
+pub(super) const LINE_BYTES_PER_BYTE_MAX: usize = 8;
+
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Replay")]
 pub(super) struct ReplayFlags {

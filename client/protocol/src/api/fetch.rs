@@ -169,6 +169,7 @@ crate::api! {
         retention_ms: i64 { 15.. },
         retention_bytes: i64 { 15.. },
         is_compacted: bool { 15.. },
+        ignores_arrival: bool { 15.. },
         /// The records before this offset are from before compaction, and await their first.
         uncompacted_end: Offset { 15.. },
     }

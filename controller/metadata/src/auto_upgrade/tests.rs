@@ -63,14 +63,19 @@ impl Cluster {
     fn check_between_days(&mut self, earliest: i64, latest: i64) -> MetadataVersion {
         let [earliest, latest] = [earliest, latest].map(|day| Timestamp(day * DAY_MS));
         let now = TimeBounds { earliest, latest };
-        if let Some(record) = self.image.auto_upgrade(&[self.controller], now) {
+        if let Some(record) = self.image.auto_upgrade(&[self.controller], now, &Settings::default())
+        {
             self.image.replay(&record.into());
         }
         self.image.metadata_version()
     }
 
     fn described_on_day(&self, day: i64) -> DescribeUpgradeResponse {
-        self.image.describe_upgrade(&[self.controller], Timestamp(day * DAY_MS))
+        self.image.describe_upgrade(
+            &[self.controller],
+            Timestamp(day * DAY_MS),
+            &Settings::default(),
+        )
     }
 }
 

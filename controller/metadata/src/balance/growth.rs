@@ -1,6 +1,6 @@
-//! Adds replicas to the topics that grow with the cluster ([`ClusterImage::topics_to_grow`]).
+//! Adds replicas and racks to the topics that grow with the cluster ([`ClusterImage::topics_to_grow`]).
 //!
-//! Growth only adds replicas, so unlike the balancer it waits for no settled cluster. Its moves are
+//! Growth only adds protection, so unlike the balancer it waits for no settled cluster. Its moves are
 //! ordinary reassignments: they are throttled, and the minimum ISR rises only when one completes.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};

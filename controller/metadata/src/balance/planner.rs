@@ -18,6 +18,8 @@ mod counts;
 mod model;
 mod placement;
 
+use protocol::TopicName;
+
 use self::{
     counts::{Cost, Item},
     model::Model,
@@ -72,7 +74,7 @@ pub fn plan(layout: &Layout, goals: &Goals) -> Plan {
     // A step for a later goal can make one for an earlier goal possible.
     loop {
         let mut has_changed = model.with_work(&mut replica_work, |model| {
-            let has_spread = goals.rebalances && model.spread_over_racks();
+            let has_spread = goals.rebalances && model.spread_over_racks(|_| true);
             model.even_out(Item::Replica, costs) | has_spread
         });
         if let Some(gap_min) = goals.bytes_gap_min.filter(|_| !has_changed && replica_work > 0) {
@@ -94,10 +96,14 @@ pub fn plan(layout: &Layout, goals: &Goals) -> Plan {
     }
 }
 
-/// Plans only the further replicas of the layout's topics to grow.
+/// Plans only the further replicas and racks of the layout's topics to grow.
 pub(super) fn plan_growth(layout: &Layout) -> Vec<Move> {
     let mut model = Model::new(layout);
     model.grow(layout);
+
+    let mut work = Goals::EVACUATE.work_max;
+    let is_growing = |topic: &TopicName| layout.topics_to_grow.contains_key(topic);
+    model.with_work(&mut work, |model| model.spread_over_racks(is_growing));
     model.moves()
 }
 

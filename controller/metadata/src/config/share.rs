@@ -180,13 +180,6 @@ fn broker_text<'a>(layers: &Layers<'a>, key: &str) -> Option<&'a str> {
     sources.into_iter().find_map(|source| source.get(key)).map(|text| text.trim())
 }
 
-/// Whether neither a topic nor the broker sets the topic's `retention.ms`. Only that retention waits for
-/// share groups.
-#[must_use]
-pub fn has_default_retention(layers: &Layers<'_>) -> bool {
-    super::topic_key("retention.ms").is_some_and(|def| layers.set_topic_value(def).is_none())
-}
-
 /// Gives the keys whose defaults depend on other keys their effective values.
 pub(super) fn describe_derived(layers: &Layers<'_>, entries: &mut [ConfigEntry]) {
     let delivery = ShareDelivery::resolve(layers);

@@ -10,6 +10,9 @@ use super::{
 };
 use crate::record::{MirrorTopicRecord, RemoteLogRecord};
 
+/// Four weeks. A share group never expires, so one that nobody uses must not keep records for ever.
+const RETENTION_HOLD_MS: i64 = 28 * 24 * 3_600_000;
+
 /// The effective configuration of a topic.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicConfig {
@@ -59,6 +62,8 @@ pub struct TopicConfig {
     pub remote_log: Option<Arc<RemoteLogRecord>>,
     /// The size limit of a partition's log. `None` means unlimited.
     pub retention_bytes: Option<u64>,
+    /// How long the retention waits for share groups. Only the default retention does.
+    pub retention_hold_ms: i64,
     /// The age limit of records. `None` means unlimited.
     pub retention_ms: Option<i64>,
     /// For how long after a stricter setting the removed records go to the trash. It depends on the
@@ -176,6 +181,10 @@ impl TopicConfig {
             remote: RemoteConfig::resolve(&value),
             remote_log: None,
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),
+            retention_hold_ms: match layers.set_topic_value(key("retention.ms")) {
+                Some(_) => 0,
+                None => RETENTION_HOLD_MS,
+            },
             retention_ms: Some(long("retention.ms")).filter(|ms| *ms >= 0),
             retention_trash_ms: 0,
             schema_validation: schemas::resolve(&value),

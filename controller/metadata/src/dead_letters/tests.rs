@@ -45,17 +45,13 @@ fn topic_is_as_durable_as_its_source_and_keeps_every_letter() {
     }
     let configs = [("retention.ms", "1000"), ("min.insync.replicas", "2")];
     create(&mut cluster, topic("jobs", 4, 2, &configs));
-    create(&mut cluster, topic("audits", 1, 1, &[("retention.ms", "-1")]));
     assert!(cluster.image.dead_letter_topic("jobs").is_none());
 
     assert_eq!(create_for(&mut cluster, "jobs"), PLAIN_NAME);
     let config = config_of(&cluster, PLAIN_NAME);
     assert_eq!(cluster.partition(PLAIN_NAME, 0).replicas.len(), 2);
-    assert_eq!((config.retention_ms, config.retention_bytes), (Some(RETENTION_MS_MIN), None));
+    assert_eq!(config.retention_bytes, None);
     assert_eq!((config.min_insync_replicas, config.cleanup_policy.compact), (Some(2), false));
-
-    let unlimited = create_for(&mut cluster, "audits");
-    assert_eq!(config_of(&cluster, &unlimited).retention_ms, None);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use protocol::{
 
 use super::{Decision, Refusal};
 use crate::{
-    AUTO_UPGRADE_KEY, ClusterImage, Feature, MetadataRecord, MetadataVersion,
+    AUTO_UPGRADE_KEY, ClusterImage, Feature, MetadataRecord, MetadataVersion, Settings,
     record::FeatureLevelRecord,
 };
 
@@ -55,9 +55,10 @@ impl ClusterImage {
         &self,
         request: &UpdateFeaturesRequest,
         version: i16,
+        settings: &Settings,
     ) -> Decision<UpdateFeaturesResponse> {
         let Decision { records, response } = match parse_updates(request, version) {
-            Ok(updates) => self.finalise_features(&updates, request.validate_only),
+            Ok(updates) => self.finalise_features(&updates, request.validate_only, settings),
             Err(refusal) => Decision::unchanged(Err(refusal)),
         };
         let mut result_message = UpdateFeaturesResponse::default();
@@ -81,12 +82,20 @@ impl ClusterImage {
         &self,
         updates: &[FeatureUpdate],
         validate_only: bool,
+        settings: &Settings,
     ) -> Decision<Result<(), Refusal>> {
         let mut records = Vec::new();
         for update in updates {
             if let Err(refusal) = self.validate_update(update) {
                 return Decision::unchanged(Err(refusal));
             }
+            if update.name == MetadataVersion::FEATURE
+                && update.level > self.metadata_version().level()
+                && let Some(reason) = self.writes_stopped_by_upgrade(settings)
+            {
+                return Decision::unchanged(Err(Refusal::new(ErrorCode::PolicyViolation, reason)));
+            }
+
             if update.level != self.features().level(&update.name) {
                 let record = FeatureLevelRecord::new(update.name.clone(), update.level);
                 records.push(record.into());

@@ -31,7 +31,7 @@ impl ClusterImage {
     /// Decides an AlterPartitionReassignments request. Each partition succeeds or fails on its own,
     /// unless the request is atomic. A target that needs no copying takes effect at once.
     ///
-    /// A topic whose replication factor the request lowers stops growing with the cluster.
+    /// A topic that the request gives fewer replicas, or fewer racks, stops growing with the cluster.
     pub fn alter_partition_reassignments(
         &self,
         request: &AlterPartitionReassignmentsRequest,
@@ -58,7 +58,7 @@ impl ClusterImage {
         decision
     }
 
-    /// Whether the target has fewer replicas than the partition, or than its current target. An adding
+    /// Whether the target has fewer replicas or racks than the partition, or than its current target. An adding
     /// replica whose broker is down or cordoned does not count: to drop it is no choice of a factor.
     fn lowers(&self, topic: &Topic, target: &ReassignablePartition) -> bool {
         let Some(partition) = topic.partition(target.partition_index) else { return false };
@@ -70,7 +70,11 @@ impl ClusterImage {
         // In a move, the replica that was to leave takes the place of the lost one.
         let remaining = partition.replicas.iter().filter(|id| !is_lost(id)).count();
         let current = remaining.min(partition.target_replicas().count());
-        target.replicas.as_ref().is_some_and(|replicas| replicas.len() < current)
+        let Some(replicas) = &target.replicas else { return false };
+
+        let kept = partition.target_replicas().filter(|id| !is_lost(id));
+        replicas.len() < current
+            || self.racks_of(replicas.iter().copied()).len() < self.racks_of(kept).len()
     }
 
     /// The reassignments of an operator, or of the controller itself.

@@ -220,3 +220,29 @@ fn creation_describes_the_effective_minimum_as_a_default() {
         assert_eq!(entry.config_source, ConfigSource::Default.id());
     }
 }
+
+fn join_in_rack(cluster: &mut TestCluster, id: i32, rack: &str) {
+    cluster.join(id);
+    let mut record = cluster.image.brokers().get(BrokerId(id)).unwrap().to_record();
+    record.rack = Some(rack.to_owned());
+    cluster.commit(vec![record.into()]);
+}
+
+#[test]
+fn topic_spreads_into_a_later_rack_until_an_operator_takes_it_out() {
+    let mut cluster = TestCluster::with_brokers(0);
+    (1..=3).for_each(|id| join_in_rack(&mut cluster, id, "a"));
+    create(&mut cluster, "t", -1);
+    create(&mut cluster, "stated", 3);
+    assert_eq!(grow(&mut cluster), 0);
+
+    join_in_rack(&mut cluster, 4, "b");
+    assert_eq!(grow(&mut cluster), 1);
+    cluster.propose_isr("t", &[1, 2, 3, 4]);
+    let replicas = &cluster.partition("t", 0).replicas;
+    assert!(replicas.len() == 3 && replicas.contains(&BrokerId(4)), "{replicas:?}");
+    assert!(to_grow(&cluster).is_empty());
+
+    cluster.reassign("t", Some(&[1, 2, 3])).unwrap();
+    assert!(to_grow(&cluster).is_empty());
+}

@@ -44,7 +44,7 @@ pub(super) struct Broker {
 }
 
 pub(super) struct Topic<'a> {
-    name: &'a TopicName,
+    pub name: &'a TopicName,
     pub partitions: Range<usize>,
     pub has_changed: bool,
 }

@@ -1,5 +1,7 @@
 //! The moves that a partition needs whatever the load: off leaving brokers, and into unused racks.
 
+use protocol::TopicName;
+
 use super::model::{Model, Shift};
 use crate::balance::{Blocked, BrokerState, Goals, MoveReason, Obstacle};
 
@@ -84,15 +86,19 @@ impl Model<'_> {
         (0..self.brokers.len()).filter(takes).min_by_key(|to| self.rank(index, *to, *to))
     }
 
-    /// Moves replicas that share a rack to racks with fewer of them. Returns whether any moved.
-    pub(super) fn spread_over_racks(&mut self) -> bool {
+    /// Moves replicas that share a rack to racks with fewer of them, in the topics that `is_selected` accepts.
+    /// Returns whether any moved.
+    pub(super) fn spread_over_racks(&mut self, is_selected: impl Fn(&TopicName) -> bool) -> bool {
         let changes = self.changes;
         let open = self.brokers.iter().enumerate().filter(|(_, broker)| broker.is_open());
         // One broker of each rack: most partitions need no look at the others.
         let mut racks: Vec<usize> = open.map(|(index, _)| index).collect();
         racks.sort_by_key(|broker| self.brokers[*broker].rack);
         racks.dedup_by_key(|broker| self.brokers[*broker].rack);
-        for index in 0..self.partitions.len() {
+
+        let selected = self.topics.iter().filter(|topic| is_selected(topic.name));
+        let partitions: Vec<usize> = selected.flat_map(|topic| topic.partitions.clone()).collect();
+        for index in partitions {
             while self.may_work()
                 && let Some(shift) = self.rack_improvement(index, &racks)
             {

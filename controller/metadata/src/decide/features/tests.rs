@@ -8,7 +8,8 @@ fn update_error(
     upgrade_type: UpgradeType,
 ) -> String {
     let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-    let refusal = cluster.image.finalise_features(&[update], false).response.unwrap_err();
+    let refusal =
+        cluster.image.finalise_features(&[update], false, &cluster.settings).response.unwrap_err();
     assert_eq!(refusal.error, ErrorCode::InvalidUpdateVersion);
     refusal.message
 }
@@ -60,12 +61,14 @@ fn feature_can_be_disabled_and_enabled_again() {
     };
     assert_eq!(cluster.image.features().level("group.version"), 1, "enabled in a new cluster");
     let down = [update(0, UpgradeType::SafeDowngrade)];
-    let validated = cluster.image.finalise_features(&down, true);
+    let validated = cluster.image.finalise_features(&down, true, &cluster.settings);
     assert_eq!((validated.records.len(), validated.response), (0, Ok(())));
-    cluster.decide(|image, _| image.finalise_features(&down, false)).unwrap();
+    cluster
+        .decide(|image, context| image.finalise_features(&down, false, context.settings))
+        .unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 0);
     let up = [update(1, UpgradeType::Upgrade)];
-    cluster.decide(|image, _| image.finalise_features(&up, false)).unwrap();
+    cluster.decide(|image, context| image.finalise_features(&up, false, context.settings)).unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 1);
 }
 
@@ -75,7 +78,9 @@ fn disabling_transactions_is_an_unsafe_downgrade() {
     let name = Feature::TRANSACTION_VERSION.name;
     let set = |cluster: &mut TestCluster, level, upgrade_type| {
         let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-        cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
+        cluster
+            .decide(|image, context| image.finalise_features(&[update], false, context.settings))
+            .unwrap();
         assert_eq!(cluster.image.features().level(name), level);
     };
     assert_eq!(cluster.image.features().level(name), 2, "both protocols in a new cluster");
@@ -97,7 +102,9 @@ fn metadata_version_rises_and_is_never_lowered() {
         level: MetadataVersion::CURRENT.level(),
         upgrade_type: UpgradeType::Upgrade,
     };
-    cluster.decide(|image, _| image.finalise_features(&[raise], false)).unwrap();
+    cluster
+        .decide(|image, context| image.finalise_features(&[raise], false, context.settings))
+        .unwrap();
     assert_eq!(cluster.image.metadata_version(), MetadataVersion::CURRENT);
 
     let types = [UpgradeType::Upgrade, UpgradeType::SafeDowngrade, UpgradeType::UnsafeDowngrade];
@@ -125,7 +132,8 @@ fn request_and_response_follow_the_api_version() {
             feature_updates: vec![update],
             ..UpdateFeaturesRequest::default()
         };
-        let Decision { records, response } = cluster.image.update_features(&request, version);
+        let Decision { records, response } =
+            cluster.image.update_features(&request, version, &cluster.settings);
         (records.len(), response.error_code, response.results.len())
     };
     assert_eq!(send(0, 1, UPGRADE, true), (1, ErrorCode::None, 1));
@@ -135,4 +143,31 @@ fn request_and_response_follow_the_api_version() {
     assert_eq!(send(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
     assert_eq!(send(2, 2, UPGRADE, false), (0, ErrorCode::None, 0));
     assert_eq!(send(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
+}
+
+#[test]
+fn metadata_version_does_not_rise_while_its_minimum_isr_would_stop_writes() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.set_level(MetadataVersion::PREVIOUS.level());
+    let implied = crate::record::ConfigRecord {
+        resource_type: crate::ConfigResource::every_broker().kind.code(),
+        resource_name: String::new(),
+        name: "min.insync.replicas".to_owned(),
+        value: Some("1".to_owned()),
+    };
+    cluster.commit(vec![implied.into()]);
+    cluster.create_on("t", &[&[1, 2, 3]]);
+
+    let raise = [FeatureUpdate {
+        name: MetadataVersion::FEATURE.to_owned(),
+        level: MetadataVersion::CURRENT.level(),
+        upgrade_type: UpgradeType::Upgrade,
+    }];
+    let mut dry_run_with_isr = |isr| {
+        cluster.propose_isr("t", isr);
+        cluster.image.finalise_features(&raise, true, &cluster.settings).response
+    };
+
+    assert!(dry_run_with_isr(&[1, 2]).is_ok());
+    assert!(dry_run_with_isr(&[1]).unwrap_err().message.starts_with("t-0 has too few"));
 }
