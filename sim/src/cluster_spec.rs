@@ -48,6 +48,8 @@ const SETTINGS: &[&str] = &[
     // Batches and segments are small here.
     "ottla.fetch.zero.copy.min.bytes=300",
     "ottla.log.journal.bytes=32768",
+    // Unsynced tails make logs diverge, which most scenarios need. The others opt in.
+    "ottla.log.sync.enable=false",
 ];
 
 /// The additional settings of a node in a multi-node cluster.

@@ -154,9 +154,6 @@ properties! {
     RECOVERED_LOG_VALID: "recovered-log-valid",
     /// Data reported as synced survives a power loss.
     SYNCED_DATA_DURABLE: "synced-data-durable",
-    /// After a power loss of all nodes, every record is served that was acknowledged more than the
-    /// background sync's interval and the disk's latency earlier.
-    BOUNDED_LOSS: "bounded-loss",
     /// Index entries point to the batches that they name.
     INDEX_MATCHES_LOG: "index-matches-log",
     /// No replica copies a corrupt batch.

@@ -3,7 +3,6 @@
 mod acks_one;
 mod acls;
 mod awaited_brokers;
-mod background_sync;
 mod backup_checks;
 mod backups;
 mod balancing;
@@ -361,12 +360,6 @@ scenarios! {
         journal::journal_revives_no_truncated_record,
         journal::journal_revives_no_record_of_a_deleted_topic,
         journal::acked_records_survive_a_damaged_journal,
-    }
-    BACKGROUND_SYNC on (background_sync::three_brokers) {
-        background_sync::cluster_power_loss_loses_only_the_last_seconds,
-    }
-    BACKGROUND_SYNC_ON_ONE_NODE on (background_sync::single_node) {
-        background_sync::background_sync_follows_appends_and_delays_none,
     }
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,

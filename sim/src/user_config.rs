@@ -33,7 +33,7 @@ const BROKERS_MIN: u8 = 3;
 const CONTROLLERS_DEFAULT: u8 = 3;
 
 /// The keys that keep the product's default if the file lacks them, although the swarm has other values.
-const KEPT_DEFAULTS: [&str; 1] = ["broker.session.timeout.ms"];
+const KEPT_DEFAULTS: [&str; 2] = ["broker.session.timeout.ms", guarantees::SYNC];
 
 /// The last value of each key of a file, without the empty ones.
 type File = BTreeMap<String, String>;
@@ -73,6 +73,9 @@ impl UserConfig {
             treatments.insert(key, treatment);
         }
 
+        if guarantees::is_synced(&cluster) {
+            cluster.features.push("Journal".to_owned());
+        }
         for key in KEPT_DEFAULTS {
             let value = cluster.value(key).to_owned();
             cluster.settings.insert(key.to_owned(), value);

@@ -65,9 +65,9 @@ impl StopSignal {
 /// When a partition's log is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flush {
-    /// Before every acknowledgement (`flush.messages=1`).
+    /// Before every commit, which is the product's default.
     BeforeAcknowledging,
-    /// At the broker's discretion, which is the default.
+    /// At the broker's discretion (`ottla.sync.enable=false`).
     Sometime,
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic
         .config("internal.segment.bytes", "6000")
         .config("index.interval.bytes", "500");
     match flush {
-        Flush::BeforeAcknowledging => topic.config("flush.messages", "1"),
+        Flush::BeforeAcknowledging => topic.config(metadata::config::SYNC_ENABLE, "true"),
         Flush::Sometime => topic,
     }
 }

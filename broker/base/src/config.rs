@@ -249,8 +249,8 @@ pub struct BrokerConfig {
     pub fetch_zero_copy_bytes_min: usize,
     /// The size limit of each log directory's journal; 0 turns it off.
     pub log_journal_bytes: usize,
-    /// The time from an append to its background sync; `None` if that is off.
-    pub log_background_sync_interval: Option<Duration>,
+    /// `ottla.log.dirs.ephemeral`.
+    pub is_ephemeral: bool,
     /// The background scrub; `None` if it is off.
     pub scrub: Option<ScrubConfig>,
     /// `ottla.set.aside.retention.ms`; `None` for ever.
@@ -512,8 +512,7 @@ impl BrokerConfig {
             fetch_verifies_every_read: settings.boolean("ottla.fetch.verify.every.read"),
             fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
             log_journal_bytes: settings.count("ottla.log.journal.bytes")?,
-            log_background_sync_interval: Some(settings.millis("ottla.log.background.sync.ms")?)
-                .filter(|interval| !interval.is_zero()),
+            is_ephemeral: settings.boolean("ottla.log.dirs.ephemeral"),
             scrub: ScrubConfig::from_settings(settings)?,
             set_aside_retention: settings
                 .number("ottla.set.aside.retention.ms")

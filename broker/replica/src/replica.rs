@@ -75,8 +75,10 @@ impl LogOffsets {
 pub struct ReplicaConfig {
     /// `min.insync.replicas`; `None` if it is unset.
     pub min_insync_replicas: Option<usize>,
-    /// Whether only synced records are acknowledged (`flush.messages=1`).
+    /// Whether only synced records are committed. Transactional ones always are.
     pub acknowledge_synced: bool,
+    /// Whether `acks=1` waits for the sync too (`flush.messages=1`).
+    pub is_leader_ack_synced: bool,
     /// See [`ProducerStates::set_first_local_epoch`].
     pub first_local_epoch: LeaderEpoch,
 }
@@ -85,7 +87,8 @@ impl From<&TopicConfig> for ReplicaConfig {
     fn from(config: &TopicConfig) -> Self {
         Self {
             min_insync_replicas: config.min_insync_replicas,
-            acknowledge_synced: config.flush_messages == Some(1),
+            acknowledge_synced: config.is_synced,
+            is_leader_ack_synced: config.flush_messages == Some(1),
             first_local_epoch: config
                 .mirror
                 .as_ref()
@@ -100,6 +103,7 @@ impl Default for ReplicaConfig {
         Self {
             min_insync_replicas: Some(1),
             acknowledge_synced: false,
+            is_leader_ack_synced: false,
             first_local_epoch: LeaderEpoch(-1),
         }
     }
@@ -140,6 +144,8 @@ pub struct Replica {
     electable: Vec<BrokerId>,
     log: LogOffsets,
     high_watermark: Offset,
+    /// The offset after the last record that may belong to a transaction.
+    transactional_end: Offset,
     /// The number of truncations since the log was opened.
     truncations: u64,
     /// Set while a reassignment adds this replica, and it is outside the ISR.
@@ -149,6 +155,8 @@ pub struct Replica {
     verifications: Option<Box<Verifications>>,
     /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
+    /// The replicas whose log directories the controller has marked as slow.
+    slow_replicas: Vec<BrokerId>,
     damage: Damage,
     /// Whether the replica has followed a leader, or has led, since its log was opened. Until then
     /// the log may come from a disk that was rolled back.
@@ -170,6 +178,11 @@ impl Replica {
         high_watermark: Offset,
         producers: ProducerStates,
     ) -> Self {
+        // Only a marker gives a producer a coordinator epoch.
+        let has_transactions = producers.active_producers().any(|producer| {
+            producer.transaction_first_offset.is_some() || producer.coordinator_epoch >= 0
+        });
+
         let mut replica = Self {
             local,
             config,
@@ -180,11 +193,13 @@ impl Replica {
             electable: Vec::new(),
             log,
             high_watermark: high_watermark.max(log.log_start_offset).min(log.log_end_offset),
+            transactional_end: if has_transactions { log.log_end_offset } else { Offset(0) },
             truncations: 0,
             initial_copy: None,
             producers: ProducerStates::new(),
             verifications: None,
             active: Arc::default(),
+            slow_replicas: Vec::new(),
             damage: Damage::default(),
             is_vouched_for: false,
             tier: None,
@@ -327,7 +342,10 @@ impl Replica {
     pub fn acknowledged_end(&self) -> Offset {
         let LogOffsets { synced_end, log_end_offset, .. } = self.log;
         let is_copy_unsynced = self.initial_copy.is_some_and(|copy| copy.needs_sync(synced_end));
-        if self.config.acknowledge_synced || is_copy_unsynced { synced_end } else { log_end_offset }
+        let must_sync = self.config.acknowledge_synced
+            || is_copy_unsynced
+            || synced_end < self.transactional_end;
+        if must_sync { synced_end } else { log_end_offset }
     }
 
     /// The producer state.
@@ -381,6 +399,9 @@ impl Replica {
 
         let before = self.visible_offsets();
         self.log.log_end_offset = header.next_offset();
+        if header.attributes.is_transactional() {
+            self.transactional_end = self.log.log_end_offset;
+        }
 
         // A follower keeps the producer state too, so that it can detect duplicates once elected.
         let is_leader = matches!(self.role, Role::Leader(_));
@@ -434,7 +455,10 @@ impl Replica {
 
         match wait.acks {
             Acks::None => Some(Ok(())),
-            Acks::Leader => (self.acknowledged_end() >= wait.end).then_some(Ok(())),
+            Acks::Leader if self.config.is_leader_ack_synced && self.log.synced_end < wait.end => {
+                None
+            }
+            Acks::Leader => Some(Ok(())),
             Acks::All if self.high_watermark < wait.end && !bug!(AckBeforeReplication) => None,
             // The ISR may have shrunk since the append.
             Acks::All

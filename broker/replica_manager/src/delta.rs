@@ -360,9 +360,10 @@ impl ReplicaManager {
 
         // A follower may have caught up before this broker learned that it was unfenced.
         if !delta.brokers.is_empty() {
-            for partition in hosted.values() {
-                let may_expand_isr = partition.brokers_changed(&active);
-                if may_expand_isr {
+            for (key, partition) in hosted.iter() {
+                partition.set_slow_replicas(slow_replicas(image, *key));
+                let is_isr_change_due = partition.brokers_changed(&active);
+                if is_isr_change_due {
                     self.alter_partition.schedule_isr_check(partition);
                 }
             }
@@ -384,8 +385,9 @@ impl ReplicaManager {
                 // The first election waits for the bucket only if the replica has a store by then.
                 self.attach_remote_log(partition);
                 let config = configs.get(partition);
-                let may_expand_isr = partition.assign(newer, config.as_deref(), &active);
-                if may_expand_isr {
+                partition.set_slow_replicas(slow_replicas(image, key));
+                let is_isr_change_due = partition.assign(newer, config.as_deref(), &active);
+                if is_isr_change_due {
                     self.alter_partition.schedule_isr_check(partition);
                 }
                 self.attach_remote_log(partition);
@@ -458,8 +460,8 @@ impl ReplicaManager {
             partition.configure(config);
 
             // `min.insync.replicas` decides whether the ISR needs a damaged replica.
-            let may_expand_isr = partition.brokers_changed(&active);
-            if may_expand_isr {
+            let is_isr_change_due = partition.brokers_changed(&active);
+            if is_isr_change_due {
                 self.alter_partition.schedule_isr_check(partition);
             }
             self.attach_remote_log(partition);
@@ -507,7 +509,6 @@ impl<'a> ChangedConfigs<'a> {
         let resources = configs.keys().filter(|resource| resource.kind == ResourceType::Topic);
         let names = resources.map(|resource| resource.name.as_str());
         let configured = names
-            .chain([topic_config::DEPENDENT_TOPIC])
             .flat_map(|name| [self.image.topics().get(name), self.image.dead_letter_topic(name)])
             .filter_map(|topic| Some(topic?.id));
         Some(configured.chain(remote_logs.iter().chain(mirror_topics).copied()).collect())
@@ -526,12 +527,9 @@ impl<'a> ChangedConfigs<'a> {
     fn resolve(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
         let (topic_id, _) = partition.key();
-        let is_affected_by_other_topics = topic_config::depends_on_other_topics(topic)
-            && (!self.delta.configs.is_empty() || self.delta.features.is_some());
         let is_configured =
             |name: &str| self.delta.configs.contains_key(&ConfigResource::topic(name));
         let may_have_changed = self.all_topics
-            || is_affected_by_other_topics
             || self.delta.remote_logs.contains(&topic_id)
             || self.delta.mirror_topics.contains(&topic_id)
             || is_configured(topic)
@@ -548,6 +546,13 @@ fn affects_all_topics(resource: &ConfigResource, node_id: BrokerId) -> bool {
     resource.kind == ResourceType::Broker
         && (*resource == ConfigResource::every_broker()
             || *resource == ConfigResource::broker(node_id))
+}
+
+/// The replicas of a partition that are in slow log directories.
+fn slow_replicas(image: &ClusterImage, (topic_id, index): Key) -> Vec<BrokerId> {
+    let listed = image.topics().by_id(topic_id).and_then(|topic| topic.partition(index));
+    let Some(listed) = listed else { return Vec::new() };
+    listed.replicas.iter().copied().filter(|id| image.is_in_slow_dir(listed, *id)).collect()
 }
 
 /// The brokers that are eligible for the ISR, with their broker epochs.

@@ -2,7 +2,6 @@
 //! and closes their logs. Kafka's `LogManager`.
 
 mod append_watch;
-mod background_sync;
 mod consumer_reads;
 mod copy_throttle;
 mod cordons;
@@ -24,6 +23,7 @@ mod mover;
 mod moves;
 mod opening;
 mod removal;
+mod sync_queue;
 mod trash;
 
 use std::{

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base::security::Operation;
 use coordinator::{Response, ShareStateStep};
+use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, GroupId,
     api::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -12,18 +13,24 @@ use protocol::{
 use super::shared::group_access;
 use crate::api::{Broker, RequestContext};
 
+/// The deletions of one request that share their waits for the disk and the followers.
+const CONCURRENT_DELETIONS_MAX: usize = 256;
+
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
-    let mut results = Vec::with_capacity(request.groups_names.len());
-    for group_id in request.groups_names {
-        let deleted = delete(&broker, &context, group_id.clone()).await;
+    let (broker, context) = (&broker, &context);
+    let delete_one = |group_id: GroupId| async move {
+        let deleted = delete(broker, context, group_id.clone()).await;
         let error_code = deleted.unwrap_or_else(|error| error);
         let error_message = explain(error_code).map(str::to_owned);
-        results.push(DeletableGroupResult { group_id, error_code, error_message });
-    }
+        DeletableGroupResult { group_id, error_code, error_message }
+    };
+
+    let deletions = stream::iter(request.groups_names).map(delete_one);
+    let results = deletions.buffered(CONCURRENT_DELETIONS_MAX).collect().await;
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }
 

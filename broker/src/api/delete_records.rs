@@ -6,8 +6,9 @@
 use std::{sync::Arc, time::Duration};
 
 use base::security::{Operation, Resource};
+use futures_util::{StreamExt as _, stream};
 use protocol::{
-    ErrorCode, Offset, TopicName,
+    ErrorCode, Offset, PartitionIndex, TopicName,
     api::delete_records::{
         DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest,
         DeleteRecordsResponse, DeleteRecordsTopicResult,
@@ -28,6 +29,9 @@ const WAIT_MAX: Duration = Duration::from_secs(120);
 /// Partitions past this limit are left out of the response: each holds memory while the request
 /// waits.
 const PARTITIONS_MAX: usize = 100_000;
+
+/// The partitions of one request that store their log start offsets at a time. Each takes a thread.
+const CONCURRENT_WAITS_MAX: usize = 16;
 
 const UNKNOWN_OFFSET: Offset = Offset(-1);
 
@@ -62,24 +66,19 @@ pub(super) async fn handle(
         remaining -= partitions.len();
         pending.push((topic.name, partitions));
     }
-    let mut topics = Vec::with_capacity(pending.len());
-    for (name, pending) in pending {
-        let mut partitions = Vec::with_capacity(pending.len());
-        for (DeleteRecordsPartition { partition_index, .. }, pending) in pending {
-            let (low_watermark, error_code) = match pending {
-                Ok((partition, offset)) => {
-                    wait_for_low_watermark(&partition, offset, deadline).await
-                }
-                Err(error_code) => (UNKNOWN_OFFSET, error_code),
-            };
-            partitions.push(DeleteRecordsPartitionResult {
-                partition_index,
-                low_watermark,
-                error_code,
-            });
-        }
-        topics.push(DeleteRecordsTopicResult { name, partitions });
-    }
+
+    let counts: Vec<_> = pending.iter().map(|(name, all)| (name.clone(), all.len())).collect();
+    let deletions: Vec<_> = pending.into_iter().flat_map(|(_, partitions)| partitions).collect();
+    let waits = stream::iter(deletions)
+        .map(|(requested, local)| result_of(requested.partition_index, local, deadline));
+    let results: Vec<_> = waits.buffered(CONCURRENT_WAITS_MAX).collect().await;
+
+    let mut results = results.into_iter();
+    let topic_result = |(name, count)| DeleteRecordsTopicResult {
+        name,
+        partitions: results.by_ref().take(count).collect(),
+    };
+    let topics = counts.into_iter().map(topic_result).collect();
     DeleteRecordsResponse { topics, ..DeleteRecordsResponse::default() }
 }
 
@@ -101,6 +100,18 @@ fn delete_on_leader(
     let partition = broker.replicas.partitions.by_name(&image, topic, requested.partition_index)?;
     let offset = partition.delete_records(requested.offset)?;
     Ok((partition, offset))
+}
+
+async fn result_of(
+    partition_index: PartitionIndex,
+    local: LocalResult,
+    deadline: Instant,
+) -> DeleteRecordsPartitionResult {
+    let (low_watermark, error_code) = match local {
+        Ok((partition, offset)) => wait_for_low_watermark(&partition, offset, deadline).await,
+        Err(error_code) => (UNKNOWN_OFFSET, error_code),
+    };
+    DeleteRecordsPartitionResult { partition_index, low_watermark, error_code }
 }
 
 /// Waits until the low watermark (the lowest log start offset of the live replicas) reaches

@@ -39,7 +39,7 @@ Examples:
   ottla dev --secure
   ottla dev --tiered
   ottla dev -n 5 --dir /tmp/cluster --base-port 19092
-  ottla dev --set log.flush.interval.messages=1
+  ottla dev --set num.partitions=6
   ottla dev --ephemeral -n 1 -o json
   ottla dev --chaos 42
 

@@ -70,15 +70,12 @@ impl ShareCoordinator {
     ) -> StateResult {
         let shard =
             self.runtime.shard_for(&self.cluster.metadata.image(), &coordinator_key(key))?;
-        let decided = shard
+        let value = shard
             .submit(Work::Short, |shard, request_id, now| {
                 shard.decide(request_id, key, request, now)
             })
             .await??;
-        if decided.needs_sync {
-            shard.sync().await?;
-        }
-        Ok(decided.value)
+        Ok(value)
     }
 
     /// Sends a request once to the share-partition's coordinator, which may be this broker. After an

@@ -143,10 +143,6 @@ pub(super) fn start(
             config.recovery_point_checkpoint_interval,
             shutdown.closing.clone(),
         )));
-        if config.log_background_sync_interval.is_some() {
-            let syncing = Arc::clone(dir).background_sync_loop(shutdown.closing.clone());
-            tasks.push(tokio::spawn(syncing));
-        }
         tasks.push(tokio::spawn(Arc::clone(dir).delete_loop(broker.shutdown.draining.clone())));
         let probed = (Arc::clone(dir), Arc::clone(config), Arc::clone(&broker.cluster));
         tasks.push(supervisor.spawn("disk latency probe", move || {

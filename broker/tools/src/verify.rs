@@ -22,7 +22,7 @@ const AFTER_HELP: &str = "\
 Examples:
   ottla verify --bootstrap kafka-1.example.com:9092 --time 60
   ottla verify --time 300 --fault-start ./isolate-a-broker.sh --fault-stop ./heal.sh
-  ottla verify --workload assign --acks 1 --topic-config flush.messages=1
+  ottla verify --workload assign --acks 1 --topic-config ottla.sync.enable=false
   ottla verify --history history.edn --dir report
 
 Exit codes:

@@ -304,8 +304,6 @@ bugs! {
     MirrorAcceptsLocalMarkers,
     /// Records count as durable once they are written to the journal, without its sync.
     JournalNotSynced,
-    /// The background sync does not cover a log again after its first round.
-    BackgroundSyncRunsOnce,
     /// A truncation leaves the journal's entries valid, so that a replay revives the records.
     TruncationKeepsJournalEntries,
     /// The schema registry decides a change without an earlier one that is not yet committed.

@@ -20,6 +20,7 @@ mod schemas;
 mod share;
 mod shared;
 mod streams;
+mod sync;
 mod tls_keys;
 mod tombstones;
 mod topic;
@@ -52,6 +53,7 @@ pub use share::{DeadLetterTopic, ShareDelivery, ShareOffsetReset, ShareOverrides
 pub use shared::{MIN_INSYNC_REPLICAS, SHARED_KEYS, parse_shared_feature, shared_value_features};
 pub(crate) use shared::{caution, shared_values};
 pub use streams::StreamsOverrides;
+pub use sync::{SYNC_ENABLE, SYNC_KEYS};
 pub(crate) use tls_keys::dynamic_tls_refusal;
 pub use tls_keys::{TLS_STORE_KEYS, listener_tls_key};
 pub use tombstones::{default_replaces, marker_retention_ms};

@@ -14,7 +14,7 @@ use protocol::{
 
 use crate::{
     ClusterImage, ConfigResource, Refusal, Topic,
-    config::{Layers, Overrides, TopicConfig},
+    config::{Layers, MIN_INSYNC_REPLICAS, Overrides, TopicConfig},
     topic_name::collision_key,
 };
 
@@ -41,9 +41,6 @@ const FIXED_CONFIGS: [(&str, &str); 5] = [
     ("retention.bytes", "-1"),
     ("segment.bytes", "1073741824"),
 ];
-
-/// The source's overrides that make a letter as durable as its record.
-const DURABILITY_KEYS: [&str; 3] = ["flush.messages", "flush.ms", "min.insync.replicas"];
 
 fn source_in<'a>(topic: &str, configs: &'a Overrides) -> Option<&'a str> {
     let source = configs.get(DEAD_LETTER_SOURCE)?;
@@ -133,9 +130,8 @@ impl ClusterImage {
         let replicas = source.replication_factor_max().min(self.usable_brokers());
 
         let own = [(DEAD_LETTER_SOURCE, source.name.as_str())];
-        let inherited = DURABILITY_KEYS
-            .into_iter()
-            .filter_map(|key| Some((key, layers.topic.get(key)?.as_str())));
+        let min_isr = layers.topic.get(MIN_INSYNC_REPLICAS);
+        let inherited = min_isr.map(|value| (MIN_INSYNC_REPLICAS, value.as_str()));
         let configs = own.into_iter().chain(FIXED_CONFIGS).chain(inherited).map(|(key, value)| {
             CreatableTopicConfig { name: key.to_owned(), value: Some(value.to_owned()) }
         });

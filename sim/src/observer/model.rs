@@ -104,8 +104,10 @@ pub(crate) struct Topic {
     pub(crate) min_insync_replicas: usize,
     /// Whether that key was ever unset.
     was_min_isr_unset: bool,
-    /// Whether the topic has always had `flush.messages=1`.
+    /// Whether the topic has always committed only synced records.
     pub(crate) is_synced: bool,
+    /// Whether it has always had `flush.messages=1`.
+    pub(crate) is_leader_ack_synced: bool,
     /// Whether the topic has ever been compacted.
     pub(crate) is_compacted: bool,
     /// Whether the topic has ever been without tiering, so that its log started where a local one did.
@@ -621,6 +623,7 @@ impl Model {
                 min_insync_replicas: usize::MAX,
                 was_min_isr_unset: false,
                 is_synced: true,
+                is_leader_ack_synced: true,
                 is_compacted: false,
                 was_untiered: false,
                 has_size_retention: false,
@@ -642,9 +645,15 @@ impl Model {
                 image.configs().of(it).get("log.flush.interval.messages").is_some()
             };
             // A broker may have a default of its own.
-            known.is_synced &= config.flush_messages == Some(1)
+            known.is_leader_ack_synced &= config.flush_messages == Some(1)
                 && (layers.topic.get("flush.messages").is_some()
                     || !image.configs().resources().any(is_overridden));
+            known.is_synced &= known.is_leader_ack_synced
+                || image.is_always_synced(topic.name.as_str())
+                || layers
+                    .topic
+                    .get(metadata::config::SYNC_ENABLE)
+                    .is_some_and(|value| value == "true");
             known.is_compacted |= config.cleanup_policy.compact || has_holes;
             known.was_untiered |= !config.remote.is_enabled;
             known.has_size_retention |= config.retention_bytes.is_some();

@@ -4,7 +4,7 @@ use protocol::Bug;
 
 use super::{CLUSTER_SWARM, PlantedBug, Tier};
 use crate::property::{
-    ACKED_DURABLE, BEST_COPY_LEADS, BOUNDED_LOSS, COMPACTION_KEEPS_LATEST, CONTIGUOUS_SEQUENCES,
+    ACKED_DURABLE, BEST_COPY_LEADS, COMPACTION_KEEPS_LATEST, CONTIGUOUS_SEQUENCES,
     FETCH_RESPONSE_INTACT, INDEX_MATCHES_LOG, LEADER_COMPLETENESS, LOG_MATCHING, LOG_ORDER,
     NO_CORRUPTION_REPLICATED, NO_DUPLICATE_BATCHES, NO_UNCOMMITTED_READ, RECOVERED_LOG_VALID,
     REPLICAS_CONVERGE, RETRIES_SUCCEED, SAFE_RETENTION, SAFE_TRUNCATION, SYNCED_DATA_DURABLE,
@@ -176,22 +176,13 @@ pub(super) const BUGS: &[PlantedBug] = &[
         properties: &[FETCH_RESPONSE_INTACT],
     },
     // Records count as durable once they are written to the journal, without its sync.
-    // A power loss of all replicas then takes acknowledged records, despite `flush.messages=1`.
+    // A power loss of all replicas then takes acknowledged records.
     PlantedBug {
         bug: Bug::JournalNotSynced,
         title: "The journal is not synced before an acknowledgement",
         tier: Tier::Canary,
         scenario: "synced_records_survive_cluster_power_loss",
         properties: &[SYNCED_DATA_DURABLE],
-    },
-    // A log stays marked as queued after its background sync, so no later append queues it. Nothing
-    // shows that until all machines lose power, and old records are gone.
-    PlantedBug {
-        bug: Bug::BackgroundSyncRunsOnce,
-        title: "The background sync covers a log only once",
-        tier: Tier::A,
-        scenario: "cluster_power_loss_loses_only_the_last_seconds",
-        properties: &[BOUNDED_LOSS],
     },
     // A truncation leaves the marker that makes the log's journal entries count.
     // The next replay writes the truncated records over those that have replaced them.

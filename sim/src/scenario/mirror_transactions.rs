@@ -29,8 +29,7 @@ use crate::{
     net::NetworkPartition,
     property::{MIRROR_CONVERGES, MIRROR_READ_ONLY, PROMOTION_LOSES_NOTHING},
     workload::{
-        Flush, commit_first, mirror::Mirror, tiered_topics::delete_records,
-        transactions::readers::Readers,
+        commit_first, mirror::Mirror, tiered_topics::delete_records, transactions::readers::Readers,
     },
     world::World,
 };
@@ -54,7 +53,7 @@ impl Fixture {
         Admin::new(source.cluster.clone()).incremental_alter_configs(&changes, false).await?;
         world.start().await?;
         let cluster = world.client().await?;
-        create_internal_topics(&world, &cluster, Flush::Sometime).await?;
+        create_internal_topics(&world, &cluster).await?;
         let mirror = Mirror::create(&source.world, &world, configs).await?;
         Ok(Self { mirror, target: TransactionFixture { world, cluster, ..source.clone() }, source })
     }

@@ -111,8 +111,7 @@ impl ShareFixture {
     pub(super) async fn start(world: World, settings: QueueSettings) -> Result<Self> {
         world.start().await?;
         let cluster = world.client().await?;
-        create_coordinator_topics(&world, &cluster, Flush::Sometime, &[OFFSETS, SHARE_STATE])
-            .await?;
+        create_coordinator_topics(&world, &cluster, &[OFFSETS, SHARE_STATE]).await?;
         let share_coordinator = world.leader(&SHARE_STATE.first_partition()).await?;
         let mut replicas: Vec<BrokerId> = world.brokers().map(Machine::id).collect();
         replicas.sort_by_key(|id| *id == share_coordinator.id());

@@ -74,19 +74,14 @@ pub(super) fn three_brokers_with_transactions() -> ClusterSpec {
 }
 
 /// Has the brokers create both coordinators' topics, and makes those roll and compact often.
-pub(super) async fn create_internal_topics(
-    world: &World,
-    cluster: &Cluster,
-    flush: Flush,
-) -> Result<()> {
-    create_coordinator_topics(world, cluster, flush, &[TRANSACTION_STATE, OFFSETS]).await
+pub(super) async fn create_internal_topics(world: &World, cluster: &Cluster) -> Result<()> {
+    create_coordinator_topics(world, cluster, &[TRANSACTION_STATE, OFFSETS]).await
 }
 
 /// Has the brokers create these topics, and makes them roll and compact often.
 pub(super) async fn create_coordinator_topics(
     world: &World,
     cluster: &Cluster,
-    flush: Flush,
     topics: &[CoordinatorTopic],
 ) -> Result<()> {
     let mut changes = BTreeMap::new();
@@ -95,13 +90,10 @@ pub(super) async fn create_coordinator_topics(
         let request = FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() };
         cluster.any().await?.call(&request).await?;
         world.wait_for(name, || world.view.image().topics().get(name).is_some()).await?;
-        let mut configs = vec![
+        let configs = vec![
             ConfigChange::set("internal.segment.bytes", segment_bytes),
             ConfigChange::set("min.cleanable.dirty.ratio", "0.1"),
         ];
-        configs.extend(
-            (flush == Flush::BeforeAcknowledging).then(|| ConfigChange::set("flush.messages", "1")),
-        );
         changes.insert(ConfigResource::Topic(name.into()), configs);
     }
     world.wait_for_metadata_propagation().await?;
@@ -168,7 +160,7 @@ impl TransactionFixture {
     pub(super) async fn start(world: World) -> Result<Self> {
         world.start().await?;
         let cluster = world.client().await?;
-        create_internal_topics(&world, &cluster, Flush::Sometime).await?;
+        create_internal_topics(&world, &cluster).await?;
         let (state_partition, offsets_partition) =
             (TRANSACTION_STATE.first_partition(), OFFSETS.first_partition());
         let mut partitions = create(&cluster, small_topic("orders", 3, Flush::Sometime)).await?;

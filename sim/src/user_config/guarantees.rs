@@ -191,19 +191,26 @@ fn of_racks(cluster: &UserCluster) -> [Guarantee; 2] {
     ]
 }
 
+/// The broker key with which a cluster opts out of syncing.
+pub(super) const SYNC: &str = "ottla.log.sync.enable";
+
+/// Whether the cluster's topics commit only synced records.
+pub(super) fn is_synced(cluster: &UserCluster) -> bool {
+    cluster.is_enabled(SYNC) || cluster.number("log.flush.interval.messages") == 1
+}
+
 fn of_single_keys(cluster: &UserCluster) -> [Guarantee; 5] {
     let unless = |holds: bool, key: &str| (!holds).then(|| setting(cluster, key));
     let while_enabled = |key: &str| unless(cluster.is_enabled(key), key);
 
-    let is_synced = cluster.number("log.flush.interval.messages") == 1;
     let is_clean = cluster.brokers == 1 || !cluster.is_enabled(UNCLEAN_ELECTION);
     let trash = "ottla.deleted.topic.retention.ms";
 
     // An unclean election takes the first replica that returns, even one that was out of sync.
-    let power_loss = if is_synced {
+    let power_loss = if is_synced(cluster) {
         unless(is_clean, UNCLEAN_ELECTION)
     } else {
-        Some("log.flush.interval.messages is not 1".to_owned())
+        Some(setting(cluster, SYNC))
     };
 
     [

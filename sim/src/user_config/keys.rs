@@ -33,8 +33,7 @@ const REPLACED: &[(&str, &str)] = &[
 ];
 
 /// The keys that every seed draws, but whose checks derive their limits from any value.
-const ADAPTABLE: &str =
-    "broker.session.timeout.ms replica.lag.time.max.ms ottla.log.background.sync.ms";
+const ADAPTABLE: &str = "broker.session.timeout.ms replica.lag.time.max.ms";
 
 /// Further keys that must stay within their range, since the workloads wait for them or are sized by them.
 const BOUNDED: &str = "group.* *remote.* log.retention.check.interval.ms replica.socket.timeout.ms \
@@ -91,7 +90,6 @@ pub(super) fn feature(key: &str, value: &str) -> Option<&'static str> {
         BALANCER if is_true => Some("Balancer"),
         SELECTOR if value.ends_with("RackAwareReplicaSelector") => Some("FollowerReads"),
         "log.dirs" if items(value).len() > 1 => Some("SeveralDisks"),
-        "log.flush.interval.messages" if value.parse::<i64>() == Ok(1) => Some("Journal"),
         "authorizer.class.name" => Some("Security"),
         "ottla.registry.listener" => Some("Registry"),
         _ => None,
@@ -105,7 +103,7 @@ pub(super) fn items(value: &str) -> Vec<&str> {
 
 /// Whether the swarm never draws the key, but adapts its choices to a user's value.
 fn is_fixed_without_range(key: &str) -> bool {
-    [BALANCER, SELECTOR, UNCLEAN_ELECTION].contains(&key)
+    [BALANCER, SELECTOR, super::guarantees::SYNC, UNCLEAN_ELECTION].contains(&key)
         || REPLICATED.iter().any(|kind| key == kind.factor_key || key == kind.min_isr_key)
 }
 

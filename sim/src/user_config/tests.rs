@@ -14,11 +14,11 @@ fn given_up(config: &UserConfig) -> Vec<String> {
 }
 
 #[test]
-fn shipped_cluster_gives_up_only_the_power_loss_of_all_nodes() {
+fn shipped_cluster_gives_up_nothing() {
     let shipped = config("", 3);
-    assert_eq!(given_up(&shipped), ["records survive a power loss of all nodes"]);
+    assert_eq!(given_up(&shipped), [""; 0]);
     assert_eq!(Durability::of(&shipped.cluster), Durability::WithinBudget);
-    assert_eq!(shipped.cluster.features, ["Balancer"]);
+    assert_eq!(shipped.cluster.features, ["Balancer", "Journal"]);
 
     let nodes = shipped.cluster.shape().nodes;
     let racks: String = nodes.iter().filter_map(|node| node.rack).collect();
@@ -30,6 +30,7 @@ fn shipped_cluster_gives_up_only_the_power_loss_of_all_nodes() {
 fn each_weak_setting_gives_up_its_guarantee() {
     let cases = [
         ("min.insync.replicas=1", "records survive the loss of one disk"),
+        ("ottla.log.sync.enable=false", "records survive a power loss of all nodes"),
         ("min.insync.replicas=3", "writes continue while one broker is down"),
         ("offsets.topic.replication.factor=1", "committed offsets survive the loss of one disk"),
         ("transaction.state.log.min.isr=1", "transactions survive the loss of one disk"),
@@ -44,14 +45,12 @@ fn each_weak_setting_gives_up_its_guarantee() {
         assert!(given_up(&config(line, 3)).iter().any(|lost| lost == promise), "{line}");
     }
 
-    let synced = "log.flush.interval.messages=1";
-    assert_eq!(given_up(&config(synced, 3)), [""; 0]);
     assert_eq!(
-        given_up(&config(synced, 2)),
+        given_up(&config("", 2)),
         ["records survive the loss of one rack", "writes continue while one rack is down"]
     );
 
-    let unclean = config(&format!("{synced}\nunclean.leader.election.enable=true"), 3);
+    let unclean = config("unclean.leader.election.enable=true", 3);
     assert_eq!(given_up(&unclean)[0], "records survive a power loss of all nodes");
 }
 

@@ -1,6 +1,5 @@
 //! The list of cells. Each submodule has the workloads of one subject.
 
-mod background_sync;
 mod backup;
 mod cold;
 mod consume;
@@ -80,8 +79,6 @@ pub(crate) fn all() -> Vec<Cell> {
         cell("footprint", "50,000 idle partitions", Alone(scale::run)),
         cell("cores", "one node, a request for each record", Alone(cores::single_node)),
         cell("cores", "three nodes, requests of 16 KB", Alone(cores::replicated)),
-        cell("background", "background sync, 6 partitions", Alone(background_sync::few)),
-        cell("background", "background sync, 5,000 partitions", Alone(background_sync::many)),
         cell("backup", "backup and restore of 2 GB", Alone(backup::run)),
         cell("tenfold", "1,000 to 10,000 segments", Tenfold(&dimensions::SEGMENTS)),
         cell("tenfold", "100 to 1,000 members", Tenfold(&dimensions::MEMBERS)),

@@ -31,9 +31,9 @@ pub(crate) struct Options {
     passes: Option<NonZeroUsize>,
     /// kill, kill-leader, kill-last-isr, pause, partition, one-way, packet-loss, delay, clock,
     /// disk-slow, disk-stall, disk-full, file-damage, power-loss, rolling-restart, reassign, voters;
-    /// `all` of these; `none`; and power-loss-all, which loses records without --flush; and
+    /// `all` of these; `none`; and power-loss-all, which loses records with --unsynced; and
     /// store-outage, which --tiered adds to the default; and with --machines cut-two,
-    /// cut-again, and cut-all-again and cut-all-late, which need --flush.
+    /// cut-again, and cut-all-again and cut-all-late, which need synced topics.
     #[arg(long, value_name = "FAULT,..", default_value = "all", value_parser = Kind::parse_list)]
     #[arg(default_value_if("is_tiered", "true", "all,store-outage"))]
     nemesis: Kinds,
@@ -52,9 +52,12 @@ pub(crate) struct Options {
     /// Enable unclean elections, with min.insync.replicas=1. kill-last-isr then loses records.
     #[arg(long)]
     unclean: bool,
-    /// Set flush.messages=1 on all topics, including the internal ones.
+    /// Set flush.messages=1 on all topics: acks=1 then waits for a sync too, and so does Kafka.
     #[arg(long)]
-    pub(super) flush: bool,
+    flush: bool,
+    /// Set ottla.log.sync.enable=false.
+    #[arg(long = "unsynced", conflicts_with = "flush")]
+    pub(super) is_unsynced: bool,
     /// Tier the topics to MinIO, and keep only their active segments on the nodes.
     #[arg(long = "tiered", conflicts_with = "is_kafka")]
     pub(super) is_tiered: bool,
@@ -65,7 +68,7 @@ pub(crate) struct Options {
     /// Cut the power of all machines after `ottla format`, and again in their first start.
     #[arg(long = "cut-first-start", requires = "machines")]
     pub(super) cuts_first_start: bool,
-    /// Make the machines' disks ignore flushes. power-loss-all then loses records despite --flush.
+    /// Make the machines' disks ignore flushes. power-loss-all then loses synced records.
     #[arg(long = "ignore-flushes", requires = "machines")]
     pub(super) ignores_flushes: bool,
     /// The run of `cargo xtask soak`.
@@ -125,9 +128,9 @@ impl Options {
             "--passes needs a fault; use --time with `--nemesis none`"
         );
 
-        let needs_flush = |kind: &&Kind| matches!(kind, Kind::CutAllAgain | Kind::CutAllLate);
-        if let Some(kind) = options.nemesis.iter().find(needs_flush) {
-            ensure!(options.flush, "--nemesis {kind} needs --flush");
+        let needs_syncs = |kind: &&Kind| matches!(kind, Kind::CutAllAgain | Kind::CutAllLate);
+        if let Some(kind) = options.nemesis.iter().find(needs_syncs) {
+            ensure!(!options.is_unsynced, "--nemesis {kind} needs synced topics");
         }
         Ok(options)
     }
@@ -153,7 +156,8 @@ impl Options {
     /// The settings of every node, as `key=value`.
     pub(super) fn settings(&self) -> impl Iterator<Item = &str> {
         let flush = self.flush.then_some("log.flush.interval.messages=1");
-        flush.into_iter().chain(self.set.iter().map(String::as_str))
+        let unsynced = self.is_unsynced.then_some("ottla.log.sync.enable=false");
+        flush.into_iter().chain(unsynced).chain(self.set.iter().map(String::as_str))
     }
 
     pub(super) fn verify_arguments(&self) -> Vec<String> {
@@ -217,8 +221,8 @@ mod tests {
 
     #[test]
     fn faults_that_need_synced_topics_or_machines_are_refused_without() {
-        assert!(parse("--machines xfs --nemesis cut-all-late --flush").is_ok());
-        assert!(parse("--machines xfs --nemesis cut-all-late").is_err());
+        assert!(parse("--machines xfs --nemesis cut-all-late").is_ok());
+        assert!(parse("--machines xfs --nemesis cut-all-late --unsynced").is_err());
         assert!(parse("--ignore-flushes").is_err() && parse("--cut-first-start").is_err());
     }
 

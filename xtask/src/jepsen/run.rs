@@ -86,7 +86,7 @@ impl Run<'_> {
         self.summary.cuts = nemesis.cuts;
         checked?;
 
-        if self.options.machines.is_some() && !self.options.flush {
+        if self.options.machines.is_some() && self.options.is_unsynced {
             self.summary.losses = loss_age::measure(&self.plan.directory.join("history.edn"))?;
         }
         Ok(())

@@ -37,11 +37,11 @@ const VERIFY: &str = "verify --workload assign,subscribe,transactions,offsets,co
                       --topic-config remote.storage.enable=true --topic-config segment.ms=20000 \
                       --topic-config local.retention.bytes=1";
 
-/// The flags of consecutive periods. With `flush.messages=1` the records go through the journal.
+/// The flags of consecutive periods. Without syncs, the records bypass the journal.
 const VARIANTS: [&str; 4] = [
     "",
-    "--group-protocol consumer --topic-config flush.messages=1",
-    "--topic-config flush.messages=1",
+    "--group-protocol consumer --topic-config ottla.sync.enable=false",
+    "--topic-config ottla.sync.enable=false",
     "--group-protocol consumer",
 ];
 

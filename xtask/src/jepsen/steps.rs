@@ -22,14 +22,14 @@ const TIERED: &str = "--tiered --passes 2 --workload assign,subscribe,transactio
 
 /// Isolated leaders truncate journaled records, and each power loss also damages one journal. The
 /// journal is so small that its files are reused.
-const JOURNAL: &str = "--nemesis partition,power-loss-all,kill-leader,power-loss --flush --passes 2 \
+const JOURNAL: &str = "--nemesis partition,power-loss-all,kill-leader,power-loss --passes 2 \
                        --workload assign,transactions --set ottla.log.journal.bytes=1000000";
 
 /// The runs that show that the checkers can fail, and whether each must lose writes.
 const DEMONSTRATIONS: [(&str, &str, bool); 4] = [
     ("acks-1", "--nemesis kill-leader --acks 1 --passes 3", true),
     ("unclean", "--nemesis kill-last-isr --unclean --passes 2", true),
-    ("power-loss", "--nemesis power-loss-all --passes 1", true),
+    ("power-loss", "--nemesis power-loss-all --unsynced --passes 1", true),
     ("power-loss-flush", "--nemesis power-loss-all --flush --passes 3", false),
 ];
 

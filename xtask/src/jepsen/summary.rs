@@ -31,7 +31,7 @@ pub(super) struct Summary {
     pub(super) final_store_reads: Option<u64>,
     /// The power cuts of virtual machines.
     pub(super) cuts: Cuts,
-    /// For each power loss of all machines without `--flush`.
+    /// For each power loss of all machines with `--unsynced`.
     pub(super) losses: Vec<Loss>,
     faults: BTreeMap<Kind, Tally>,
 }

@@ -2,14 +2,13 @@
 //! broker defaults, and those over the static configuration.
 
 use metadata::{
-    ClusterImage, ConfigResource, Topic,
+    ClusterImage, ConfigResource, MetadataVersion, Topic,
     config::{ConfigEntry, ConfigSource, Layers, TopicConfig, describe_topic},
     dead_letter_retention_ms, replication,
 };
 
 use crate::config::BrokerConfig;
 
-const FLUSH_MESSAGES: &str = "flush.messages";
 const RETENTION_MS: &str = "retention.ms";
 
 /// The topic's effective configuration. While a disaster recovery is open it deletes nothing,
@@ -31,13 +30,10 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     resolved.ages_from_arrival = image.ages_from_arrival(&config.static_overrides);
     resolved.retention_trash_ms = image.retention_trash_ms(&config.static_overrides);
 
-    // A power loss must not leave a transaction's records or markers without the state that ends it.
-    if depends_on_other_topics(topic)
-        && has_synced_topic(image)
-        && image.configs().of(&ConfigResource::topic(topic)).get(FLUSH_MESSAGES).is_none()
-    {
-        resolved.flush_messages = Some(1);
-    }
+    // After a rollback, the last release would trust a log that it no longer syncs.
+    resolved.is_synced |= image.is_always_synced(topic);
+    resolved.elections_rely_on_syncs |=
+        resolved.is_synced && image.metadata_version() >= MetadataVersion::CURRENT;
 
     // A mirror notices a lowered retention of its source by the configs that it copies.
     if resolved.mirror.as_ref().is_some_and(|state| !state.is_stopped && !state.is_restore()) {
@@ -88,20 +84,6 @@ fn retention_source(
     is_unset.then(|| with_layers(config, image, source, TopicConfig::resolve))
 }
 
-/// The one topic whose configuration depends on that of others.
-pub const DEPENDENT_TOPIC: &str = "__transaction_state";
-
-/// Whether the configuration of any other topic can change this one's.
-pub fn depends_on_other_topics(topic: &str) -> bool {
-    topic == DEPENDENT_TOPIC
-}
-
-fn has_synced_topic(image: &ClusterImage) -> bool {
-    let mut values =
-        image.configs().resources().filter_map(|it| image.configs().of(it).get(FLUSH_MESSAGES));
-    values.any(|value| value.trim().parse() == Ok(1))
-}
-
 /// Calls `call` with the topic's configuration layers on this broker.
 pub fn with_layers<T>(
     config: &BrokerConfig,
@@ -121,7 +103,8 @@ pub fn with_layers<T>(
 #[cfg(test)]
 mod tests {
     use metadata::record::{
-        ConfigRecord, MirrorTopicRecord, RecoveryRecord, RemoteLogRecord, TopicRecord,
+        ConfigRecord, FeatureLevelRecord, MirrorTopicRecord, RecoveryRecord, RemoteLogRecord,
+        TopicRecord,
     };
     use protocol::Uuid;
 
@@ -171,6 +154,31 @@ mod tests {
         assert_eq!(retention_after("jobs", RETENTION_MS, "9000000000"), 9_000_000_000);
         assert_eq!(retention_after("jobs", RETENTION_MS, "-1"), -1);
         assert_eq!(retention_after(LETTERS, RETENTION_MS, "5"), 5);
+    }
+
+    #[test]
+    fn only_our_own_key_opts_out_of_syncing_and_never_for_an_internal_topic() {
+        let synced_with = |key: &str, value: &str| {
+            let mut config = BrokerConfig::load(&Sources::default()).unwrap().config;
+            config.static_overrides.insert(key.to_owned(), value.to_owned());
+            ["t", "__consumer_offsets", "_schemas"]
+                .map(|topic| resolve(&config, &ClusterImage::default(), topic).is_synced)
+        };
+
+        assert_eq!(synced_with("log.flush.interval.messages", "10000"), [true; 3]);
+        assert_eq!(synced_with("ottla.log.sync.enable", "false"), [false, true, true]);
+    }
+
+    #[test]
+    fn elections_rely_on_default_syncs_only_from_the_current_level() {
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let relies_at = |level: MetadataVersion| {
+            let mut image = ClusterImage::default();
+            image.replay(&FeatureLevelRecord::new(MetadataVersion::FEATURE, level.level()).into());
+            resolve(&config, &image, "t").elections_rely_on_syncs
+        };
+
+        assert!(!relies_at(MetadataVersion::PREVIOUS) && relies_at(MetadataVersion::CURRENT));
     }
 
     #[test]

@@ -69,6 +69,7 @@ impl Leader {
         high_watermark: Offset,
         active: &ActiveBrokers,
         lag_limit: LagLimit,
+        slow: impl Iterator<Item = BrokerId>,
     ) -> Option<BTreeMap<BrokerId, BrokerEpoch>> {
         // A second proposal would lose track of replicas that the first may have added.
         if self.pending_isr.is_some() {
@@ -77,6 +78,10 @@ impl Leader {
 
         let mut isr = self.isr.clone();
         self.maybe_shrink_isr(&mut isr, log_end_offset, lag_limit);
+        // Without a member that lags, the slow ones may be needed.
+        if isr == self.isr {
+            isr = &isr - &slow.collect();
+        }
         self.maybe_expand_isr(&mut isr, high_watermark, active);
         if isr == self.isr {
             return None;

@@ -7,7 +7,7 @@ impl Replica {
     /// inputs changed. Returns the visible offsets if they differ from `before`.
     pub(super) fn maybe_increment_high_watermark(&mut self, before: Advance) -> Option<Advance> {
         if let Role::Leader(leader) = &self.role {
-            // With `flush.messages=1`, the leader's own copy counts only as far as it is synced.
+            // In a synced topic, the leader's own copy counts only as far as it is synced.
             let local_end = self.acknowledged_end();
             let min_insync_replicas = self.min_insync_replicas();
             if let Some(candidate) = leader.high_watermark_candidate(local_end, min_insync_replicas)

@@ -27,7 +27,7 @@ impl Replica {
             return Err(ErrorCode::OffsetOutOfRange);
         }
 
-        let active = Arc::clone(&self.active);
+        let active = self.isr_eligible_brokers();
         let leader = self.leader_mut()?;
         leader.update_follower_fetch_state(broker, broker_epoch, fetch_offset, end, now)?;
 
@@ -114,14 +114,45 @@ impl Replica {
     #[must_use]
     pub fn needs_expand_isr(&self, broker: BrokerId) -> bool {
         let Ok(leader) = self.leader() else { return false };
-        leader.needs_expand_isr(broker, self.high_watermark, &self.active)
+        leader.needs_expand_isr(broker, self.high_watermark, &self.isr_eligible_brokers())
     }
 
-    /// Whether any follower qualifies for the ISR.
+    /// Whether a follower qualifies for the ISR, or a slow one has to leave it.
     #[must_use]
-    pub fn any_follower_needs_expand_isr(&self) -> bool {
+    pub fn is_isr_change_due(&self) -> bool {
         let Ok(leader) = self.leader() else { return false };
-        leader.any_follower_needs_expand_isr(self.high_watermark, &self.active)
+        leader.any_follower_needs_expand_isr(self.high_watermark, &self.isr_eligible_brokers())
+            || self.dispensable_followers().any(|broker| leader.isr().contains(&broker))
+    }
+
+    /// Sets the replicas whose disks are slow. The caller runs [`Replica::update_active_brokers`] next.
+    pub fn set_slow_replicas(&mut self, slow: Vec<BrokerId>) {
+        self.slow_replicas = slow;
+    }
+
+    /// The followers that stay out of the ISR, because every commit would wait for their slow disks. That
+    /// needs enough other members to take writes, and at least two, so that no record has a single copy.
+    fn dispensable_followers(&self) -> impl Iterator<Item = BrokerId> {
+        let is_slow = |broker: &&BrokerId| self.slow_replicas.contains(broker);
+        let has_enough_others = |leader: &Leader| {
+            let others = leader.isr().iter().filter(|broker| !is_slow(broker)).count();
+            others >= self.min_insync_replicas().max(2)
+        };
+
+        let are_dispensable = !self.slow_replicas.is_empty()
+            && self.config.acknowledge_synced
+            && self.leader().is_ok_and(has_enough_others);
+        let slow = self.slow_replicas.iter().copied();
+        slow.filter(move |broker| are_dispensable && *broker != self.local)
+    }
+
+    /// The brokers that may join the ISR.
+    fn isr_eligible_brokers(&self) -> Arc<ActiveBrokers> {
+        let mut eligible = Arc::clone(&self.active);
+        for broker in self.dispensable_followers() {
+            Arc::make_mut(&mut eligible).remove(&broker);
+        }
+        eligible
     }
 
     /// Updates the set of active brokers. A broker with a damaged replica counts as inactive,
@@ -131,11 +162,12 @@ impl Replica {
             Arc::make_mut(&mut active).remove(broker);
         }
 
-        let before = self.visible_offsets();
-        if let Role::Leader(leader) = &mut self.role {
-            leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &active));
-        }
         self.active = active;
+
+        let (before, eligible) = (self.visible_offsets(), self.isr_eligible_brokers());
+        if let Role::Leader(leader) = &mut self.role {
+            leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &eligible));
+        }
         self.maybe_increment_high_watermark(before)
     }
 
@@ -166,15 +198,22 @@ impl Replica {
         !leader.is_isr_settled(self.log.log_end_offset) || self.recovery_end(leader).is_some()
     }
 
-    /// The ISR change to propose: a shrink by lagging followers and an expansion by caught-up ones.
+    /// The ISR change to propose: a shrink by lagging or slow followers, and an expansion by caught-up ones.
     /// `None` if no change is needed, a proposal is pending, or this replica is not the leader.
     #[must_use]
     pub fn isr_change(&self, now: Duration, lag_time_max: Duration) -> Option<IsrProposal> {
         let leader = self.leader().ok()?;
 
         let lag_limit = LagLimit { now, lag_time_max };
+        let (eligible, end) = (self.isr_eligible_brokers(), self.log.log_end_offset);
         let isr = leader
-            .target_isr(self.log.log_end_offset, self.high_watermark, &self.active, lag_limit)
+            .target_isr(
+                end,
+                self.high_watermark,
+                &eligible,
+                lag_limit,
+                self.dispensable_followers(),
+            )
             .or_else(|| self.recovery_end(leader))?;
 
         let partition_epoch = self.partition_epoch()?;

@@ -2,6 +2,7 @@
 
 mod dropping;
 mod lifecycle;
+mod syncing;
 mod transactions;
 
 use proptest::{collection::vec, prelude::*};
@@ -175,7 +176,11 @@ fn acks_one_does_not_wait_for_followers() {
 #[test]
 fn flush_messages_one_acknowledges_only_synced_records() {
     let mut replica = leader(1, &[1]);
-    let config = ReplicaConfig { acknowledge_synced: true, ..Default::default() };
+    let config = ReplicaConfig {
+        acknowledge_synced: true,
+        is_leader_ack_synced: true,
+        ..Default::default()
+    };
     assert_eq!(replica.update_config(config), None);
     let one = produce(&mut replica, plain(2), Acks::Leader).unwrap();
     let all = produce(&mut replica, plain(2), Acks::All).unwrap();
@@ -531,7 +536,7 @@ fn fenced_or_reregistered_broker_cannot_join_the_isr() {
     replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(7), Offset(0), NOW).unwrap();
     for (epochs, may_join) in [(&[(2, 8)][..], false), (&[(3, 7)], false), (&[(2, 7)], true)] {
         let _ = replica.update_active_brokers(active(epochs));
-        assert_eq!(replica.any_follower_needs_expand_isr(), may_join, "{epochs:?}");
+        assert_eq!(replica.is_isr_change_due(), may_join, "{epochs:?}");
     }
 }
 
@@ -565,7 +570,7 @@ fn removed_follower_must_fetch_before_rejoining_the_isr() {
     // Below the minimum ISR nothing was committed, so the follower is at the high watermark. It may
     // be dead, though.
     assert_eq!(replica.high_watermark(), Offset(0));
-    assert!(!replica.any_follower_needs_expand_isr());
+    assert!(!replica.is_isr_change_due());
     assert_eq!(proposed_isr(&replica, 201), None);
     replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(0), at(210)).unwrap();
     assert!(replica.needs_expand_isr(FOLLOWERS[0]));

@@ -1,7 +1,6 @@
-//! One log directory: its health, its free space, and the loop that syncs its partitions.
+//! One log directory: its health, its free space, and the limits on its concurrent work.
 
 use std::{
-    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::{
@@ -31,29 +30,21 @@ use storage::{
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
-    time::{Instant, sleep_until},
+    time::Instant,
 };
 
 use super::{
     append_watch::{Append, Appends},
-    background_sync::BackgroundSyncs,
     consumer_reads::ConsumerReads,
     delayed_deletes::DelayedDeletes,
     disk_space::{DiskSpace, DiskSpaceState, Thresholds},
     inode_reserve::{self, InodeLevel},
     journal::JournalTasks,
     latency::DeviceLatency,
+    sync_queue::SyncQueue,
     trash::TrashState,
 };
-use crate::{
-    ReplicaSignals,
-    partition::Partition,
-    sync::{Mutex, Notify},
-};
-
-/// The delay from a sync to the checkpoint of its recovery point. If the process is killed, the
-/// next start recovers all records after the checkpointed recovery point.
-const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
+use crate::{ReplicaSignals, sync::Mutex};
 
 /// The most concurrent timestamp lookups. Each may hold a decompressed batch in memory.
 const TIMESTAMP_LOOKUPS_MAX: Limit = limit!(4, 1..=2);
@@ -86,11 +77,8 @@ pub struct LogDirHandle {
     has_logged_failure: AtomicBool,
     disk_space: DiskSpace,
     space: Mutex<Option<Space>>,
-    /// The partitions that requested a sync, each at most once.
-    sync_queue: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
-    wake: Notify,
+    pub(super) syncs: SyncQueue,
     pub(super) journal: JournalTasks,
-    pub(crate) background_syncs: BackgroundSyncs,
     timestamp_lookups: Arc<Semaphore>,
     /// All directories share these budgets.
     pub(crate) large_batches: LargeBatches,
@@ -117,13 +105,17 @@ pub struct LogDirHandle {
 
 /// Records the duration of each sync.
 #[derive(Debug)]
-struct SyncTimer(Arc<Histogram>);
+struct SyncTimer {
+    times: Arc<Histogram>,
+    /// Whether the records are removed when the process ends, so that a sync has no use.
+    is_ephemeral: bool,
+}
 
 impl SyncObserver for SyncTimer {
     fn observe(&self, sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
         let started = Instant::now();
-        let result = sync();
-        self.0.record(started.elapsed());
+        let result = if self.is_ephemeral { Ok(()) } else { sync() };
+        self.times.record(started.elapsed());
         result
     }
 }
@@ -140,7 +132,9 @@ impl LogDirHandle {
         // The journal has two buffers.
         dir.journal()
             .limit_buffer(config.memory.bytes(Share::Journal) / config.log_dirs.len().max(1) / 2);
-        dir.observe_syncs(Box::new(SyncTimer(Arc::clone(&sync_times))));
+        let timer = SyncTimer { times: Arc::clone(&sync_times), is_ephemeral: config.is_ephemeral };
+        dir.observe_syncs(Box::new(timer));
+
         Self {
             dir,
             sync_times,
@@ -155,7 +149,7 @@ impl LogDirHandle {
             has_logged_failure: AtomicBool::new(false),
             disk_space: DiskSpace::new(config.log_dir_reserve()),
             space: Mutex::default(),
-            sync_queue: Mutex::default(),
+            syncs: SyncQueue::default(),
             timestamp_lookups: Arc::new(Semaphore::new(TIMESTAMP_LOOKUPS_MAX.get())),
             large_batches,
             consumer_reads: ConsumerReads::new(),
@@ -170,9 +164,7 @@ impl LogDirHandle {
             appends: Appends::default(),
             signals,
             deletes: DelayedDeletes::default(),
-            wake: Notify::default(),
             journal: JournalTasks::new(config.log_journal_bytes as u64),
-            background_syncs: BackgroundSyncs::new(config.log_background_sync_interval),
         }
     }
 
@@ -450,67 +442,11 @@ impl LogDirHandle {
         Some(space)
     }
 
-    /// Queues a partition for the next round of the sync loop.
-    pub fn request_sync(&self, partition: Arc<Partition>) {
-        let mut sync_queue = self.sync_queue.lock();
-        sync_queue.insert(partition.name().clone(), partition);
-        self.wake.notify_one();
-    }
-
-    /// Schedules a checkpoint, after a sync outside of [`LogDirHandle::sync_loop`].
-    pub(crate) fn checkpoint_soon(&self) {
-        self.wake.notify_one();
-    }
-
-    /// Syncs the queued partitions in rounds, each partition once per round, so that many of them
-    /// share the wait for the device.
-    pub async fn sync_loop(self: Arc<Self>, shutdown: Shutdown) {
-        let mut checkpoint_at = None;
-        loop {
-            tokio::select! {
-                biased;
-                () = sleep_until(checkpoint_at.unwrap_or_else(Instant::now)),
-                    if checkpoint_at.is_some() =>
-                {
-                    checkpoint_at = None;
-                    self.checkpoint_on_pool().await;
-                    continue;
-                }
-                () = self.wake.notified() => {}
-                () = shutdown.requested() => return,
-            }
-            let round = {
-                let mut sync_queue = self.sync_queue.lock();
-                std::mem::take(&mut *sync_queue)
-            };
-            let syncs: Vec<_> = round.values().filter_map(Partition::try_begin_sync).collect();
-            let done = blocking::spawn(move || {
-                syncs
-                    .into_iter()
-                    .map(|sync| {
-                        let done = sync.run();
-                        (sync, done)
-                    })
-                    .collect::<Vec<_>>()
-            });
-            for (sync, done) in done.await.expect("a sync does not panic") {
-                sync.finish(done);
-            }
-            checkpoint_at = checkpoint_at.or_else(|| Some(Instant::now() + CHECKPOINT_DELAY));
-        }
-    }
-
     /// Checkpoints on the blocking pool.
     pub(super) async fn checkpoint_on_pool(self: &Arc<Self>) {
         let dir = Arc::clone(self);
         let done = blocking::spawn(move || dir.checkpoint()).await;
         done.expect("a checkpoint does not panic");
-    }
-
-    /// Removes a partition that is about to be deleted from the sync queue.
-    pub(crate) fn cancel_sync(&self, partition: &TopicPartition) {
-        let mut sync_queue = self.sync_queue.lock();
-        sync_queue.remove(partition);
     }
 
     /// Makes the directory entries of new logs durable. A failure takes the directory offline.

@@ -139,10 +139,14 @@ impl LogManager {
         // Opening a clean log is faster than dispatching a job, so each job opens several. A log
         // that needs recovery delays the rest of its job, so each thread's share is split into
         // several jobs.
+        let recovery_threads = self.recovery_threads.load(Ordering::Relaxed);
         let threads = if are_new {
             SYNCING_THREADS.get()
+        } else if self.dirs[dir_index].dir.journal().has_files() {
+            // A replay mostly waits for the device.
+            recovery_threads.max(SYNCING_THREADS.get())
         } else {
-            self.recovery_threads.load(Ordering::Relaxed)
+            recovery_threads
         };
         let jobs_per_thread = if are_new { 1 } else { JOBS_PER_THREAD_MIN };
         let logs_per_job =

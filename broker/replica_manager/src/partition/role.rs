@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use base::runtime::{log::debug, observer::Event};
 use metadata::config::TopicConfig;
-use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, sometimes};
+use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, sometimes};
 use replica::{
     ActiveBrokers, Assigned, Assignment, CommittedIsr, IsrProposal, Replica, RoleChange, Transition,
 };
@@ -51,7 +51,7 @@ impl Partition {
     }
 
     /// Applies the partition's state and the active brokers of one image, and the topic configuration if it changed.
-    /// Returns whether a follower may now join the ISR.
+    /// Returns whether an ISR change is due.
     pub(crate) fn assign(
         self: &Arc<Self>,
         listed: &metadata::Partition,
@@ -82,7 +82,7 @@ impl Partition {
             let this = Arc::clone(self);
             tokio::spawn(async move { this.truncate(reason, None, Timestamp(0)).await });
         }
-        state.replica.any_follower_needs_expand_isr()
+        state.replica.is_isr_change_due()
     }
 
     /// With `silence`, a leader that no follower has reached for that long refuses its clients. Returns whether it does.
@@ -113,10 +113,10 @@ impl Partition {
         state.update_role();
         state.configure(config);
         state.update_sync_promise();
-        if state.config.flush_messages.is_some()
+        if (state.config.is_synced || state.config.flush_messages.is_some())
             && state.log.durable_end() < state.log.log_end_offset()
         {
-            // Records appended before `flush.messages` was set have not requested a sync.
+            // Records from before the change have not requested a sync.
             state.request_sync();
         }
     }
@@ -153,13 +153,18 @@ impl Partition {
         state.update_role();
     }
 
-    /// Updates the set of active brokers. Returns whether a follower may now join the ISR: it may
+    /// See [`Replica::set_slow_replicas`].
+    pub(crate) fn set_slow_replicas(&self, slow: Vec<BrokerId>) {
+        self.state().replica.set_slow_replicas(slow);
+    }
+
+    /// Updates the set of active brokers. Returns whether an ISR change is due: a follower may
     /// have caught up before this broker learned that it was unfenced.
     pub(crate) fn brokers_changed(&self, active: &Arc<ActiveBrokers>) -> bool {
         let mut state = self.state();
         let advance = state.replica.update_active_brokers(Arc::clone(active));
         state.complete_delayed_requests(advance);
-        state.replica.any_follower_needs_expand_isr()
+        state.replica.is_isr_change_due()
     }
 }
 

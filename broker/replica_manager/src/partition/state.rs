@@ -344,7 +344,7 @@ pub fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         max_compaction_lag_ms: config.max_compaction_lag_ms,
         delete_retention_ms: config.delete_retention_ms,
         marker_retention_ms_max: marker_retention_ms(config.delete_retention_ms),
-        journal_seed: (config.flush_messages == Some(1)).then_some(seed),
+        journal_seed: config.is_synced.then_some(seed),
         recovery: storage::RecoveryConfig::default(),
     }
 }

@@ -174,7 +174,7 @@ impl Partition {
         Some(LogEnd {
             emptied_epoch: state.log.last_epoch().filter(|_| is_empty),
             is_undecided: state.replica.damage().is_undecided(),
-            is_synced: state.log.is_synced_before_acks() && state.config.flush_messages == Some(1),
+            is_synced: state.log.is_synced_before_acks() && state.config.elections_rely_on_syncs,
             unconfirmed_from: state.log.unconfirmed_from(),
             extent: log_extent(&state.log, state.replica.high_watermark()),
             epochs: latest_epochs(&state.log, REPORTED_EPOCHS_MAX),

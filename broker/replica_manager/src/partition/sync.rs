@@ -3,7 +3,6 @@
 use std::{sync::Arc, sync::atomic::Ordering};
 
 use base::runtime::observer::Event;
-use protocol::bug;
 use replica::{Operation, Phase};
 use storage::SyncJob;
 use tokio::{sync::OwnedMutexGuard, time::Instant};
@@ -21,8 +20,6 @@ pub(super) struct Syncs {
     pub(super) has_failed: bool,
     /// The time of the first append that no sync has started for. `flush.ms` counts from it.
     unsynced_since: Option<Instant>,
-    /// Whether the log is in a directory's next round of background syncs.
-    is_in_background_queue: bool,
 }
 
 impl Syncs {
@@ -61,6 +58,7 @@ impl PartitionSync {
         state.complete_delayed_requests(advance);
         // The journal may already have the records that follow.
         state.journal_synced();
+        self.partition.log_dir.checkpoint_soon();
     }
 }
 
@@ -94,13 +92,14 @@ impl PartitionState {
         self.is_acknowledgement_pending() && self.log.offsets_awaiting_sync() > 0
     }
 
-    /// Whether a sync is due: by `flush.messages`, by `flush.ms`, for a closed segment, for the amount
-    /// of journaled records, or to move transaction index entries out of memory.
+    /// Whether a sync is due: for an acknowledgement, by `flush.messages`, by `flush.ms`, for a closed
+    /// segment, for the amount of journaled records, or to move transaction index entries out of memory.
     fn is_sync_due(&self) -> bool {
         let too_many =
             self.config.flush_messages.is_some_and(|max| self.log.offsets_awaiting_sync() >= max);
         // A closed segment is synced promptly, so that recovery never scans more than one segment.
         too_many
+            || self.is_acknowledgement_awaiting_sync()
             || self.log.has_unsynced_closed_segment()
             || self.log.is_transaction_index_sync_due()
             || self.log.is_journaled_sync_due()
@@ -140,7 +139,7 @@ impl StateGuard<'_> {
 
     /// Stores whether a crash leaves this replica with all that it has acknowledged. That starts once it is in the ISR.
     pub(super) fn update_sync_promise(&mut self) {
-        let syncs = self.config.flush_messages == Some(1);
+        let syncs = self.config.elections_rely_on_syncs;
         let has_peers = || self.replica.assignment().is_some_and(|it| it.replicas.len() > 1);
         if (!syncs || (self.replica.is_in_isr() && has_peers()))
             && self.replica.admit(Operation::Inspect).is_ok()
@@ -150,17 +149,12 @@ impl StateGuard<'_> {
         }
     }
 
-    /// Requests the syncs that an append has made due: of the journal, or of this log, at once or in the
-    /// background.
+    /// Requests the syncs that an append has made due: of the journal, or of this log.
     pub(super) fn request_due_syncs(&mut self) {
-        // The journal makes its records durable, and a sync of their segment would only compete with it.
-        if self.log.awaits_journal() {
-            if let Some(partition) = self.partition.this.upgrade() {
-                self.partition.log_dir.request_journal_sync(partition);
-            }
-        } else if self.syncs.unsynced_since.is_some() && !self.syncs.is_in_background_queue {
-            self.syncs.is_in_background_queue = true;
-            self.partition.log_dir.background_syncs.add(&self.partition.this);
+        if self.log.awaits_journal()
+            && let Some(partition) = self.partition.this.upgrade()
+        {
+            self.partition.log_dir.request_journal_sync(partition);
         }
 
         if self.is_sync_due() {
@@ -207,16 +201,7 @@ impl Partition {
             && let Ok((result, sync)) = self.on_pool(move || (sync.run(), sync)).await
         {
             sync.finish(result);
-            self.log_dir.checkpoint_soon();
         }
-    }
-
-    /// Lets the next append queue the log for another background sync. Returns whether the log has records
-    /// for which no sync of its own has started.
-    pub(crate) fn leave_background_queue(&self) -> bool {
-        let mut state = self.state();
-        state.syncs.is_in_background_queue = bug!(BackgroundSyncRunsOnce);
-        state.syncs.unsynced_since.is_some()
     }
 
     /// Syncs the log if it was recovered, and neither an append nor another sync has come first.

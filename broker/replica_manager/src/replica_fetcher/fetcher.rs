@@ -1,7 +1,7 @@
 //! A replica fetcher: fetches the partitions of one [`Lane`] from one leader, in one fetch
 //! session with one request in flight (KIP-227). Kafka's `ReplicaFetcherThread`.
 //!
-//! A fetch offset is an acknowledgement, so a fetch is sent only after the previous response was
+//! A fetch offset is an acknowledgement, so a partition is fetched again only after its records were
 //! appended, and synced if the topic requires it. The leader holds a fetch until it has records or
 //! a higher high watermark. When a partition is added meanwhile, the fetcher cancels the fetch by
 //! replacing its connection. If no new one opens, the partition waits for the next fetch. The fetcher
@@ -38,7 +38,7 @@ use super::{
     fetcher_partitions::{FetcherPartitions, ResponseSummary},
     lane::Lane,
     leader_connection::LeaderConnection,
-    pending_writes::PendingWrites,
+    pending_writes::{DEVICE_WAIT_MAX, PendingWrites},
     session::{FetchSessionHandler, PartitionResponse},
 };
 use crate::{
@@ -384,7 +384,7 @@ impl ReplicaFetcher {
         self.session.reset();
     }
 
-    /// Appends or truncates for each partition in a response, then waits for the syncs that the
+    /// Appends or truncates for each partition in a response, then waits briefly for the syncs that the
     /// next fetch depends on.
     async fn process_response(&mut self, responses: Vec<PartitionResponse>) {
         let mut unsynced = Vec::new();
@@ -418,10 +418,18 @@ impl ReplicaFetcher {
             unsynced.extend(self.handle_outcome(write.key, write.context, write.outcome));
         }
 
-        // All syncs are requested by now, so these waits overlap.
-        for partition in unsynced {
-            partition.wait_for_sync().await;
+        if unsynced.is_empty() {
+            return;
         }
+
+        // All syncs are requested by now, so these waits overlap. A partition whose sync takes longer
+        // leaves the fetches until it has ended.
+        let synced = async {
+            for partition in unsynced {
+                partition.wait_for_sync().await;
+            }
+        };
+        let _left_out = timeout(DEVICE_WAIT_MAX, synced).await;
     }
 
     /// Handles the result of a partition's response. Returns the partition if its next fetch waits

@@ -16,8 +16,8 @@ use crate::partition::FetchOutcome;
 /// How many responses may be pending. Each holds its records in memory; at the limit the fetcher waits.
 const PENDING_MAX: Limit = limit!(64, 1..=4);
 
-/// How long the next fetch waits for new pending writes before it leaves their partitions out.
-const WAIT_MAX: Duration = Duration::from_millis(50);
+/// How long the next fetch waits for new writes or syncs before it leaves their partitions out.
+pub(super) const DEVICE_WAIT_MAX: Duration = Duration::from_millis(50);
 
 /// The pending writes, each with the fetcher's `Context` for its result.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl<Context> PendingWrites<Context> {
         if self.tasks.len() >= PENDING_MAX.get() {
             return Some((context, write.await));
         }
-        let (task, awaited_until) = (tokio::spawn(write), Instant::now() + WAIT_MAX);
+        let (task, awaited_until) = (tokio::spawn(write), Instant::now() + DEVICE_WAIT_MAX);
         self.tasks.insert(key, Pending { context, task, awaited_until });
         None
     }

@@ -20,12 +20,14 @@ const NODES_DEFAULT: u16 = 3;
 const PLAIN_USERS_KEY: &str = "listener.name.clients.plain.sasl.jaas.config";
 const SCRAM_USERS_KEY: &str = "ottla.scram.initial.users";
 
-/// A test should not wait for further members, or for a hundred partitions to be created.
-const EPHEMERAL_SETTINGS: [&str; 4] = [
+/// A test should not wait for further members, for a hundred partitions to be created, or for the disk.
+const EPHEMERAL_SETTINGS: [&str; 6] = [
     "group.initial.rebalance.delay.ms=0",
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
     "ottla.log.dir.free.bytes.min=0",
+    "ottla.log.dirs.ephemeral=true",
+    "ottla.log.sync.enable=false",
 ];
 
 /// The layout for these flags and for the cluster that `dir` may hold, and a secure one's credentials.

@@ -1,5 +1,5 @@
-//! Measures how long a directory's disk takes to sync a small append, as a controller does for each
-//! metadata commit.
+//! Measures how long a directory's disk takes to sync a small append, as a broker does for each
+//! write, and a controller for each metadata commit.
 
 use std::{
     fs::{self, File},
@@ -86,10 +86,12 @@ fn judge(directory: &Path, measured: Option<io::Result<Vec<Duration>>>) -> Findi
     syncs.sort_unstable();
     let (count, median, slowest) = (syncs.len(), syncs[syncs.len() / 2], syncs[syncs.len() - 1]);
     let [median_ms, slowest_ms] = [median, slowest].map(|time| time.as_secs_f64() * 1000.0);
-    let has = format!("median {median_ms:.2} ms, slowest {slowest_ms:.2} ms, of {count} syncs");
+    let has = format!(
+        "median {median_ms:.2} ms, slowest {slowest_ms:.2} ms, of {count} syncs; each write waits for one"
+    );
     if median > MEDIAN_ADVISED_MAX || slowest > SLOWEST_ADVISED_MAX {
-        let remedy = "use a faster or less busy disk: elections, metadata changes and topics with \
-                      flush.messages wait for syncs";
+        let remedy =
+            "use a faster or less busy disk: elections and metadata changes wait for syncs too";
         return about.warning(has, remedy);
     }
     about.ok(has)

@@ -44,6 +44,16 @@ struct Change {
 const CHANGES: &[Change] = &[
     Change {
         moment: Moment::Restart,
+        previous: ("ottla.log.sync.enable", "false"),
+        effect: |config, facts| {
+            let effect =
+                "acks=all and consumers wait for a sync of the disk, which `fsync` measures";
+            (facts.value(config, "log.flush.interval.messages") != Some("1"))
+                .then(|| effect.to_owned())
+        },
+    },
+    Change {
+        moment: Moment::Restart,
         previous: ("default.replication.factor", "1"),
         effect: |_, facts| {
             let factor = default_replication_factor(facts.brokers);

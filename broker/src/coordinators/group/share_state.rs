@@ -53,10 +53,6 @@ impl ShareStateSender {
             recorded = take(ShareStateStep::List).await?;
         }
         let (state_epoch, count) = (recorded.epoch.0, recorded.changes.len());
-        if count > 0 {
-            // After a power loss, a shorter log would give sequences that the share coordinator refuses.
-            shard.sync().await?;
-        }
         let send = async |((topic_id, partition), change)| {
             let request = match change {
                 StateChange::Initialize { start_offset, sequence } => {

@@ -199,16 +199,6 @@ impl<M: StateMachine> Shard<M> {
         self.partition.is_leader() && self.lease.is_confirmed_within_session()
     }
 
-    /// Syncs this replica's log, before another log comes to depend on its records.
-    pub(in crate::coordinators) async fn sync(&self) -> Result<(), ErrorCode> {
-        // A sync must not be cancelled, so it runs on its own task, which outlives the timeout.
-        let syncing = tokio::spawn(Arc::clone(&self.partition).sync_now());
-        match timeout(self.context.commit_timeout, syncing).await {
-            Ok(Ok(true)) => Ok(()),
-            _ => Err(ErrorCode::CoordinatorNotAvailable),
-        }
-    }
-
     /// Ends the shard's task.
     pub(super) fn stop(&self) {
         self.stop.request();

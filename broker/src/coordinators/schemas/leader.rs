@@ -153,10 +153,7 @@ pub(super) async fn append(
             respond(id, Err(ErrorCode::NotCoordinator))
         })
     });
-    appending.await??;
-
-    // The sync is explicit, because a topic that another registry created has no flush.messages.
-    shard.sync().await
+    appending.await?
 }
 
 /// The leader's log, if a reader at `position` can continue in it.

@@ -28,16 +28,7 @@ use crate::coordinators::runtime::{
 
 const SCAN_PAGE_SIZE: usize = 1000;
 
-type Response = Result<Decided, Refusal>;
-
-/// The result of a request.
-#[derive(Debug)]
-pub(super) struct Decided {
-    pub(super) value: Option<ShareSnapshotValue>,
-    /// Whether the request creates or deletes the state, or sets its first start offset. A power loss may
-    /// undo acknowledgements, but undoing one of these would stop the group or skip records.
-    pub(super) needs_sync: bool,
-}
+type Response = Result<Option<ShareSnapshotValue>, Refusal>;
 
 #[derive(Debug)]
 pub(super) struct ShareShard {
@@ -55,7 +46,7 @@ pub(super) struct ShardWrite {
     key: Bytes,
     records: Vec<RawRecord>,
     request_id: RequestId,
-    decided: Decided,
+    value: Option<ShareSnapshotValue>,
 }
 
 impl ShareShard {
@@ -94,17 +85,7 @@ impl ShareShard {
             true => stored.records_for(value.as_ref()),
             false => Vec::new(),
         };
-        let needs_sync = match request {
-            StateRequest::Initialize { .. } | StateRequest::Delete { .. } => true,
-            StateRequest::Write(_) => stored.value.is_some_and(|it| it.start_offset < Offset(0)),
-            StateRequest::Read { .. } | StateRequest::Summarize => false,
-        };
-        let write = ShardWrite {
-            key: key.to_bytes(0),
-            records,
-            request_id,
-            decided: Decided { value, needs_sync },
-        };
+        let write = ShardWrite { key: key.to_bytes(0), records, request_id, value };
         Ok(Effects { responses: Vec::new(), write: Some(write) })
     }
 
@@ -218,7 +199,7 @@ impl StateMachine for ShareShard {
     }
 
     fn appended(&mut self, write: &ShardWrite) {
-        match is_archiving(write.decided.value.as_ref()) {
+        match is_archiving(write.value.as_ref()) {
             true => self.archiving.insert(write.key.clone()),
             false => self.archiving.remove(&write.key),
         };
@@ -234,7 +215,7 @@ impl StateMachine for ShareShard {
     }
 
     fn committed(&mut self, write: ShardWrite, _: Now) -> Effects<Self> {
-        respond(write.request_id, Ok(write.decided))
+        respond(write.request_id, Ok(write.value))
     }
 
     fn timed_out(&mut self, write: ShardWrite, now: Now) -> Effects<Self> {

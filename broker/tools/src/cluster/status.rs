@@ -288,6 +288,13 @@ impl Status {
                 crate::printable::printable(name.as_str())
             ));
         }
+        for id in view.balancer.iter().flat_map(|balancer| &balancer.slow_brokers) {
+            view.problems.push(format!(
+                "broker {id} has a slow disk: its replicas there lead nothing, and leave the ISRs \
+                 that have two others; check the disk"
+            ));
+        }
+
         let is_to_grow = |name| view.balancer.iter().any(|it| it.topics_to_grow.contains(name));
         for topic in topics.iter().filter(|it| {
             is_to_grow(&it.name) && it.partitions.values().any(|it| it.replicas.len() == 1)

@@ -25,6 +25,9 @@ pub struct TopicConfig {
     pub compression_type: CompressionType,
     /// How long compaction retains a tombstone.
     pub delete_retention_ms: i64,
+    /// Whether a replica may report that a crash has left it with all that it had acknowledged. For a
+    /// topic without `flush.messages=1` that depends on the image, and is left to the caller.
+    pub elections_rely_on_syncs: bool,
     /// How long the files of a deleted segment stay on disk.
     pub file_delete_delay: Duration,
     /// Sync after this many records. `None` disables count-based syncs.
@@ -33,6 +36,8 @@ pub struct TopicConfig {
     pub flush_interval: Option<Duration>,
     /// The number of log bytes between two offset index entries.
     pub index_interval_bytes: u32,
+    /// Whether only synced records are committed.
+    pub is_synced: bool,
     /// The maximum time that a record stays uncompacted.
     pub max_compaction_lag_ms: i64,
     /// The maximum decompressed size of a record in a compressed batch.
@@ -157,15 +162,19 @@ impl TopicConfig {
         let value = |name: &str| optional(name).expect("these keys have a default");
         let long = |name: &str| value(name).number();
         let bytes = |name: &str| to_u32(&value(name));
+        let flushes_each_record = long("flush.messages") == 1;
+
         Self {
             ages_from_arrival: false,
             cleanup_policy: CleanupPolicy::from_value(&value("cleanup.policy")),
             compression_type: CompressionType::from_lookup(&value),
             delete_retention_ms: long("delete.retention.ms"),
+            elections_rely_on_syncs: flushes_each_record,
             file_delete_delay: Duration::from_millis(to_u64(&value("file.delete.delay.ms"))),
             flush_messages: unless_max(long("flush.messages")),
             flush_interval: unless_max(long("flush.ms")).map(Duration::from_millis),
             index_interval_bytes: bytes("index.interval.bytes"),
+            is_synced: flushes_each_record || value(super::SYNC_ENABLE).boolean(),
             max_compaction_lag_ms: long("max.compaction.lag.ms"),
             max_decompressed_message_bytes: bytes("max.decompressed.message.bytes"),
             max_message_bytes: bytes("max.message.bytes"),

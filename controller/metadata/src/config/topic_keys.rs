@@ -40,8 +40,8 @@ crate::config_keys! {
     /// milliseconds.
     "file.delete.delay.ms": Long = "60000", at_least(0),
         from_broker(&[BrokerSynonym("log.segment.delete.delay.ms", Same, Some("60000"))]);
-    /// How many records may be appended before the log is synced to disk. With 1, only synced
-    /// records are acknowledged; the default leaves syncing to the operating system.
+    /// How many records may be appended before the log is synced to disk. With 1, `acks=1` waits
+    /// for the sync too. Other values matter only with `ottla.sync.enable=false`.
     "flush.messages": Long = "9223372036854775807", at_least(1),
         from_broker(&[BrokerSynonym("log.flush.interval.messages", Same, Some(MAX))]);
     /// How long a record may wait to be synced to disk, in milliseconds.
@@ -160,5 +160,5 @@ pub fn topic_key(name: &str) -> Option<&'static ConfigDef> {
 
 /// The topic keys that Kafka lacks.
 pub(super) fn added_keys() -> impl Iterator<Item = &'static ConfigDef> {
-    super::SCHEMA_KEYS.iter().chain(crate::dead_letters::DEAD_LETTER_KEYS)
+    super::SCHEMA_KEYS.iter().chain(super::SYNC_KEYS).chain(crate::dead_letters::DEAD_LETTER_KEYS)
 }

@@ -1,7 +1,8 @@
 //! Keeps leadership off log directories whose device is slow.
 //!
 //! The controller decides which directories are slow, and records them in their broker's
-//! registration. A replica there stays in the ISR, and leads only if no other ISR member can.
+//! registration. A replica there leads only if no other ISR member can. Its leader decides whether it
+//! stays in the ISR.
 
 use protocol::{BrokerEpoch, BrokerId, DirectoryId, PartitionIndex, TopicId};
 

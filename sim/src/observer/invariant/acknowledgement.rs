@@ -1,6 +1,6 @@
 //! `valid-acknowledgement`: a leader acknowledges a batch only in the epoch in which it appended it,
-//! since another leader may have replaced the batch in between. With `flush.messages=1`, neither an
-//! acks=1 response nor a follower's fetch offset covers a record that is not synced.
+//! since another leader may have replaced the batch in between. In a synced topic, no follower's
+//! fetch offset covers a record that is not synced; with `flush.messages=1`, no acks=1 response does.
 //!
 //! A mistake here loses a record only together with a second rare event, so `acked-durable` would
 //! seldom see it.
@@ -29,8 +29,12 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         VALID_ACKNOWLEDGEMENT,
         "broker {broker} acknowledges an append of epoch {leader_epoch}, but leads {current:?}"
     );
+
+    let topic = context.model.topics.get(&context.partition_id.topic);
+    let must_be_synced =
+        acks == Acks::Leader && topic.is_some_and(|topic| topic.is_leader_ack_synced);
     demand!(
-        acks != Acks::Leader || !context.is_synced() || end <= synced_or_deleted_end(replica),
+        !must_be_synced || end <= synced_or_deleted_end(replica),
         VALID_ACKNOWLEDGEMENT,
         "broker {broker} acknowledges offsets before {end}, but has synced only up to {}",
         replica.synced_end

@@ -127,10 +127,8 @@ fn bounds(world: &World, at: &TopicPartition, has_groups: bool, ms: u64) -> [u64
         // The cleaner may rewrite the log after each roll.
         cleanings += rolls * u64::from(config.cleanup_policy.compact);
         let by_count = config.flush_messages.map_or(0, |count| batches.div_ceil(count));
-        flushes += if config.flush_interval.is_some() { batches } else { by_count };
-        // With 0 there is no background sync.
-        let rounds = ms.checked_div(world.spec().number("ottla.log.background.sync.ms"));
-        flushes += rounds.map_or(0, |rounds| batches.min(rounds + 1));
+        let is_synced = config.is_synced || world.view.image().is_always_synced(topic.as_str());
+        flushes += if is_synced || config.flush_interval.is_some() { batches } else { by_count };
     }
     let checkpoints = times("replica.high.watermark.checkpoint.interval.ms")
         + times("log.flush.offset.checkpoint.interval.ms");

@@ -114,7 +114,7 @@ impl<'a> Migration<'a> {
 
         let mut configs = reconciliation::security_configs(&source.plan, &target.plan);
         if target.faults.flush == Flush::BeforeAcknowledging {
-            configs.push(("mirror.topic.config.flush.messages", "1"));
+            configs.push(("mirror.topic.config.ottla.sync.enable", "true"));
         }
         if world.bucket.is_some() {
             configs.push(("mirror.topic.config.remote.storage.enable", "true"));

@@ -52,7 +52,7 @@ features! {
     /// The nodes know each other by name.
     HostNames = 30,
     Tiering = 25,
-    /// `flush.messages=1`.
+    /// Topics are synced, as by default.
     Journal = 25,
     FollowerReads = 15,
     Balancer = 12,

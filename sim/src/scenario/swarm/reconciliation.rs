@@ -99,7 +99,7 @@ pub(super) async fn start(
     if !target.has(Feature::MirrorPromotion) {
         return Ok(entity::spawn_as(PROFILES, async {}));
     }
-    create_coordinator_topics(world, cluster, flush, &[SHARE_STATE]).await?;
+    create_coordinator_topics(world, cluster, &[SHARE_STATE]).await?;
     let profiles = small_topic(PROFILES, 1, flush)
         .config("internal.segment.bytes", "700")
         .config("cleanup.policy", "compact")

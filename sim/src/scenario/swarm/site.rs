@@ -109,7 +109,7 @@ impl Site {
             (SHARE_STATE, plan.has_any("ShareGroup ChangingQueues MirrorPromotion")),
         ];
         let internal: Vec<_> = internal.iter().filter(|it| it.1).map(|it| it.0).collect();
-        create_coordinator_topics(&world, &cluster, flush, &internal).await?;
+        create_coordinator_topics(&world, &cluster, &internal).await?;
         let partitions = match plan.has_any("Records StreamsGroup Offsets") {
             true => create(&cluster, tiered_if_possible(&world, topic)).await?,
             false => Vec::new(),

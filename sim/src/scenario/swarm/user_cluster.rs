@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn plan_changes_no_node_or_key_of_the_cluster() {
-        for name in ["Tiering", "Journal", "MoveLogDir", "Reconfigure", "ChangeVoters"] {
+        for name in ["Tiering", "MoveLogDir", "Reconfigure", "ChangeVoters"] {
             assert!(!permits(DURABLE, name), "{name}");
         }
         assert!(permits("log.dirs=/a,/b", "MoveLogDir"));
@@ -121,10 +121,8 @@ mod tests {
         assert!(permits(DURABLE, "Records Wipe PowerLoss"));
         assert!(permits(few, "Records Kill") && permits(few, "NoBudget Wipe"));
         assert!(!permits(few, "Records Wipe") && !permits(few, "Records PowerLoss"));
-        assert!(permits(
-            &format!("{few}\nlog.flush.interval.messages=1"),
-            "Records Journal PowerLoss"
-        ));
+        assert!(permits(few, "Records Journal PowerLoss"));
+        assert!(!permits("ottla.log.sync.enable=false", "Journal"));
     }
 
     #[test]

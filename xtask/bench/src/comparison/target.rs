@@ -34,10 +34,12 @@ const THAW_TIME: Duration = Duration::from_millis(100);
 /// The interval between checks that a deleted topic's files are gone.
 const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-const SETTINGS: [&str; 5] = [
+const SETTINGS: [&str; 6] = [
     // A deleted topic's memory is free before the next side's turn.
     "log.segment.delete.delay.ms=100",
     "ottla.deleted.topic.retention.ms=0",
+    // The cells that measure syncs ask for them, so that the stub and Kafka sync too.
+    "ottla.log.sync.enable=false",
     "log.retention.check.interval.ms=5000",
     // Kafka's followers visit idle partitions in every fetch, and many clusters lack these topics.
     "transaction.state.log.num.partitions=6",

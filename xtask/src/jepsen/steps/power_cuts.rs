@@ -19,25 +19,21 @@ const LOAD: &str = "--rate 2 --concurrency 2 --recovery-time 400";
 const LOSSLESS: [(&str, &str); 3] = [
     (
         "transactions",
-        "--flush --workload transactions --cut-first-start \
+        "--workload transactions --cut-first-start \
          --nemesis cut-all-again,cut-all-late,cut-again --passes 2",
     ),
-    (
-        "synced",
-        "--flush --workload assign --nemesis cut-all-again,power-loss-all,cut-again --passes 3",
-    ),
-    ("unsynced", "--workload assign --nemesis cut-again,cut-again,cut-two --passes 2"),
+    ("synced", "--workload assign --nemesis cut-all-again,power-loss-all,cut-again --passes 3"),
+    ("unsynced", "--unsynced --workload assign --nemesis cut-again,cut-again,cut-two --passes 2"),
 ];
 
-const LOSSY: &str = "--workload assign --nemesis power-loss-all --passes 3 \
-                     --set ottla.log.background.sync.ms=1000";
+const LOSSY: &str = "--unsynced --workload assign --nemesis power-loss-all --passes 3";
 
 /// The anomalies of a log that has lost its end, and has reused the offsets.
 const ANOMALIES_OF_A_LOSS: &str = "lost-write,unseen,inconsistent-offsets,nonmonotonic-send,\
                                    nonmonotonic-poll,poll-skip,nonlinearizable-log";
 
 const IGNORED_FLUSHES: &str =
-    "--ignore-flushes --flush --workload assign --nemesis power-loss-all --passes 1";
+    "--ignore-flushes --workload assign --nemesis power-loss-all --passes 1";
 
 pub(crate) fn ext4(context: &mut StepContext<'_>) -> Result<Outcome> {
     outcome(check_lossless(context, FileSystem::Ext4))

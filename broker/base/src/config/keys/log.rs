@@ -90,7 +90,7 @@ metadata::config_keys! {
     /// The default replication factor of a new topic. If it is unset, a cluster with fewer than three
     /// brokers puts one replica on each, and the topic grows with the cluster.
     "default.replication.factor": Int = "3";
-    /// The number of logs recovered concurrently in each directory.
+    /// The number of logs recovered concurrently in each directory. At least 16 replay a journal.
     "num.recovery.threads.per.data.dir": Int = "2", at_least(1), high, cluster_wide;
     /// Whether log compaction runs.
     "log.cleaner.enable": Boolean = "true";

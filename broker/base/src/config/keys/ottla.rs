@@ -38,12 +38,16 @@ metadata::config_keys! {
     /// The size from which the batches of one partition go to a plaintext connection with
     /// `sendfile`. Smaller reads are cheaper to copy.
     "ottla.fetch.zero.copy.min.bytes": Int = "65536", at_least(1);
-    /// The size limit of each log directory's journal, through which all partitions with
-    /// `flush.messages=1` share one sync. With 0, each partition syncs its own segment.
+    /// The default of the topic key `ottla.sync.enable`.
+    "ottla.log.sync.enable": Boolean = "true", high, cluster_wide;
+    /// The size limit of each log directory's journal, through which all synced partitions share one
+    /// sync. With 0, each partition syncs its own segment.
     "ottla.log.journal.bytes": Int = "536870912", at_least(0);
-    /// The time after an append at which the broker starts to sync it, in milliseconds; 0 turns that
-    /// off. No acknowledgement waits for this sync. It bounds the loss if all replicas lose power.
-    "ottla.log.background.sync.ms": Int = "0", at_least(0);
+    /// The time after an append at which the broker starts to sync it, in milliseconds.
+    "ottla.log.background.sync.ms": Int = null, at_least(0),
+        ignored("records are synced before they are committed; a topic with ottla.sync.enable=false can set flush.ms");
+    /// Whether the log directories are removed when the node stops, so that nothing in them is synced.
+    "ottla.log.dirs.ephemeral": Boolean = "false", internal;
     /// The limit on the bytes per second that a broker sends, and on those that it fetches, for the
     /// replicas that reassignments are adding. The partitions' own produce rate is allowed on top.
     /// -1 is no limit. It does not apply where a `replication.throttled.rate` does.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use metadata::config::{
-    CLIENT_METRICS_KEYS, ConfigDef, Effect, GROUP_KEYS, TOPIC_KEYS, Update, Valid,
+    CLIENT_METRICS_KEYS, ConfigDef, Effect, GROUP_KEYS, SYNC_KEYS, TOPIC_KEYS, Update, Valid,
 };
 
 use crate::config::{
@@ -32,7 +32,7 @@ fn configuration_page_is_up_to_date() {
     );
     page.table(
         ["key", "type", "default", "broker keys", "description"],
-        effective(TOPIC_KEYS).map(topic_row),
+        effective(TOPIC_KEYS).chain(SYNC_KEYS).map(topic_row),
     );
 
     page.heading(2, "Group keys");

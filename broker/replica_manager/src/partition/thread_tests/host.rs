@@ -58,13 +58,18 @@ impl Host {
     pub(super) async fn start(leader: BrokerId) -> Self {
         let (flush_messages, journal_bytes) =
             choose(&[(Some(1), 32 << 10), (Some(1), 0), (None, 0)]);
+        let is_synced = flush_messages.is_some();
         let dir = LogDir::open(Arc::new(SimDisk::new(1)), Path::new("/data")).unwrap();
         let env = Env::production(tokio::runtime::Handle::current());
         let dirs = vec![(Arc::clone(&dir), Uuid([1; 16]))];
         let logs = LogManager::new(dirs, false, Arc::clone(&CONFIG), env, Arc::default());
         dir.journal().set_bytes_max(journal_bytes);
-        let config =
-            TopicConfig { flush_messages, segment_bytes: SEGMENT_BYTES, ..Default::default() };
+        let config = TopicConfig {
+            flush_messages,
+            is_synced,
+            segment_bytes: SEGMENT_BYTES,
+            ..Default::default()
+        };
         let request = OpenRequest {
             name: TopicPartition { topic: "orders".into(), partition: PartitionIndex(0) },
             topic_id: Uuid([2; 16]),

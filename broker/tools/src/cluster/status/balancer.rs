@@ -20,6 +20,9 @@ pub(super) struct BalancerView {
     /// The internal topics with fewer replicas than the brokers ask for.
     #[serde(skip)]
     pub(super) topics_to_grow: Vec<protocol::TopicName>,
+    /// The brokers with a log directory that the controller has marked as slow.
+    #[serde(skip)]
+    pub(super) slow_brokers: Vec<protocol::BrokerId>,
 }
 
 impl BalancerView {
@@ -27,7 +30,9 @@ impl BalancerView {
     pub(super) async fn fetch(cluster: &Cluster, limit: Duration) -> Option<Self> {
         let described = timeout(limit, describe_balancer(cluster)).await.ok()?.ok()??;
         let cordoned = described.brokers.iter().filter(|broker| broker.is_cordoned);
+        let slow = described.brokers.iter().filter(|broker| broker.is_slow);
         Some(Self {
+            slow_brokers: slow.map(|broker| broker.broker_id).collect(),
             cordoned_brokers: cordoned.map(|broker| broker.broker_id.0).collect(),
             topics_to_grow: described.topics_to_grow.into_iter().map(|it| it.topic).collect(),
             state: described.state,
