@@ -50,8 +50,8 @@ properties! {
     SAFE_TRUNCATION: "safe-truncation",
     /// Offsets and producer sequences in a log are in order, with no gaps but those of compaction.
     LOG_ORDER: "log-order",
-    /// A leader acknowledges a batch only in the epoch of its append. With `flush.messages=1`, no
-    /// replica acknowledges a record before it has synced it, be it by a response or by a fetch.
+    /// A leader acknowledges a batch only in the epoch of its append. In a synced topic, no follower's
+    /// fetch acknowledges an unsynced record; with `flush.messages=1`, no acks=1 response does.
     VALID_ACKNOWLEDGEMENT: "valid-acknowledgement",
 
     // Controller quorum

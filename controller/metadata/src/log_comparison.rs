@@ -14,7 +14,7 @@
 //! A missing replica may have the only copy of a committed record, so no timeout ends the wait for
 //! it. Only an unclean election does, which the topic allows or an operator requests.
 //!
-//! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only
+//! In a synced topic, a crash loses no acknowledged record. A replica that left the ELR only
 //! because it crashed then proves that the best reported log is complete, and no other replica is
 //! awaited. Its disk may have been rolled back, so the missing replica later sets aside the records
 //! that it truncates; see [`Partition::early_election_epoch`].

@@ -143,7 +143,7 @@ impl Broker {
         &self.log[..index(self.replica.high_watermark())]
     }
 
-    /// The records that no crash loses. Without `flush.messages=1` there are none.
+    /// The records that no crash loses. In an unsynced topic there are none.
     pub(crate) fn synced(&self) -> &[Record] {
         &self.log[..index(self.replica.log().synced_end)]
     }

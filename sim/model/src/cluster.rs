@@ -37,7 +37,7 @@ pub struct Bounds {
     pub stale_brokers: u8,
     /// Whether any number of responses may be lost.
     pub loses_responses: bool,
-    /// Whether the topic has `flush.messages=1`.
+    /// Whether the topic commits only synced records.
     pub syncs: bool,
 }
 
@@ -216,7 +216,7 @@ impl Cluster {
         }
     }
 
-    /// The most records that a crash may lose: the unsynced ones. Without `flush.messages=1`, that is
+    /// The most records that a crash may lose: the unsynced ones. In an unsynced topic, that is
     /// promised for one crash (KIP-966), and for more if another log keeps all committed records.
     fn records_to_lose(&self, broker: &Broker) -> usize {
         let mut others = self.brokers.iter().filter(|other| other.id != broker.id);

@@ -1,5 +1,5 @@
-//! Scenarios for the journal, through which the logs of a directory share their syncs under
-//! `flush.messages=1`. The observer checks the device whenever a replica reports records as durable.
+//! Scenarios for the journal, through which the logs of a directory share their syncs.
+//! The observer checks the device whenever a replica reports records as durable.
 
 use std::path::PathBuf;
 

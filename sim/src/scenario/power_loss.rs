@@ -61,7 +61,7 @@ pub(super) async fn acked_records_survive_power_loss_of_fewer_than_min_isr(
     fixture.expect_acked_records().await
 }
 
-/// With `flush.messages=1`, no acknowledged record depends on a page cache.
+/// In a synced topic, no acknowledged record depends on a page cache.
 pub(super) async fn synced_records_survive_cluster_power_loss(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world, Flush::BeforeAcknowledging).await?;
     for _ in 0..3 {
@@ -71,7 +71,7 @@ pub(super) async fn synced_records_survive_cluster_power_loss(world: World) -> R
     fixture.expect_acked_records().await
 }
 
-/// Without `flush.messages=1`, an unsynced suffix of the log may be lost. Records before it, and
+/// In a topic that opts out, an unsynced suffix of the log may be lost. Records before it, and
 /// records written afterwards, remain.
 pub(super) async fn cluster_power_loss_loses_only_unsynced_tail(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world, Flush::Sometime).await?;

@@ -173,7 +173,7 @@ impl Nemesis<'_> {
         let damage: String = changes.iter().map(|it| format!("; node {target}'s {it}")).collect();
         during(self)?;
         nodes.iter().try_for_each(|node| self.cluster.start(*node))?;
-        // With flush.messages=1 there may be nothing to lose, and the disk was still rebuilt.
+        // With synced topics there may be nothing to lose, and the disk was still rebuilt.
         let Loss { files, bytes } = total;
         Ok(Effect::proven(format!("{bytes} unsynced bytes lost in {files} files{damage}")))
     }
