@@ -14,7 +14,6 @@ mod connection;
 mod control;
 mod coordinators;
 mod curve;
-mod device;
 mod failover;
 mod fetcher;
 mod frame;

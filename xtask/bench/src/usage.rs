@@ -38,13 +38,6 @@ pub(crate) fn thread_cpu(
     Ok(threads.flatten().filter_map(read).collect())
 }
 
-/// [`thread_cpu`] for the kernel's own threads, which are the children of process 2. A container sees none.
-pub(crate) fn kernel_thread_cpu() -> BTreeMap<u32, Duration> {
-    let children = std::fs::read_to_string("/proc/2/task/2/children").unwrap_or_default();
-    let threads = children.split_whitespace().filter_map(|pid| pid.parse().ok());
-    threads.flat_map(|pid| thread_cpu(pid, |_| true).unwrap_or_default()).collect()
-}
-
 /// The CPU time that threads used between two results of [`thread_cpu`].
 pub(crate) fn thread_cpu_between(
     before: &BTreeMap<u32, Duration>,

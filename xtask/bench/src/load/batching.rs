@@ -26,16 +26,6 @@ pub(crate) struct Pace {
     pub(crate) linger: Duration,
 }
 
-/// Like [`lingering`], with `linger.ms=0`.
-pub(crate) fn paced(
-    leaders: &Leaders,
-    shape: &Shape,
-    per_second: u32,
-    numbers: Range<usize>,
-) -> Result<Latencies> {
-    lingering(leaders, shape, Pace { per_second, linger: Duration::ZERO }, numbers)
-}
-
 /// Sends the records with these `numbers`. They rotate over the leaders, and over the partitions of
 /// each.
 pub(crate) fn lingering(

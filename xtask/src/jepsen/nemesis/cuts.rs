@@ -62,7 +62,7 @@ enum Expectation {
 
 impl Cuts {
     pub(in crate::jepsen) fn new(options: &Options) -> Self {
-        let (are_topics_synced, ignores_flushes) = (options.flush, options.ignores_flushes);
+        let (are_topics_synced, ignores_flushes) = (!options.is_unsynced, options.ignores_flushes);
         Self { are_topics_synced, ignores_flushes, ..Self::default() }
     }
 
