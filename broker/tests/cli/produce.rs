@@ -140,7 +140,9 @@ fn console_producer_flags_are_accepted() {
             "three\n",
         )
         .run_with_input(
-            &format!("produce {common} --producer-property acks=1 -X linger.ms=0 -X batch.size=1"),
+            &format!(
+                "produce {common} --producer-property acks=all -X linger.ms=0 -X batch.size=1"
+            ),
             "four\nfive\n",
         )
         .run(SHOW);

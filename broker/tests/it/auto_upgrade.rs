@@ -24,7 +24,9 @@ async fn level_rises_a_week_after_the_last_hold() {
     let mut hosts = DATA_SET.unpack(SETTINGS);
     hosts[2].set(&format!("{AUTO_UPGRADE_KEY}=false"));
     let mut nodes = cluster::start(hosts).await;
-    let held = describe(&nodes[0]).await;
+    let is_only_held =
+        async || Some(describe(&nodes[0]).await).filter(|held| held.blockers.len() == 1);
+    let held = wait_for("the ISRs are complete", is_only_held).await;
     assert_eq!((held.level, held.due_at), (MetadataVersion::CURRENT.level(), Timestamp(-1)));
     assert_eq!(held.blockers, [format!("{AUTO_UPGRADE_KEY} is false for node 3")]);
 

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use crate::{
-    client::{Client, Topic, produce_request},
+    client::{Client, Topic, UNSYNCED, produce_request},
     node::TestNode,
     records::{
         ATTRIBUTES, CRC, LAST_OFFSET_DELTA, LENGTH, MAGIC, RECORD_COUNT, batch, batch_at,
@@ -199,7 +199,7 @@ async fn zstd_needs_produce_v7_but_any_fetch_version() {
     let zstd = compressed(&["value"], Compression::Zstd);
     let too_old = client.produce_at(6, 1, &topic, zstd.clone()).await;
     assert_eq!(too_old.error_code, ErrorCode::UnsupportedCompressionType);
-    assert_eq!(client.produce_at(7, 1, &topic, zstd).await.error_code, ErrorCode::None);
+    assert_eq!(client.produce_at(7, -1, &topic, zstd).await.error_code, ErrorCode::None);
     // Old clients may support zstd too, such as kafka-python 2.0, which sends Fetch v4.
     for version in [4, 9, 10] {
         let fetched = client.fetch_at(version, &topic, 0).await;
@@ -242,7 +242,7 @@ async fn invalid_acks_are_rejected() {
 async fn acks_0_has_no_response_and_an_error_closes_the_connection() {
     let node = TestNode::start(&[]).await;
     let (mut client, mut other) = (node.connect().await, node.connect().await);
-    let topic = client.create_topic("t", 1, &[]).await;
+    let topic = client.create_topic("t", 1, &[UNSYNCED]).await;
     client.send(13, &produce_request(0, &topic, &[(0, batch(&["kept"]))])).await;
     // The produce gets no response, so the next response belongs to the fetch.
     let fetched = client.fetch(&topic, 0).await;

@@ -27,6 +27,9 @@ use tokio::{
     time::timeout,
 };
 
+/// The topic config with which a record is readable as soon as its only replica has appended it.
+pub(crate) const UNSYNCED: (&str, &str) = ("ottla.sync.enable", "false");
+
 /// The response timeout, generous enough for a busy machine.
 pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(20);
 

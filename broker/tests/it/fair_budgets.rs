@@ -93,7 +93,7 @@ async fn lookup_by_time_in_a_large_batch_gets_a_turn_and_returns_it() {
 #[tokio::test]
 async fn partial_large_requests_delay_no_smaller_write() {
     let mut fixture = Fixture::start(&[BUDGET]).await;
-    let request = produce_request(1, &fixture.large, &[(0, fixture.large_batch.clone())]);
+    let request = produce_request(-1, &fixture.large, &[(0, fixture.large_batch.clone())]);
     let request = Bytes::from(frame(&encode(13, CorrelationId(1), &request)));
 
     // Each sender keeps its connection, and its last byte.

@@ -18,7 +18,7 @@ use crate::{
 const SHORT_WAIT: Duration = Duration::from_millis(60);
 
 async fn append_to(client: &mut Client, topic: &Topic, partition: i32, bytes: usize) {
-    let request = produce_request(1, topic, &[(partition, batch_of_size(bytes))]);
+    let request = produce_request(-1, topic, &[(partition, batch_of_size(bytes))]);
     let response = client.call(13, &request).await;
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
 }

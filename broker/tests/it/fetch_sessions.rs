@@ -35,7 +35,7 @@ impl Session {
     }
 
     async fn append(&mut self, partition: i32) {
-        let request = produce_request(1, &self.topic, &[(partition, batch(&["value"]))]);
+        let request = produce_request(-1, &self.topic, &[(partition, batch(&["value"]))]);
         self.client.call(13, &request).await;
     }
 

@@ -132,7 +132,8 @@ async fn produce_to_leader(node: &TestNode, topic: &Topic, index: i32, values: &
 #[tokio::test]
 async fn coordinator_exports_consumer_group_lag() {
     let (nodes, ports) = start_with_admin_ports().await;
-    let topic = create_on(&nodes[0], "orders", &[&[1], &[2], &[3]], &[]).await;
+    let topic =
+        create_on(&nodes[0], "orders", &[&[1], &[2], &[3]], &[("flush.messages", "1")]).await;
     for (index, node) in nodes.iter().enumerate() {
         produce_until_acknowledged(node, &topic, i32::try_from(index).unwrap(), "a").await;
     }

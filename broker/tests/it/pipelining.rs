@@ -11,7 +11,7 @@ use protocol::{
 };
 
 use crate::{
-    client::{encode, fetch_request, frame, only_partition, produce_request},
+    client::{UNSYNCED, encode, fetch_request, frame, only_partition, produce_request},
     node::TestNode,
     records::{batch, sequenced, values},
 };
@@ -45,7 +45,7 @@ async fn produce_with_very_many_partitions_keeps_its_place() {
 async fn pipelined_responses_are_in_request_order() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
-    let topic = client.create_topic("t", 1, &[]).await;
+    let topic = client.create_topic("t", 1, &[UNSYNCED]).await;
     let mut bytes = Vec::new();
     for index in 0..20 {
         let id = CorrelationId(index);

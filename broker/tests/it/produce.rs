@@ -7,7 +7,7 @@ use protocol::{
 };
 
 use crate::{
-    client::FIRST_EPOCH,
+    client::{FIRST_EPOCH, UNSYNCED},
     node::TestNode,
     records::{batch, batch_at, compressed, headers, now, records, values},
 };
@@ -99,7 +99,7 @@ async fn min_isr_above_the_replication_factor_does_not_block_writes() {
 async fn record_is_appended_at_every_acks_level() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
-    let topic = client.create_topic("t", 1, &[]).await;
+    let topic = client.create_topic("t", 1, &[UNSYNCED]).await;
     for (acks, value) in [(1, "one"), (-1, "all")] {
         let response = client.produce_at(13, acks, &topic, batch(&[value])).await;
         assert_eq!(response.error_code, ErrorCode::None);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use client::{Admin, NewTopic};
+use client::{Admin, NewTopic, UNSYNCED};
 use protocol::{
     BrokerId, ErrorCode, Offset,
     api::{
@@ -93,7 +93,7 @@ async fn throttled_producer_is_answered_at_once_and_muted_until_its_quota_change
 async fn muted_producer_without_acks_loses_nothing_when_it_closes() {
     let node = TestNode::start(&[]).await;
     let mut consumer = node.connect().await;
-    let topic = consumer.create_topic("t", 1, &[]).await;
+    let topic = consumer.create_topic("t", 1, &[UNSYNCED]).await;
     set(&node, &this_client(), ProducerByteRate, Some(1.0)).await;
     let mut producer = node.connect().await;
     for _ in 0..3 {

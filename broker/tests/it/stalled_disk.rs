@@ -180,7 +180,7 @@ async fn consumers_of_a_hung_device_leave_response_memory_for_others() {
         Host::with_disk(Arc::new(disk.clone()), &["ottla.memory.bytes=134217728"]).start().await;
     let (mut client, batch) = (node.connect().await, batch_of_size(900_000));
     let topic = client.create_topic("t", 2, &[]).await;
-    client.call(13, &produce_request(1, &topic, &[(0, batch.clone()), (1, batch.clone())])).await;
+    client.call(13, &produce_request(-1, &topic, &[(0, batch.clone()), (1, batch.clone())])).await;
     disk.close();
     let mut hung = Vec::new();
     for _ in 0..40 {

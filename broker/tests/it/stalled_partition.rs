@@ -17,7 +17,7 @@ use protocol::{
 };
 
 use crate::{
-    client::{Client, Topic, produce_request},
+    client::{Client, Topic, UNSYNCED, produce_request},
     cluster::{self, create_on, produce_until_acknowledged, wait_for, wait_for_isr},
     gated_disk::GatedDisk,
     groups::{SINGLE_NODE, commit_as_non_member, wait_for_coordinator},
@@ -102,8 +102,9 @@ async fn roll_finishes_after_its_producer_disconnects() {
 async fn stalled_retention_blocks_no_append_roll_or_read() {
     let settings = ["log.retention.check.interval.ms=20", crate::retention::BY_TIMESTAMPS];
     let (node, mut client, disk) = start(".deleted", &settings).await;
-    let topic =
-        client.create_topic("stalled", 1, &[("retention.ms", "3600000"), SEGMENT_BYTES]).await;
+    let topic = client
+        .create_topic("stalled", 1, &[("retention.ms", "3600000"), SEGMENT_BYTES, UNSYNCED])
+        .await;
     disk.close();
     client.append(&topic, batch_at(Timestamp(now().0 - 2 * 3_600_000), "expired")).await;
     wait_for_stall(&disk).await;
@@ -126,8 +127,12 @@ async fn stalled_swap_blocks_no_append_roll_or_read() {
     let settings =
         ["log.cleaner.backoff.ms=20", "replica.high.watermark.checkpoint.interval.ms=20"];
     let (node, mut client, disk) = start(".swap", &settings).await;
-    let configs =
-        [SEGMENT_BYTES, ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
+    let configs = [
+        SEGMENT_BYTES,
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0"),
+        UNSYNCED,
+    ];
     let topic = client.create_topic("stalled", 1, &configs).await;
     disk.close();
     // All records have the same key.

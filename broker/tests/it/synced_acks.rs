@@ -8,8 +8,8 @@ use protocol::{
 };
 
 use crate::{
-    client::{Client, Topic, fetch_request, only_partition, produce_request},
-    cluster::{self, create_on, three_hosts, wait_for, wait_for_isr},
+    client::{Client, Topic, UNSYNCED, fetch_request, only_partition, produce_request},
+    cluster::{self, create_on, formatted_hosts, wait_for, wait_for_isr},
     gated_disk::GatedDisk,
     node::{Host, TestNode},
     records::{batch, batch_of_size, values},
@@ -81,7 +81,7 @@ async fn produce_times_out_during_a_stalled_sync() {
 async fn stalled_sync_blocks_no_unrelated_request() {
     let (disk, node, mut client, topic) = setup(&[]).await;
     let mut other = node.connect().await;
-    let plain = other.create_topic("plain", 1, &[("ottla.sync.enable", "false")]).await;
+    let plain = other.create_topic("plain", 1, &[UNSYNCED]).await;
     disk.close();
     let id = client.send(13, &produce_request(-1, &topic, &[(0, batch(&["v"]))])).await;
     assert!(client.is_silent_for(SHORT_WAIT).await);
@@ -98,7 +98,7 @@ async fn stalled_sync_blocks_no_unrelated_request() {
 async fn stalled_sync_of_one_log_delays_no_other_on_a_leader_or_a_follower() {
     for stalling in [0, 1] {
         let disk = GatedDisk::for_paths_with("stalled-0");
-        let mut hosts = three_hosts(&[]);
+        let mut hosts = formatted_hosts(&[]);
         hosts[stalling].set_disk(Arc::new(disk.clone()));
         let nodes = cluster::start(hosts).await;
 

@@ -136,7 +136,7 @@ async fn new_partitions_are_usable_as_soon_as_they_are_created() {
         let topics = vec![CreatePartitionsTopic { name: "t".into(), count, assignments: None }];
         let request = CreatePartitionsRequest { topics, ..Default::default() };
         assert_eq!(client.call(version, &request).await.results[0].error_code, ErrorCode::None);
-        let request = produce_request(1, &topic, &[(count - 1, batch(&["new"]))]);
+        let request = produce_request(-1, &topic, &[(count - 1, batch(&["new"]))]);
         let response = client.call(13, &request).await;
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
     }

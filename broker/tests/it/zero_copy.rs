@@ -33,7 +33,7 @@ impl Fixture {
         let batch = batch_of_size(BATCH_BYTES);
         for (partition, count) in (0..).zip(batch_counts) {
             for _ in 0..*count {
-                let request = produce_request(1, &topic, &[(partition, batch.clone())]);
+                let request = produce_request(-1, &topic, &[(partition, batch.clone())]);
                 let response = client.call(13, &request).await;
                 assert_eq!(
                     response.responses[0].partition_responses[0].error_code,

@@ -90,9 +90,10 @@ async fn another_cluster_at_the_address_is_not_copied() {
 
 #[tokio::test]
 async fn source_that_has_lost_copied_records_fails_the_partition() {
-    // No checkpoint shows the source its loss.
-    let (source, destination) =
-        start_with(&["replica.high.watermark.checkpoint.interval.ms=3600000"], &[]).await;
+    // The source syncs nothing, and no checkpoint shows it its loss.
+    let settings =
+        ["ottla.log.sync.enable=false", "replica.high.watermark.checkpoint.interval.ms=3600000"];
+    let (source, destination) = start_with(&settings, &[]).await;
     create_topic(&source, "orders", &["a", "b"]).await;
     let mirror = Mirror::create(&source, &destination, &[]).await;
     let size = source.log_size("orders", 0);

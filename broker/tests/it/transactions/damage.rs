@@ -27,7 +27,8 @@ async fn expect_only_the_commit(node: &TestNode, topic: &Topic) {
 
 /// One producer aborts, commits and aborts. The first marker, at offset 1, is then damaged after a crash.
 async fn with_damaged_marker(mask: u8) -> (TestNode, Topic) {
-    let (node, topic) = node_with_topic(&[]).await;
+    // A journal would repair the marker.
+    let (node, topic) = node_with_topic(&["ottla.log.journal.bytes=0"]).await;
     let mut producer = Producer::init(&node, "shop", V1).await;
     for (value, committed) in [("a", false), ("b", true), ("c", false)] {
         producer.send(&node, &topic, value).await;
