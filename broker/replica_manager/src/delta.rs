@@ -439,15 +439,16 @@ impl ReplicaManager {
 
     /// Reconfigures the hosted partitions whose topic configuration the delta may have changed.
     fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
+        let mut configs = ChangedConfigs::new(&self.config, image, delta);
         let affects_no_topic = delta.configs.is_empty()
             && delta.features.is_none()
             && delta.remote_logs.is_empty()
-            && delta.mirror_topics.is_empty();
+            && delta.mirror_topics.is_empty()
+            && configs.dead_letter_topics.is_empty();
         if affects_no_topic {
             return;
         }
 
-        let mut configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
         let partitions: Vec<_> = match configs.candidate_topics() {
             Some(topics) => {
@@ -481,6 +482,8 @@ struct ChangedConfigs<'a> {
     image: &'a ClusterImage,
     delta: &'a Delta,
     all_topics: bool,
+    /// Those whose source was configured, created or deleted. Their retention depends on it.
+    dead_letter_topics: BTreeSet<TopicId>,
     /// The result for the last topic, which its further partitions share.
     last: Option<ResolvedTopic>,
 }
@@ -496,7 +499,17 @@ impl<'a> ChangedConfigs<'a> {
     fn new(config: &'a BrokerConfig, image: &'a ClusterImage, delta: &'a Delta) -> Self {
         let affects_all = |resource| affects_all_topics(resource, config.node_id);
         let all_topics = delta.configs.keys().any(affects_all) || delta.features.is_some();
-        Self { config, image, delta, all_topics, last: None }
+
+        let created = delta
+            .topics
+            .values()
+            .filter(|topic| topic.partitions.values().any(|partition| partition.older.is_none()));
+        let sources = created.map(|new| &new.topic).chain(delta.removed_topics.values());
+        let names = sources.map(|topic| topic.name.as_str()).chain(configured_topics(delta));
+        let dead_letter_topics =
+            names.filter_map(|name| Some(image.dead_letter_topic(name)?.id)).collect();
+
+        Self { config, image, delta, all_topics, dead_letter_topics, last: None }
     }
 
     /// The only topics for which [`Self::get`] can return a configuration; `None` if it can for all.
@@ -505,13 +518,11 @@ impl<'a> ChangedConfigs<'a> {
             return None;
         }
 
-        let Delta { configs, remote_logs, mirror_topics, .. } = self.delta;
-        let resources = configs.keys().filter(|resource| resource.kind == ResourceType::Topic);
-        let names = resources.map(|resource| resource.name.as_str());
-        let configured = names
-            .flat_map(|name| [self.image.topics().get(name), self.image.dead_letter_topic(name)])
-            .filter_map(|topic| Some(topic?.id));
-        Some(configured.chain(remote_logs.iter().chain(mirror_topics).copied()).collect())
+        let Delta { remote_logs, mirror_topics, .. } = self.delta;
+        let configured = configured_topics(self.delta)
+            .filter_map(|name| Some(self.image.topics().get(name)?.id));
+        let others = remote_logs.iter().chain(mirror_topics).chain(&self.dead_letter_topics);
+        Some(configured.chain(others.copied()).collect())
     }
 
     /// The configuration of a partition's topic, if it may have changed.
@@ -527,19 +538,23 @@ impl<'a> ChangedConfigs<'a> {
     fn resolve(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
         let (topic_id, _) = partition.key();
-        let is_configured =
-            |name: &str| self.delta.configs.contains_key(&ConfigResource::topic(name));
         let may_have_changed = self.all_topics
             || self.delta.remote_logs.contains(&topic_id)
             || self.delta.mirror_topics.contains(&topic_id)
-            || is_configured(topic)
-            || self.image.dead_letter_source(topic).is_some_and(is_configured);
+            || self.dead_letter_topics.contains(&topic_id)
+            || self.delta.configs.contains_key(&ConfigResource::topic(topic));
         if !may_have_changed {
             return None;
         }
 
         Some(topic_config::resolve(self.config, self.image, topic))
     }
+}
+
+/// The names of the topics whose overrides have changed.
+fn configured_topics(delta: &Delta) -> impl Iterator<Item = &str> {
+    let topics = delta.configs.keys().filter(|resource| resource.kind == ResourceType::Topic);
+    topics.map(|resource| resource.name.as_str())
 }
 
 fn affects_all_topics(resource: &ConfigResource, node_id: BrokerId) -> bool {

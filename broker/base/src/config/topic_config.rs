@@ -81,7 +81,14 @@ fn retention_source(
 ) -> Option<TopicConfig> {
     let source = image.dead_letter_source(topic)?;
     let is_unset = image.configs().get(&ConfigResource::topic(topic), RETENTION_MS).is_none();
-    is_unset.then(|| with_layers(config, image, source, TopicConfig::resolve))
+    if !is_unset {
+        return None;
+    }
+
+    // The source's absence is no reason to remove letters that it has kept so far.
+    let mut resolved = with_layers(config, image, source, TopicConfig::resolve);
+    resolved.retention_ms = resolved.retention_ms.filter(|_| image.topics().get(source).is_some());
+    Some(resolved)
 }
 
 /// Calls `call` with the topic's configuration layers on this broker.
@@ -132,8 +139,10 @@ mod tests {
     #[test]
     fn dead_letters_stay_as_long_as_their_source_does_now() {
         const LETTERS: &str = "__jobs.dead-letters";
+        const ORPHAN: &str = "__gone.dead-letters";
         let config = BrokerConfig::load(&Sources::default()).unwrap().config;
         let mut image = ClusterImage::default();
+        image.replay(&TopicRecord { name: "jobs".into(), topic_id: Uuid([1; 16]) }.into());
         let mut retention_after = |topic: &str, name: &str, value: &str| {
             let record = ConfigRecord {
                 resource_type: ConfigResource::topic(topic).kind.code(),
@@ -154,6 +163,9 @@ mod tests {
         assert_eq!(retention_after("jobs", RETENTION_MS, "9000000000"), 9_000_000_000);
         assert_eq!(retention_after("jobs", RETENTION_MS, "-1"), -1);
         assert_eq!(retention_after(LETTERS, RETENTION_MS, "5"), 5);
+
+        retention_after(ORPHAN, "ottla.dead.letter.source", "gone");
+        assert_eq!(resolve(&config, &image, ORPHAN).retention_ms, None);
     }
 
     #[test]

@@ -140,10 +140,15 @@ impl Replica {
         };
 
         let are_dispensable = !self.slow_replicas.is_empty()
-            && self.config.acknowledge_synced
+            && (self.config.acknowledge_synced || self.transactional_end > Offset(0))
             && self.leader().is_ok_and(has_enough_others);
+
+        // A reassignment ends only once its new replicas have been in the ISR.
+        let is_adding = |broker: &BrokerId| {
+            self.assignment().is_some_and(|assignment| assignment.adding_replicas.contains(broker))
+        };
         let slow = self.slow_replicas.iter().copied();
-        slow.filter(move |broker| are_dispensable && *broker != self.local)
+        slow.filter(move |broker| are_dispensable && *broker != self.local && !is_adding(broker))
     }
 
     /// The brokers that may join the ISR.

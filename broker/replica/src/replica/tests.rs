@@ -356,6 +356,7 @@ fn read_bounds_follow_the_isolation_level() {
     produce(&mut replica, plain(1), Acks::All).unwrap();
     replica.begin_transaction(TransactionProtocol::V1, 0, 0);
     produce(&mut replica, plain(2), Acks::All).unwrap();
+    let _ = replica.synced(Offset(4));
     let advance =
         replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(3), NOW).unwrap().unwrap();
     assert_eq!(advance, Advance { high_watermark: Offset(3), last_stable_offset: Offset(1) });
@@ -383,6 +384,7 @@ fn transaction_is_stable_once_its_marker_is_replicated() {
     control.partition_leader_epoch = LeaderEpoch(1);
     let completed = replica.appended(&control, Some(marker)).completed.unwrap();
     assert_eq!((completed.first_offset, completed.last_offset), (Offset(0), Offset(1)));
+    let _ = replica.synced(Offset(2));
     let _ = replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(1), NOW);
     assert_eq!(replica.high_watermark(), Offset(1));
     assert_eq!(replica.last_stable_offset(), Offset(0));

@@ -214,10 +214,18 @@ impl Cause {
         let retention_bytes =
             |config: &TopicConfig| config.retention_bytes.filter(|_| config.cleanup_policy.delete);
 
+        // A retention that no longer waits for share groups removes their records, even if it is longer.
+        let held_ms = |config: &TopicConfig| {
+            let hold_ms = if config.remote.is_enabled { 0 } else { config.retention_hold_ms };
+            retention_ms(config).map(|ms| ms.saturating_add(hold_ms))
+        };
+        let lowered_ms = if_lowered(retention_ms(before), retention_ms(after))
+            .or_else(|| if_lowered(held_ms(before), held_ms(after)));
+
         // ListOffsets gives a negative time another meaning.
         let keep_from = |ms: i64| Timestamp(now.0.saturating_sub(ms).max(0));
         let limits = Limits {
-            keep_from: if_lowered(retention_ms(before), retention_ms(after)).map(keep_from),
+            keep_from: lowered_ms.map(keep_from),
             keep_bytes: if_lowered(retention_bytes(before), retention_bytes(after)),
             keep_only_local: before.remote.is_enabled && !after.remote.is_enabled,
         };
@@ -261,6 +269,12 @@ fn if_lowered<T: Ord>(before: Option<T>, after: Option<T>) -> Option<T> {
 fn broker_keys() -> impl Iterator<Item = &'static str> {
     let definitions = TOPIC_KEYS.into_iter().filter_map(topic_key);
     definitions.flat_map(|definition| definition.synonyms).map(|synonym| synonym.0)
+}
+
+/// Whether nothing sets a key, and it has the default of the keys' table.
+fn is_built_in(config: &DescribeConfigsResourceResult) -> bool {
+    let default = topic_key(&config.name).and_then(|definition| definition.default);
+    config.config_source == wire::SOURCE_DEFAULT && config.value.as_deref() == default
 }
 
 fn is_relevant(key: &str) -> bool {
@@ -418,7 +432,8 @@ impl Change<'_> {
         let mut sources = defaults.cloned().unwrap_or_default();
         for config in configs.iter().filter(|config| TOPIC_KEYS.contains(&config.name.as_str())) {
             let is_own = config.config_source == wire::SOURCE_TOPIC;
-            let value = config.value.clone().filter(|_| is_own || defaults.is_none());
+            let stands_in = defaults.is_none() && !is_built_in(config);
+            let value = config.value.clone().filter(|_| is_own || stands_in);
             sources.topic.extend(value.map(|value| (config.name.clone(), value)));
         }
 

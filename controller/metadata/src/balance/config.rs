@@ -12,7 +12,7 @@ crate::config_keys! {
 
     /// Whether the active controller moves replicas by itself. Unless it is set, the controller only
     /// rebuilds the replicas of brokers that are gone. `true` also evens out the brokers and fills
-    /// new ones, and `false` moves nothing.
+    /// new ones, and `false` does neither. Topics grow with the cluster regardless.
     "ottla.balancer.enable": Boolean = null, high, cluster_wide;
     /// How long a broker must be fenced or unregistered before the balancer rebuilds its replicas
     /// on other brokers, in milliseconds; -1 for never. It must exceed the longest restart.

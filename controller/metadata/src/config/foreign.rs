@@ -65,6 +65,11 @@ pub fn translate_configs(mut configs: SourceConfigs) -> SourceConfigs {
         }
     }
     translate_timestamp_limit(&mut configs);
+
+    // A copy of a dead-letter topic derives this value from its own source.
+    if configs.contains_key(crate::DEAD_LETTER_SOURCE) {
+        configs.retain(|key, value| key != "retention.ms" || value.is_override);
+    }
     configs
 }
 
@@ -109,6 +114,13 @@ mod tests {
             assert_eq!(translate(&[(key, &refused)], key).as_deref(), Some(replacement));
             assert_eq!(translate(&[(key, def.default.unwrap())], key).as_deref(), def.default);
         }
+    }
+
+    #[test]
+    fn dead_letter_topic_passes_on_no_derived_retention() {
+        let described = [("retention.ms", "2592000000"), (crate::DEAD_LETTER_SOURCE, "jobs")];
+        assert!(translate(&described[..1], "retention.ms").is_some());
+        assert_eq!(translate(&described, "retention.ms"), None);
     }
 
     #[test]

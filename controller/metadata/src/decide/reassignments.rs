@@ -62,17 +62,17 @@ impl ClusterImage {
     /// replica whose broker is down or cordoned does not count: to drop it is no choice of a factor.
     fn lowers(&self, topic: &Topic, target: &ReassignablePartition) -> bool {
         let Some(partition) = topic.partition(target.partition_index) else { return false };
-        let is_lost = |id: &BrokerId| {
-            let takes_replicas = self.brokers().is_active(*id) && !self.is_cordoned(*id);
-            partition.adding_replicas.contains(id) && !takes_replicas
-        };
+        let takes_replicas =
+            |id: &BrokerId| self.brokers().is_active(*id) && !self.is_cordoned(*id);
+        let is_lost = |id: &BrokerId| partition.adding_replicas.contains(id) && !takes_replicas(id);
 
         // In a move, the replica that was to leave takes the place of the lost one.
         let remaining = partition.replicas.iter().filter(|id| !is_lost(id)).count();
         let current = remaining.min(partition.target_replicas().count());
         let Some(replicas) = &target.replicas else { return false };
 
-        let kept = partition.target_replicas().filter(|id| !is_lost(id));
+        // To leave a broker that is down or cordoned is no choice of racks.
+        let kept = partition.target_replicas().filter(takes_replicas);
         replicas.len() < current
             || self.racks_of(replicas.iter().copied()).len() < self.racks_of(kept).len()
     }

@@ -243,6 +243,13 @@ fn topic_spreads_into_a_later_rack_until_an_operator_takes_it_out() {
     assert!(replicas.len() == 3 && replicas.contains(&BrokerId(4)), "{replicas:?}");
     assert!(to_grow(&cluster).is_empty());
 
+    let spread = cluster.image.clone();
     cluster.reassign("t", Some(&[1, 2, 3])).unwrap();
     assert!(to_grow(&cluster).is_empty());
+
+    // The evacuation of a broker that is down is no such choice.
+    cluster.image = spread;
+    cluster.fence(4);
+    cluster.reassign("t", Some(&[1, 2, 3])).unwrap();
+    assert_eq!(cluster.image.growth_target(cluster.image.topics().get("t").unwrap()), Some(3));
 }

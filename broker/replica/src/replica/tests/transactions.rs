@@ -263,6 +263,7 @@ fn last_stable_offset_moves_when_the_marker_is_replicated() {
     let mut replica = leader(1, &[1, 2]);
     replica.begin_transaction(V1, 0, 0);
     replica.end(abort(V1, 0, 0)).unwrap();
+    let _ = replica.synced(Offset(2));
     fetch(&mut replica, FOLLOWERS[0], 1);
     assert_eq!(replica.read_bounds(FetchIsolation::ReadCommitted).up_to, Offset(0));
     fetch(&mut replica, FOLLOWERS[0], 2);

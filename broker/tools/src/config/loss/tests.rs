@@ -101,3 +101,17 @@ fn unclean_elections_affect_only_offline_partitions() {
     case.leader = None;
     assert_eq!(enable(&case), Some(Cause::UncleanElection));
 }
+
+#[test]
+fn longer_retention_gives_up_what_the_default_kept_for_share_groups() {
+    let described = DescribeConfigsResourceResult {
+        name: "retention.ms".to_owned(),
+        value: Some("604800000".to_owned()),
+        config_source: wire::SOURCE_DEFAULT,
+        ..Default::default()
+    };
+    let case = Case { leader: Some(LEADER), configs: vec![described], defaults: BTreeMap::new() };
+
+    assert_eq!(case.set(TOPIC, "retention.ms", "900000000"), Some(older_than(900_000_000)));
+    assert_eq!(case.set(TOPIC, "retention.ms", "4000000000"), None);
+}
