@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use client::{Admin, NewTopic, UNSYNCED};
+use client::{Admin, NewTopic};
 use protocol::{
     BrokerId, ErrorCode, Offset,
     api::{
@@ -23,7 +23,7 @@ use protocol::{
 };
 
 use crate::{
-    client::{Client, fetch_request, only_partition, produce_request},
+    client::{Client, UNSYNCED, fetch_request, only_partition, produce_request},
     node::TestNode,
     records::{batch, batch_of_size, headers},
     security_fixture::{AUTHORIZER, start_secured},

@@ -342,7 +342,7 @@ mod tests {
         let (_leader_directory, leader) = start(vec![follower]);
         let (leaders, shape) =
             ([(leader, vec![0, 1])].into(), Shape { acks: -1, ..Shape::default() });
-        let pace = super::batching::Pace { per_second: 50_000, linger: std::time::Duration::ZERO };
+        let pace = super::batching::Pace { per_second: 50_000, linger: Duration::ZERO };
         let latencies = super::batching::lingering(&leaders, &shape, pace, 7..307).unwrap();
         assert_eq!(latencies.count(), 300);
         let mut fetcher = Fetcher::open(follower, shape.topic, 0..2).unwrap();
