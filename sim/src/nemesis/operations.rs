@@ -235,9 +235,10 @@ impl Operator<'_> {
     async fn reconfigure(&self) {
         let (key, value) = settings::draw_dynamic();
         let mut partitions = self.world.view.partitions();
-        // The topic admin checks the settings of its topics.
+        // The topic admin checks the settings of its topics, and the checks of acks=1 rely on `flush.messages`.
         partitions.retain(|(at, _)| !at.topic.as_str().starts_with(topics::PREFIX));
-        let topic_key = settings::topic_key_of(key);
+        let topic_key = settings::topic_key_of(key)
+            .filter(|it| *it != "flush.messages" || self.flush == Flush::Sometime);
         let (resource, key) =
             match (task_rng().gen_range(0..4), topic_key, partitions.choose(&mut task_rng())) {
                 (0 | 1, Some(key), Some((at, _))) => (ConfigResource::Topic(at.topic.clone()), key),

@@ -67,14 +67,14 @@ fn durability_follows_the_weakest_topic() {
 }
 
 #[test]
-fn file_with_only_ids_and_addresses_gives_up_only_syncing() {
+fn file_with_only_ids_and_addresses_gives_up_nothing() {
     for (roles, nodes) in [("broker,controller", 3), ("broker", 6)] {
         let text = format!(
             "node.id=1\nprocess.roles={roles}\nlisteners=PLAINTEXT://a:9092\n\
              controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093"
         );
         let config = UserConfig::parse(&text, None, None).unwrap();
-        assert_eq!(given_up(&config), ["records survive a power loss of all nodes"]);
+        assert_eq!(given_up(&config), [""; 0]);
         assert_eq!(Durability::of(&config.cluster), Durability::WithinBudget);
 
         // The simulated nodes leave replication to the product too.
@@ -125,7 +125,7 @@ fn description_names_every_key_and_no_secret() {
     }
 
     assert!(!format!("{text}{:?}", config.cluster).contains("hunter2"));
-    assert_eq!(config.cluster.features, ["SeveralDisks", "Balancer"]);
+    assert_eq!(config.cluster.features, ["SeveralDisks", "Balancer", "Journal"]);
 }
 
 #[test]

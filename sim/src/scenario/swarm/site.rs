@@ -80,9 +80,13 @@ impl Site {
             faults.at_once_max = 1;
         }
         let time_type = if task_rng().gen_bool(0.25) { "LogAppendTime" } else { "CreateTime" };
-        let topic = small_topic("trucks", task_rng().gen_range(1..=4), flush)
+        let mut topic = small_topic("trucks", task_rng().gen_range(1..=4), flush)
             .config("internal.segment.bytes", (6_000 << task_rng().gen_range(0..3)).to_string())
             .config("message.timestamp.type", time_type);
+        if world.spec().is_single() && flush == Flush::BeforeAcknowledging {
+            // A single node must keep what it has acknowledged with acks=1 too.
+            topic = topic.config("flush.messages", "1");
+        }
 
         world.observer.watch_compaction();
         if plan.has(Feature::ShadowRecovery) {

@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn unclean_elections_leave_no_seed_with_a_budget() {
-        assert_eq!(limits(DURABLE).required(), [USER_CLUSTER]);
+        assert_eq!(limits(DURABLE).required(), [USER_CLUSTER, "Journal"]);
         assert!(limits("unclean.leader.election.enable=true").required().contains(&"NoBudget"));
     }
 }
