@@ -11,7 +11,8 @@ fn shipped_cluster_is_described_and_passes() {
     let flags = ["--config", SHIPPED, "--nodes", "4", "--racks", "3"];
     let description = stdout(&sim(&[&["describe"], &flags[..]].concat()));
     assert!(description.starts_with("brokers: 4, controllers: 3 (on brokers), racks: 3\n"));
-    assert!(description.contains("Guarantees given up:\n  records survive a power loss"));
+    assert!(description.contains("  records survive a power loss of all nodes\n"));
+    assert!(!description.contains("Guarantees given up"), "{description}");
 
     let output = sim(&[&["--seed", "1"], &flags[..]].concat());
     assert!(output.status.success(), "{}", stdout(&output));
