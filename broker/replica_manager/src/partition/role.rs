@@ -64,8 +64,10 @@ impl Partition {
         if state.replica.damage().needs_verification() {
             self.request_work();
         }
+
         let advance = state.replica.update_active_brokers(Arc::clone(active));
         state.complete_delayed_requests(advance);
+
         if let Some(config) = config {
             // Apply the configuration and the assignment atomically. With a new ISR and a stale
             // `min.insync.replicas`, or the reverse, the leader could acknowledge records that an
@@ -76,12 +78,14 @@ impl Partition {
         }
         state.update_role();
         state.update_sync_promise();
+
         if state.replica.leader_epoch() != leader_epoch
             && let Some(reason) = state.replica.truncation_for_new_leader()
         {
             let this = Arc::clone(self);
             tokio::spawn(async move { this.truncate(reason, None, Timestamp(0)).await });
         }
+
         state.replica.is_isr_change_due()
     }
 

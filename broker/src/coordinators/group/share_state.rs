@@ -52,6 +52,7 @@ impl ShareStateSender {
         if recorded.has_missing_topics || !is_listing {
             recorded = take(ShareStateStep::List).await?;
         }
+
         let (state_epoch, count) = (recorded.epoch.0, recorded.changes.len());
         let send = async |((topic_id, partition), change)| {
             let request = match change {
@@ -68,6 +69,7 @@ impl ShareStateSender {
         let sending: Vec<_> = recorded.changes.into_iter().map(&send).collect();
         let results: Vec<_> =
             stream::iter(sending).buffered(REQUESTS_IN_FLIGHT_MAX.get()).collect().await;
+
         let complete: Vec<_> = results.into_iter().flatten().collect();
         let is_all = complete.len() == count;
         if !complete.is_empty() {

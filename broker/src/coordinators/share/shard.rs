@@ -64,10 +64,12 @@ impl ShareShard {
         let Ok(stored) = self.read(key)? else {
             return Ok(respond(request_id, Err(ErrorCode::UnsupportedVersion.into())));
         };
+
         let image = self.leaders.cluster.metadata.image();
         let partition =
             image.topics().by_id(key.topic_id).and_then(|it| it.partition(key.partition));
         let log_epoch = partition.map_or(LeaderEpoch(-1), |it| it.leader_epoch);
+
         // The log may have lost records since the last load. Only a load corrects the lag, and no consumer may come.
         let is_unchecked = |it: &ShareSnapshotValue| {
             it.start_offset > Offset(0)
@@ -77,6 +79,7 @@ impl ShareShard {
         if !request.is_appended() && stored.value.as_ref().is_some_and(is_unchecked) {
             self.leaders.resume(std::iter::once(key.clone()));
         }
+
         let value = match request.decide(stored.value.clone(), log_epoch, now.timestamp) {
             Ok(value) => value,
             Err(refusal) => return Ok(respond(request_id, Err(refusal))),

@@ -110,12 +110,14 @@ fn counters(world: &World) -> [(&'static str, u64); 6] {
 fn bounds(world: &World, at: &TopicPartition, has_groups: bool, ms: u64) -> [u64; 6] {
     let (nodes, replicas) = (world.machines().len() as u64, world.view.isr_of(at).len() as u64);
     let times = |key| ms.div_ceil(world.spec().number(key));
+
     let (mut segments, mut cleanings, mut flushes) = (0, 0, 0);
     let commits = BATCHES * u64::from(has_groups);
     for (topic, batches, size) in
         [(&at.topic, BATCHES, RECORD_BYTES + 80), (&OFFSETS.name.into(), commits, 130)]
     {
         let config = world.topic_config(topic);
+
         // An entry of the time index has 12 bytes, and the last is reserved.
         let indexed = u64::from(config.segment_index_bytes / 12 - 1)
             * u64::from(config.index_interval_bytes).max(size);
@@ -126,10 +128,12 @@ fn bounds(world: &World, at: &TopicPartition, has_groups: bool, ms: u64) -> [u64
         segments += rolls;
         // The cleaner may rewrite the log after each roll.
         cleanings += rolls * u64::from(config.cleanup_policy.compact);
+
         let by_count = config.flush_messages.map_or(0, |count| batches.div_ceil(count));
         let is_synced = config.is_synced || world.view.image().is_always_synced(topic.as_str());
         flushes += if is_synced || config.flush_interval.is_some() { batches } else { by_count };
     }
+
     let checkpoints = times("replica.high.watermark.checkpoint.interval.ms")
         + times("log.flush.offset.checkpoint.interval.ms");
     let chunk_bytes = world.spec().number("ottla.remote.chunk.bytes");

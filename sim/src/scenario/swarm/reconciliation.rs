@@ -96,9 +96,11 @@ pub(super) async fn start(
             rights.map(|(operation, of, name)| Acl::allow("User:carol", operation, of, name));
         admin.create_acls(&acls).await?.into_iter().collect::<Result<(), _>>()?;
     }
+
     if !target.has(Feature::MirrorPromotion) {
         return Ok(entity::spawn_as(PROFILES, async {}));
     }
+
     create_coordinator_topics(world, cluster, &[SHARE_STATE]).await?;
     let profiles = small_topic(PROFILES, 1, flush)
         .config("internal.segment.bytes", "700")
@@ -108,6 +110,7 @@ pub(super) async fn start(
     create(cluster, profiles).await?;
     create(cluster, small_topic(STRICT, 1, flush).config("min.insync.replicas", "3")).await?;
     world.wait_for_metadata_propagation().await?;
+
     for _ in 0..STRICT_RECORDS {
         write_strict(world, cluster, -1).await?;
     }
@@ -119,6 +122,7 @@ pub(super) async fn start(
             )
             .await?;
     }
+
     let clients = join(
         write_profiles(cluster.clone(), stop.clone()),
         administer(world.clone(), admin, stop.clone()),

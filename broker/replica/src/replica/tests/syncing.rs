@@ -1,4 +1,4 @@
-//! What waits for a sync, and for whose.
+//! Tests of the acknowledgements that wait for a sync, and of followers with slow disks.
 
 use super::*;
 
